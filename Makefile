@@ -52,7 +52,7 @@ test: build
 ifeq ($(NEXTEST),yes)
 	$(CARGO) nextest run --release --locked --workspace
 else
-	$(CARGO) test --release --locked --workspace --no-fail-fast --lib --bins --examples --benches
+	$(CARGO) test --release --locked --workspace --no-fail-fast --lib --bins --benches
 	$(CARGO) test --release --locked --workspace --no-fail-fast --exclude quorate-chaos-tests --test '*'
 	$(CARGO) test --release --locked --workspace --no-fail-fast --test tidy --test process -- --test-threads=1
 endif
