@@ -17,14 +17,13 @@ cp "$(${CXX:-c++} -print-file-name=libstdc++.a)" "$static/"
 
 # Without these paths, the programs do not depend on the directories of whoever builds them.
 home=${CARGO_HOME:-$HOME/.cargo}
-export RUSTFLAGS="--remap-path-prefix=$PWD=/quorate --remap-path-prefix=$home=/cargo"
+RUSTFLAGS="-L native=$static" CFLAGS=
+for map in "$PWD=/quorate" "$home=/cargo" "$target=/target"; do
+    RUSTFLAGS="$RUSTFLAGS --remap-path-prefix=$map" CFLAGS="$CFLAGS -ffile-prefix-map=$map"
+done
 QUORATE_COMMIT=$(git rev-parse --short=12 HEAD)
-export QUORATE_COMMIT
-build() {
-    $cargo rustc --target-dir "$target" --profile speed --locked --package "$1" --bin "$2" -- -L "native=$static"
-}
-build quorate-cli quorate
-build quorate-node quorate-node
+export RUSTFLAGS CFLAGS QUORATE_COMMIT CARGO_INCREMENTAL=0
+$cargo build --target-dir "$target" --profile speed --locked --package quorate-cli --package quorate-node
 
 # Fails for a program that would not start on the oldest of these systems.
 check() {

@@ -49,6 +49,7 @@ compile() {
     # shellcheck disable=SC2016
     find "$work" -name '*.cc' | sort | xargs -P "$jobs" -I{} sh -c '
         ${CXX:-c++} -std=c++20 -O1 -fPIC -ffunction-sections -fdata-sections -w -include cstdint \
+            -ffile-prefix-map="$crate"=/rocksdb -ffile-prefix-map="$work"=/rocksdb \
             -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX \
             -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT \
             -DROCKSDB_RANGESYNC_PRESENT -I"$crate/rocksdb/include" -I"$crate/rocksdb" -I"$crate" -c "$1" -o "$1.o" || exit 255
