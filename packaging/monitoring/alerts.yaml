@@ -34,7 +34,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes are down"
-          action: "Start them: `quorate node list` names them. If one has lost its disk, it comes back under a new id: `quorate node remove OLD --dead` rebuilds what the old one had."
+          action: "Start them: `quorate node list` names them. If one has lost its disk, it comes back under a new id, in a closed cluster after `quorate node invite`: `quorate node remove OLD --dead` rebuilds what the old one had."
 
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_under_replicated_partitions) > 0

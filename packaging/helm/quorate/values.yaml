@@ -3,7 +3,7 @@
 replicas: 3
 confirmScaleDown: false
 
-# The first pods, which form the cluster. Fixed once it has formed.
+# The first pods, which form the cluster. Later pods join through them. Raise it only when a single pod gets company.
 seeds: 3
 
 # closed: clients must log in, and the nodes prove with a secret that they belong together.

@@ -16,7 +16,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ .pod }}.{{ .root.Release.Name }}-nodes.{{ .root.Release.Namespace }}.svc
 {{- end }}
 
-{{/* The first pods, whose number stays the same: log.writer_threads becomes QUORATE_LOG__WRITER_THREADS. */}}
+{{/* The names of the Service, and those of the settings. Certificates must be valid for them, and HTTP refuses other names. */}}
+{{- define "quorate.names" -}}
+{{- $service := printf "%s.%s" .Release.Name .Release.Namespace -}}
+{{ .Release.Name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.cluster.local
+{{- with get .Values.settings "tls.names" }},{{ join "," . }}{{ end -}}
+{{- end }}
+
+{{/* The first pods, whose number stays the same. */}}
 {{- define "quorate.seeds" -}}
 {{- $root := . -}}
 {{- range $index := until (int .Values.seeds) -}}

@@ -2,6 +2,9 @@
 {{- if and (not $present) (gt (int .Values.seeds) (int .Values.replicas)) }}
 {{- fail (printf "seeds is %d, but there are only %d replicas: the cluster would wait for the others for ever" (int .Values.seeds) (int .Values.replicas)) }}
 {{- end }}
+{{- if and (eq (int .Values.seeds) 1) (gt (int .Values.replicas) 1) }}
+{{- fail (printf "seeds is 1, so the first pod would form a second cluster if it lost its volume: set seeds=%d" (min 3 (int .Values.replicas))) }}
+{{- end }}
 {{- if and $present (lt (int .Values.replicas) (int $present.spec.replicas)) (not .Values.confirmScaleDown) }}
 {{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=true" (int $present.spec.replicas) (int .Values.replicas)) }}
 {{- end }}
@@ -96,6 +99,8 @@ spec:
               value: {{ include "quorate.host" (dict "root" . "pod" "$(POD_NAME)") }}:7201
             - name: QUORATE_HTTP_LISTEN
               value: 0.0.0.0:7301
+            - name: QUORATE_TLS__NAMES
+              value: {{ include "quorate.names" . | quote }}
             - name: QUORATE_SEEDS
               value: {{ include "quorate.seeds" . }}
             {{- if eq .Values.access "open" }}
@@ -104,8 +109,10 @@ spec:
             {{- else }}
             - name: QUORATE_CLUSTER_SECRET_FILE
               value: /etc/quorate/cluster/secret
+            {{- if gt (int .Values.seeds) 1 }}
             - name: QUORATE_INVITATION_FILE
               value: /etc/quorate/invitation/secret
+            {{- end }}
             {{- end }}
             {{- with .Values.outside }}
             {{- if .domain }}
@@ -113,7 +120,7 @@ spec:
               value: outside=0.0.0.0:{{ .port }} advertise=$(POD_NAME).{{ .domain }}:{{ .port }}
             {{- end }}
             {{- end }}
-            {{- range $key, $value := .Values.settings }}
+            {{- range $key, $value := omit .Values.settings "tls.names" }}
             {{- /* As a string, a large number of a values file would become 1.07e+09. */}}
             - name: QUORATE_{{ $key | replace "." "__" | upper }}
               value: {{ if kindIs "string" $value }}{{ $value | quote }}{{ else }}{{ $value | toJson | quote }}{{ end }}
