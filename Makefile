@@ -7,7 +7,7 @@ NEXTEST := $(shell $(CARGO) nextest --version >/dev/null 2>&1 && echo yes)
 PROGRAMS := --package quorate-cli --package quorate-node
 COMMIT = $(shell git rev-parse --short=12 HEAD 2>/dev/null)
 
-.PHONY: demo test kafka-clients console install chaos planted soak verify fix expectations release packaging installed bench bench-kafka bench-engine \
+.PHONY: demo test kafka-clients console install chaos planted soak verify fix expectations release packaging installed from-git bench bench-kafka bench-engine \
 	build programs rocksdb libclang help
 
 help:
@@ -17,8 +17,9 @@ help:
 	@echo "make console a browser looks at all pages of the console; PICTURES names a directory for pictures of them"
 	@echo "make install quorate and quorate-node, built for speed, into cargo's directory for programs, or PREFIX/bin"
 	@echo "make release archives, Debian packages, the container image and the Helm chart, in dist/"
-	@echo "make packaging   checks what is in packaging/, with the programs of make demo; a minute; installs tools with apt"
+	@echo "make packaging   checks what is in packaging/, with the programs of make demo; some minutes; installs tools with apt"
 	@echo "make installed   installs what make release has made on fresh systems, and uses it there; root"
+	@echo "make from-git    installs the last commit with cargo install --git, and builds a program that depends on it"
 	@echo "make chaos   a cluster under all faults there are for two minutes; SEED chooses what happens when"
 	@echo "make planted builds with a bug each, planted on purpose: every one must be found; half an hour; SEED"
 	@echo "make soak    the log engine's random tests for about an hour, then a cluster under all faults for four; SOAK_CASES, SEED"
@@ -41,7 +42,7 @@ programs: rocksdb
 	$(CARGO) build --release --locked $(PROGRAMS)
 
 build: rocksdb
-	$(CARGO) build --release --locked --workspace --all-targets
+	RUSTC_WRAPPER="$${RUSTC_WRAPPER:-$(CURDIR)/scripts/rustc-for-tests.sh}" $(CARGO) build --release --locked --workspace --all-targets
 
 demo: programs
 	@scripts/demo.sh "$(BIN)"
@@ -79,11 +80,13 @@ release: rocksdb
 
 packaging: programs
 	@packaging/tools.sh "$(TARGET)/packaging"
-	@packaging/check.sh "$(BIN)" "$(TARGET)/packaging"
+	@packaging/check.sh "$(BIN)" "$(TARGET)"
 
-# Installs what `make release` has made on systems of their own, and the last commit from git. Root, debootstrap and systemd-container.
+# Installs what `make release` has made on systems of their own. Root, debootstrap and systemd-container.
 installed:
 	@packaging/system_check.sh dist "$(TARGET)/packaging"
+
+from-git: rocksdb
 	@CARGO="$(CARGO)" packaging/git_check.sh "$(TARGET)"
 
 # Nodes are killed, paused and cut off while producers and consumers run; the history is judged at the end.

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Checks what is in packaging/ with programs that are built already. Takes about a minute.
+# Checks what is in packaging/ with programs that are built already. Takes some minutes.
 #
-#   packaging/check.sh PROGRAMS_DIR TOOLS_DIR
+#   packaging/check.sh PROGRAMS_DIR TARGET_DIR
 #
-# packaging/tools.sh installs the tools.
+# packaging/tools.sh installs the tools, into TARGET_DIR/packaging.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-programs=$(realpath "$1") tools=$(realpath "$2")
+programs=$(realpath "$1") target=$(realpath "$2")
+tools=$target/packaging
 export PATH=$tools/bin:$PATH
 python=$tools/python/bin/python
 work=$(mktemp -d)
@@ -19,8 +20,22 @@ step() {
 step scripts
 shellcheck packaging/*.sh packaging/debian/*
 
-step files of the packages
-packaging/tree.sh "$programs" "$work/tree"
+step a release of these programs
+install -D --strip --target-directory "$work/programs" "$programs/quorate" "$programs/quorate-node"
+packaging/release.sh "$target" "$work/programs" "$work/dist" >/dev/null
+(cd "$work/dist" && sha256sum --check --quiet SHA256SUMS)
+
+step archive
+mkdir "$work/tree"
+tar -xzf "$work"/dist/quorate-*-linux.tar.gz --strip-components=1 -C "$work/tree"
+packaging/first_use.sh "$work/tree/bin"
+
+step packages
+lintian --allow-root --fail-on error --suppress-tags initial-upload-closes-no-bugs "$work"/dist/*.deb
+for package in "$work"/dist/*.deb; do dpkg-deb --extract "$package" "$work/packages"; done
+packaging/first_use.sh "$work/packages/usr/bin"
+
+step settings and manual pages
 "$programs/quorate-node" --config "$work/tree/etc/quorate/node.toml" config show >/dev/null
 # Each default in the comments is accepted as a setting, too.
 sed 's/^#\([a-z_]* = \)/\1/; / = ""$/d' "$work/tree/etc/quorate/node.toml" >"$work/all.toml"
@@ -42,11 +57,19 @@ packaging/monitoring/board_rules.py packaging/monitoring/grafana/quorate.json >"
 promtool check rules "$work/board.yaml" >/dev/null
 
 step chart
-"$python" packaging/helm/check.py "$programs/quorate-node"
+"$python" packaging/chart_check.py "$programs/quorate-node"
 
+if [ "$(id -u)" != 0 ] || ! unshare --net --mount --pid --fork --mount-proc ip link add containers type bridge; then
+    step "skipped: the image, compose.yaml and the pods need root, and namespaces with a bridge"
+    exit 0
+fi
+image=$(echo "$work"/dist/*-image.tar)
 step image
-packaging/image.py "$work/tree" 0.0.0 "$work/image.tar"
-packaging/image_check.sh "$work/image.tar"
+"$python" packaging/image_check.py "$image"
 
 step compose.yaml
-"$python" packaging/compose_check.py "$programs"
+"$python" packaging/compose_check.py "$image"
+
+step pods of the chart
+"$python" packaging/pods_check.py "$image" closed
+"$python" packaging/pods_check.py "$image" open

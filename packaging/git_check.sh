@@ -2,14 +2,13 @@
 # Uses the last commit as people do who have no checkout: `cargo install --git`, and a program with git dependencies that tests itself
 # against a cluster.
 #
-#   packaging/git_check.sh TARGET_DIR [node]
+#   packaging/git_check.sh TARGET_DIR
 #
-# With "node", quorate-node is installed, too. All of it is built in TARGET_DIR, where the dependencies may be compiled already.
+# All of it is built in TARGET_DIR, and without optimisation, which takes a fraction of the time.
 set -eu
 cd "$(dirname "$0")/.."
-url=file://$(pwd) commit=$(git rev-parse HEAD)
 CARGO_TARGET_DIR=$(realpath -m "$1")
-export CARGO_TARGET_DIR
+export CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
 cargo=${CARGO:-cargo}
 # Compiled once, for this checkout: scripts/build-rocksdb.sh.
 library=$(find "$PWD/.cargo/rocksdb" -name librocksdb.a 2>/dev/null | head -n 1)
@@ -19,14 +18,18 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-$cargo install --quiet --git "$url" --rev "$commit" --locked --root "$work" quorate-cli
-"$work/bin/quorate" --version
-if [ "${2:-}" = node ]; then
-    $cargo install --quiet --git "$url" --rev "$commit" --locked --root "$work" quorate-node
-    "$work/bin/quorate-node" --version
-    PATH=$work/bin:$PATH XDG_STATE_HOME=$work/state quorate local start --detach --nodes 1 --base-port 17400
-    PATH=$work/bin:$PATH XDG_STATE_HOME=$work/state quorate local stop
-fi
+# A repository of its own: cargo cannot fetch from a shallow clone.
+git init --quiet "$work/quorate"
+git archive HEAD | tar -x -C "$work/quorate"
+git -C "$work/quorate" add --all --force
+git -C "$work/quorate" -c user.name=check -c user.email=check@quorate.example commit --quiet --no-gpg-sign --message "the last commit"
+url=file://$work/quorate commit=$(git -C "$work/quorate" rev-parse HEAD)
+
+for package in quorate-cli quorate-node; do
+    (cd "$work" && $cargo install --quiet --debug --git "$url" --locked --root "$work" $package)
+done
+"$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
+packaging/first_use.sh "$work/bin"
 
 mkdir -p "$work/program/src" "$work/program/tests"
 touch "$work/program/src/lib.rs"
@@ -43,8 +46,7 @@ tokio = { version = "1", features = ["full"] }
 quorate-testing = { git = "$url", rev = "$commit" }
 
 TOML
-# The profile and the versions of this project, so that the dependencies need not be compiled again.
-sed -n '/^\[profile.release\]$/,/^$/p' Cargo.toml >>"$work/program/Cargo.toml"
+# The versions of this project, so that the dependencies need not be compiled again.
 cp Cargo.lock "$work/program/"
 cat >"$work/program/tests/cluster.rs" <<'RUST'
 #[tokio::test]
@@ -57,4 +59,5 @@ async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 RUST
-(cd "$work/program" && $cargo test --quiet --release)
+(cd "$work/program" && $cargo test --quiet)
+echo "a program with git dependencies has tested itself against a cluster"

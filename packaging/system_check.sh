@@ -23,7 +23,7 @@ machine() {
     local name=$1 place=$work/$1 network=(--private-network)
     mkdir -p "$place/new" "$place/changes" "$place/root"
     mount -t overlay -o "lowerdir=$cache,upperdir=$place/new,workdir=$place/changes" overlay "$place/root"
-    cp "$dist"/*.deb "$scripts/${name%-*}.sh" "$place/root/root/"
+    cp "$dist"/*.deb "$dist"/*-linux.tar.gz "$scripts/../first_use.sh" "$scripts/${name%-*}.sh" "$place/root/root/"
     echo "$name" >"$place/root/etc/hostname"
     cat >"$place/root/etc/systemd/system/check.service" <<UNIT
 [Service]
@@ -44,7 +44,7 @@ UNIT
 }
 
 machine alone
-echo "the packages were installed, used under systemd, and removed"
+echo "the archive has run; the packages were installed, used under systemd, and removed"
 
 mount -t tmpfs tmpfs /run
 ip link add machines type bridge
@@ -66,4 +66,4 @@ second=$!
 machine seed-3
 wait "$first"
 wait "$second"
-echo "three machines have formed a closed cluster, and were upgraded one after the other"
+echo "three machines have formed a closed cluster, were upgraded one after the other, and have replaced a lost replica"

@@ -8,7 +8,7 @@ dir=$(realpath "$1")
 export DEBIAN_FRONTEND=noninteractive
 
 missing=
-for program in shellcheck:shellcheck systemd-analyze:systemd ip:iproute2 socat:socat; do
+for program in shellcheck:shellcheck systemd-analyze:systemd ip:iproute2 socat:socat curl:curl man:man-db lintian:lintian; do
     command -v "${program%%:*}" >/dev/null || missing="$missing ${program#*:}"
 done
 python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3-venv"
@@ -33,7 +33,7 @@ if [ ! -x "$dir/bin/helm" ]; then
         exit 1
     fi
 fi
-if [ ! -x "$dir/python/bin/python" ]; then
+if [ ! -x "$dir/python/bin/kubernetes-validate" ]; then
     python3 -m venv "$dir/python"
     "$dir/python/bin/pip" install --quiet --disable-pip-version-check kubernetes-validate==1.37.0 PyYAML==6.0.3
 fi

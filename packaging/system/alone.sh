@@ -6,6 +6,10 @@ ready() { timeout 60 bash -c 'until quorate-node ready --config /etc/quorate/nod
 fails() { if "$@"; then exit 1; fi; }
 pid() { systemctl show --property MainPID --value quorate-node; }
 
+# The archive needs nothing that a fresh system lacks.
+tar -xzf quorate-*-linux.tar.gz
+./first_use.sh quorate-*-linux/bin
+
 installed
 fails systemctl is-active quorate-node
 fails systemctl is-enabled quorate-node

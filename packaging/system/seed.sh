@@ -14,7 +14,7 @@ if [ "$number" = 1 ]; then
     (umask 077 && quorate tls secret >/shared/new && mv /shared/new /shared/secret)
 fi
 # reached FILE: waits for another machine.
-reached() { timeout 60 bash -c "until [ -e /shared/$1 ]; do sleep 0.2; done"; }
+reached() { timeout 180 bash -c "until [ -e /shared/$1 ]; do sleep 0.2; done"; }
 ready() { timeout 120 bash -c "until quorate-node ready --config $config --caught-up; do sleep 0.2; done"; }
 reached secret
 install -m 600 -o quorate /shared/secret /etc/quorate/cluster.secret
@@ -30,18 +30,24 @@ if [ "$number" = 1 ]; then
     export HOME=/root QUORATE_TOKEN=anna:$password
     quorate context add prod 10.0.0.1:7101,10.0.0.2:7101,10.0.0.3:7101 --ca ca.pem
     quorate topic create orders
-    seq 1000 | quorate produce orders
+    seq --format 'order %g' 1000 | quorate produce orders --compression none
     touch /shared/restart-1
 fi
 
-# One node after the other is upgraded.
+# One node after the other is upgraded. The last one has lost a replica meanwhile.
 reached "restart-$number"
+if [ "$number" = 3 ]; then
+    systemctl stop quorate-node
+    lost=$(dirname "$(grep -rl 'order 1000' /var/lib/quorate/replicas/replica-* | head -n 1)")
+    [ "$lost" != . ] && rm -r "$lost"
+fi
 systemctl restart quorate-node
 ready
+timeout 120 bash -c "until grep -rq 'order 1000' /var/lib/quorate/replicas/replica-*; do sleep 1; done"
 touch "/shared/restart-$((number + 1))"
 reached restart-4
 if [ "$number" = 1 ]; then
-    [ "$(quorate consume orders | sort -n | uniq | wc -l)" = 1000 ]
+    [ "$(quorate consume orders | sort | uniq | wc -l)" = 1000 ]
     touch /shared/finished
 fi
 reached finished

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Renders the chart for several sets of values and checks what comes out.
 
-    packaging/helm/check.py [QUORATE_NODE]
+    packaging/chart_check.py [QUORATE_NODE]
 
 All objects must fit the schemas of several versions of Kubernetes. With the path of the program, a node must accept the environment of
 each pod. Needs `helm`, and kubernetes-validate of PyPI.
@@ -17,18 +17,18 @@ from typing import Any
 import kubernetes_validate
 import yaml
 
-CHART = Path(__file__).parent / "quorate"
+CHART = Path(__file__).parent / "helm/quorate"
 VERSIONS = ("1.34", "1.35", "1.36", "1.37")
 # Names of releases, and what is set.
 RENDERED = {
     "quorate": [],
-    "open": ["access=open"],
+    "open": ["access=open", "settings.tls\\.names=log.example.com"],
     "one": ["replicas=1", "seeds=1", "storage.className=fast"],
     "more": ["replicas=7", "rack=cellar", "settings.log\\.writer_threads=4", "settings.kafka\\.create_topics=true"],
     "outside": ["outside.domain=kafka.example.com", "outside.annotations.host=POD.kafka.example.com"],
     "monitored": ["monitor.enabled=true", "monitor.endpoint.scheme=https", "priorityClassName=high", "nodeSelector.disk=ssd"],
 }
-REFUSED = {"replicas=2": "wait for the others for ever", "acess=open": "acess", "access=closd": "access"}
+REFUSED = {"replicas=2": "wait for the others for ever", "seeds=1": "a second cluster", "acess=open": "acess", "access=closd": "access"}
 
 
 def template(release: str, values: list[str]) -> subprocess.CompletedProcess[str]:
