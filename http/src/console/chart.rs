@@ -107,6 +107,8 @@ impl Unit {
 
     /// The next round number, at which the scale ends.
     fn top(self, greatest: f64) -> f64 {
+        // The middle of the scale is not half a byte.
+        let greatest = if self == Self::Bytes { greatest.max(2.0) } else { greatest };
         let mut unit = 1.0;
         while self == Self::Bytes && greatest / unit > 1_000.0 {
             unit *= 1_024.0;
@@ -163,7 +165,7 @@ mod tests {
         let counts = [0.0, 0.3, 1.0, 1.1, 4.5, 99.0, 1_234.0].map(|greatest| Unit::Count.top(greatest));
         assert_eq!(counts, [1.0, 1.0, 1.0, 2.0, 6.0, 100.0, 2_000.0]);
         let sizes = [0.0, 900.0, 1_001.0, 3_000.0, 1e6, 2e6].map(|greatest| size(Unit::Bytes.top(greatest) as u64));
-        assert_eq!(sizes, ["1 B", "1000 B", "1.0 KiB", "4.0 KiB", "1000 KiB", "2.0 MiB"]);
+        assert_eq!(sizes, ["2 B", "1000 B", "1.0 KiB", "4.0 KiB", "1000 KiB", "2.0 MiB"]);
     }
 
     #[test]

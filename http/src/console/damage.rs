@@ -121,7 +121,7 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
                             tr #(format!("replica-{}", replica.id)) {
                                 th scope="row" {
                                     a href=(format!("{}/partitions", topics::address(&topic.name))) { (text(&topic.name.to_string())) }
-                                    " " (partition.index)
+                                    "\u{a0}" (partition.index)
                                 }
                                 td { (shown::node(replica.node)) }
                                 td { (state.show()) }

@@ -41,7 +41,7 @@ function glimpse(text, base64) {
 }
 
 function size(record) {
-  const bytes = record.value_base64 === undefined ? new Blob([record.value ?? '']).size : Math.floor(record.value_base64.length * 3 / 4);
+  const bytes = record.value_base64 === undefined ? new Blob([record.value ?? '']).size : Math.floor(record.value_base64.replace(/=+$/, '').length * 3 / 4);
   if (bytes < 1024) return `${bytes} B`;
   return bytes < 1024 * 1024 ? `${(bytes / 1024).toFixed(1)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
@@ -80,6 +80,9 @@ class Follower {
     address.protocol = address.protocol === 'https:' ? 'wss:' : 'ws:';
     address.search = '?follow&from=last';
     this.socket = new WebSocket(address);
+    this.socket.onopen = () => {
+      if (this.note) this.note = ' The connection was interrupted: what came meanwhile is not shown.';
+    };
     this.socket.onmessage = ({ data }) => {
       if (data.startsWith('{"problem"')) {
         this.problem = JSON.parse(data).problem;
@@ -105,13 +108,13 @@ class Follower {
     };
   }
 
-  draw() {
+  draw(state = 'Following') {
     const rows = this.waiting.map((record) => row(JSON.parse(record)));
     this.waiting = [];
     table.prepend(...rows.reverse());
     while (table.rows.length > ROWS_MAX) table.lastElementChild.remove();
     const leftOut = this.leftOut > 0 ? `, ${number(this.leftOut)} of them left out: they come too fast to be read` : '';
-    const said = `Following: ${number(this.seen)} new records${leftOut}.${this.note}`;
+    const said = `${state}: ${number(this.seen)} new ${this.seen === 1 ? 'record' : 'records'}${leftOut}.${this.note}`;
     if (progress.textContent !== said) progress.textContent = said;
   }
 
@@ -120,19 +123,24 @@ class Follower {
     clearTimeout(this.again);
     this.socket.onclose = null;
     this.socket.close();
-    this.draw();
+    this.note = '';
+    this.draw('Stopped following');
     this.button.textContent = this.words;
   }
 }
 
-const stopped = new AbortController();
+let stopped = null;
 
 /** Asks for page after page of a search until enough is found, nothing is left, or somebody stops it. Then nothing is read any more. */
 async function goOn(link) {
+  stopped = new AbortController();
+  const hasFocus = document.activeElement === link;
   const stop = element('button', 'quiet', 'Stop');
   stop.addEventListener('click', () => stopped.abort());
   link.hidden = true;
-  link.after(stop);
+  // Above the table, so that it does not move away while records are found.
+  progress.after(stop);
+  if (hasFocus) stop.focus();
   try {
     for (let goes = true; goes;) {
       const answer = await fetch(link.href, { signal: stopped.signal });
@@ -146,11 +154,14 @@ async function goOn(link) {
       else link.remove();
       goes = next !== null && next.hasAttribute('data-goes-on') && table.rows.length < FOUND_MAX;
     }
+    link.removeAttribute('data-goes-on');
   } catch {
-    // Stopped, or the node is gone: the link goes on from here.
+    // The link goes on from here.
+    progress.append(stopped.signal.aborted ? ' Stopped.' : ' Interrupted: the node is busy or gives no answer.');
   }
-  stop.remove();
   link.hidden = false;
+  if (document.activeElement === stop) link.focus({ preventScroll: true });
+  stop.remove();
 }
 
 const button = document.getElementById('follow');
@@ -159,10 +170,17 @@ if (button && table) {
   button.hidden = false;
   button.addEventListener('click', () => {
     // The table is for one of both.
-    stopped.abort();
+    stopped?.abort();
+    document.querySelector('#found nav').hidden = true;
     if (follower) follower.stop();
     follower = follower ? null : new Follower(button);
   });
 }
 const more = document.getElementById('more');
 if (more?.hasAttribute('data-goes-on')) goOn(more);
+// A search that was stopped keeps what it has found.
+more?.addEventListener('click', (event) => {
+  if (!more.hasAttribute('data-goes-on')) return;
+  event.preventDefault();
+  goOn(more);
+});

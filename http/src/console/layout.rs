@@ -103,6 +103,7 @@ fn frame(asker: &Asker, section: Section, title: &str, content: Markup) -> Marku
                     }
                 }
                 p #stale .stale role="status" hidden {}
+                p #paused .paused hidden { "Updates are paused in the part with the focus or selection." }
                 main id="content" { h1 { (text(title)) } (content) }
             }
         }
@@ -128,7 +129,8 @@ fn answer(status: StatusCode, page: Markup) -> Response {
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::REFERRER_POLICY, "no-referrer"),
+        // With `no-referrer`, browsers send forms with `Origin: null`, and the guard refuses them.
+        (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "no-store"),
     ];
     (status, headers, page.into_string()).into_response()

@@ -4,7 +4,8 @@
 const PAUSE_MS = 2000;
 const TIMEOUT_MS = 10000;
 const stale = document.getElementById('stale');
-let since = null;
+const paused = document.getElementById('paused');
+let shownAt = new Date();
 
 const utc = (date) => date.toISOString().replace('T', ' ').replace('Z', ' UTC');
 
@@ -70,9 +71,11 @@ async function refresh() {
   if (answer.redirected || answer.status === 401) return location.reload();
   if (!answer.ok) throw new Error(answer.statusText, { cause: answer.status });
   const fresh = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  paused.hidden = true;
   for (const region of document.querySelectorAll('[data-live]')) {
     const next = fresh.getElementById(region.id);
-    if (next && !isInUse(region)) update(region, next);
+    if (isInUse(region)) paused.hidden = false;
+    else if (next) update(region, next);
   }
   return localize();
 }
@@ -83,14 +86,14 @@ async function run() {
     if (document.hidden) await new Promise((resolve) => { document.addEventListener('visibilitychange', resolve, { once: true }); });
     try {
       await refresh();
-      since = null;
+      shownAt = new Date();
+      stale.hidden = true;
     } catch ({ cause }) {
-      since ??= new Date();
       // What is deleted, or may no longer be seen, is refused.
       const why = cause < 500 ? `The node refuses this page now (${cause}).` : 'The node gives no answer.';
-      stale.textContent = `${why} What you see is from ${utc(since)}.`;
+      stale.textContent = `${why} What you see is from ${utc(shownAt)}.`;
+      stale.hidden = false;
     }
-    stale.hidden = since === null;
   }
 }
 

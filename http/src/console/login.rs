@@ -89,7 +89,7 @@ fn with_cookie(mut page: Response, cookie: HeaderValue) -> Response {
 fn own_page(to: &str) -> &str {
     let rest = to.strip_prefix(CONSOLE).filter(|rest| rest.is_empty() || rest.starts_with(['/', '?']));
     let is_plain = to.bytes().all(|byte| byte.is_ascii_graphic());
-    if rest.is_some() && is_plain { to } else { CONSOLE }
+    if rest.is_some_and(|rest| !rest.starts_with("/login")) && is_plain { to } else { CONSOLE }
 }
 
 /// A login that leads to the page that is asked for now.
@@ -137,6 +137,7 @@ mod tests {
             "//evil.example",
             "https://evil.example",
             "/consoles",
+            "/console/login?to=%2Fconsole",
             "/console.evil",
             "/console/\r\nX: y",
             "/console/ü",

@@ -18,6 +18,7 @@ use super::{
     seen::{Seen, see},
     shown::{self, count, size},
     text::text,
+    topics::ReplicaHealth,
 };
 use crate::{Shared, asker::Asker, problem::Problem};
 
@@ -60,7 +61,7 @@ fn reported(conditions: &[Condition]) -> Markup {
             ul {
                 @for condition in conditions {
                     li {
-                        span.state.warn[condition.unhealthy].off[!condition.unhealthy] { (shown::node(condition.node)) } " "
+                        span.state.warn[condition.unhealthy].off[!condition.unhealthy] { (shown::node(condition.node)) } ": "
                         (text(&condition.message))
                     }
                 }
@@ -87,7 +88,7 @@ pub(super) fn table(info: &ClusterInfo, topics: &[TopicInfo], acts: bool) -> Mar
                         @if has_racks { th scope="col" { "Rack" } }
                         th scope="col" { "Metadata" }
                         th scope="col" { "Address" }
-                        @if acts { th scope="col" {} }
+                        @if acts { th.n scope="col" { "Actions" } }
                     }
                 }
                 tbody {
@@ -219,12 +220,15 @@ async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Respo
     Ok(layout::go_to("/console/nodes"))
 }
 
-/// The partitions with a replica on this node of which too few others are up.
+/// The partitions with a replica on this node of which too few others run.
 fn without_majority(info: &ClusterInfo, topics: &[TopicInfo], id: NodeId) -> u64 {
     let is_up = |of: NodeId| of != id && info.nodes.iter().any(|node| node.id == of && node.state == NodeState::Up);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let lost = partitions.filter(|partition| {
-        let up = partition.replicas.iter().filter(|replica| is_up(replica.node)).count();
+        let on_up_nodes = partition.replicas.iter().filter(|replica| is_up(replica.node));
+        let up = on_up_nodes
+            .filter(|replica| !matches!(ReplicaHealth::of(partition, replica), ReplicaHealth::Failed(_)))
+            .count();
         partition.replicas.iter().any(|replica| replica.node == id) && up * 2 <= partition.replicas.len()
     });
     lost.count() as u64

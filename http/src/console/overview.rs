@@ -34,6 +34,7 @@ async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
     let Seen { rights, info, topics, conditions } = see(shared, asker).await?;
+    let nodes = nodes::table(&info, &topics, false);
     let topics: Vec<TopicInfo> = topics.into_iter().filter(|topic| !topic.name.is_system()).collect();
     let (since, rates) = shared.watch.lately(|lately| {
         let rates = match rights.may_monitor() {
@@ -44,14 +45,15 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
     });
     let behind = groups::furthest(shared, asker, GROUPS).await;
     Ok(html! {
+        // A part of its own: the focus on a link below must not hold back bad news.
+        div #health data-live { (verdict(&info, conditions, &since)) }
         div #overview data-live {
-            (verdict(&info, conditions, &since))
             div.columns { (charts(&rates)) }
-            (figures(&topics))
+            (figures(&info, &topics))
             (behind)
             section {
                 h2 { a href="/console/nodes" { "Nodes" } }
-                (nodes::table(&info, &topics, false))
+                (nodes)
             }
         }
         @if asker.login.is_none() && rights.is_admin() {
@@ -75,7 +77,8 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
                 ul {
                     @for (at, trouble) in health.troubles.iter().enumerate() {
                         li {
-                            h3 { (text(&trouble.what)) }
+                            // What a node reports is a whole paragraph, with its own remedy.
+                            @if trouble.remedy.is_some() { h3 { (text(&trouble.what)) } } @else { p { (text(&trouble.what)) } }
                             @if let Some(Some(ms)) = since.get(at) { p.muted { "Seen since " (when(*ms)) } }
                             @if let Some(meanwhile) = &trouble.meanwhile { p { "By itself: " (text(meanwhile)) "." } }
                             @if let Some(remedy) = &trouble.remedy {
@@ -84,6 +87,9 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
                         }
                     }
                 }
+            }
+            @if info.leaderless_partition_count > 0 || info.nodes.iter().any(|node| node.failed_replica_count > 0) {
+                p { a href="/console/damage" { "Which partitions, and why" } }
             }
             @for note in health.notes() { p.muted { (text(&note)) } }
         }
@@ -100,16 +106,21 @@ fn charts(rates: &[Option<Rate>]) -> Markup {
     }
 }
 
-fn figures(topics: &[TopicInfo]) -> Markup {
+fn figures(info: &ClusterInfo, topics: &[TopicInfo]) -> Markup {
     let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    // The verdict counts them, too.
+    let partitions_name = match u64::from(info.partition_count).saturating_sub(partitions as u64) {
+        0 => "partitions".to_owned(),
+        own => format!("partitions, plus {} internal", number(own)),
+    };
     let (records, bytes) = topics.iter().map(super::topics::held).fold((0, 0), |all, of| (all.0 + of.0, all.1 + of.1));
     html! {
         dl.figures {
             @for (name, figure) in [
                 ("topics", number(topics.len() as u64)),
-                ("partitions", number(partitions as u64)),
+                (partitions_name.as_str(), number(partitions as u64)),
                 ("records", number(records)),
-                ("of records, each replica", size(bytes)),
+                ("before replication", size(bytes)),
             ] { div { dt { (name) } dd { (figure) } } }
         }
     }

@@ -1,6 +1,6 @@
 //! The cluster as the user may see it.
 
-use quorate::{ClusterInfo, Condition, PartitionInfo, ReplicaRole, TopicInfo};
+use quorate::{ClusterInfo, Condition, NodeState, PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
 
 use super::rights::Rights;
 use crate::{Shared, asker::Asker, problem::Problem};
@@ -21,11 +21,29 @@ pub(super) struct Seen {
 pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Seen, Problem> {
     let rights = Rights::of(asker).await?;
     if rights.may_monitor() {
-        let sight = shared.host.look().await.map_err(Problem::not_ready)?;
+        let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
+        drop_leaders_without_majority(&mut sight.info, &mut sight.topics);
         return Ok(Seen { rights, info: sight.info, topics: sight.topics, conditions: sight.conditions });
     }
-    let (info, topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+    let (mut info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+    drop_leaders_without_majority(&mut info, &mut topics);
     Ok(Seen { rights, info, topics, conditions: Vec::new() })
+}
+
+/// A leader that has lost its majority keeps its role, but commits nothing. Pages count its partition as one without a leader.
+pub(super) fn drop_leaders_without_majority(info: &mut ClusterInfo, topics: &mut [TopicInfo]) {
+    let down: Vec<_> = info.nodes.iter().filter(|node| node.state == NodeState::Down).map(|node| node.id).collect();
+    let runs = |replica: &&ReplicaInfo| replica.role != ReplicaRole::Failed && !down.contains(&replica.node);
+    for topic in topics {
+        for partition in &mut topic.partitions {
+            // A replica that a move is adding does not vote yet.
+            let voter_count = partition.replicas.len().min(topic.config.replication_factor as usize);
+            if partition.leader.is_some() && partition.replicas.iter().filter(runs).count() * 2 <= voter_count {
+                partition.leader = None;
+                info.leaderless_partition_count += 1;
+            }
+        }
+    }
 }
 
 /// Whether a leader tells where the partition ends. For a moment after a change of leaders, nobody does.

@@ -3,6 +3,9 @@
 use maud::{Markup, html};
 use quorate_cluster_config::is_control;
 
+/// So many signs of a text get a frame. Each frame is an element, and a value may consist of 262,144 control characters.
+const FRAMED_MAX: usize = 4_096;
+
 /// A text with its control characters drawn as signs, such as `␀` and `U+202E`. Those in `kept` stay as they are.
 ///
 /// Its direction does not change that of its surroundings. Nothing in it becomes a link.
@@ -13,9 +16,12 @@ pub(super) fn signs(text: &str, kept: &str) -> Markup {
 /// The same for a part of a text, inside of a `bdi`.
 pub(super) fn drawn(text: &str, kept: &str) -> Markup {
     html! {
-        @for part in text.split_inclusive(|character: char| is_drawn(character, kept)) {
+        @for (at, part) in text.split_inclusive(|character: char| is_drawn(character, kept)).enumerate() {
             @match part.chars().next_back().filter(|&last| is_drawn(last, kept)) {
-                Some(last) => { (&part[..part.len() - last.len_utf8()]) span.sign { (sign(last)) } },
+                Some(last) => {
+                    (&part[..part.len() - last.len_utf8()])
+                    @if at < FRAMED_MAX { span.sign { (sign(last)) } } @else { (sign(last)) }
+                },
                 None => (part),
             }
         }

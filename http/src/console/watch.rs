@@ -14,7 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use quorate::{ClusterInfo, Condition, MoveInfo, NodeId, PartitionId, Problem};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
-use super::{rates::Rates, shown::now_ms, since::Since};
+use super::{rates::Rates, seen::drop_leaders_without_majority, shown::now_ms, since::Since};
 use crate::host::{Host, Sight};
 
 /// How often to look while somebody reads pages.
@@ -126,9 +126,10 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
         let (looked, seen) = (Instant::now(), host.look().await);
         let Some(watch) = watch.upgrade() else { return };
         match seen {
-            Ok(Sight { info, topics, conditions, moves }) => {
+            Ok(Sight { mut info, mut topics, conditions, moves }) => {
                 let (mut lately, now_ms) = (watch.lately.write(), now_ms());
                 lately.rates.take(looked, &topics);
+                drop_leaders_without_majority(&mut info, &mut topics);
                 lately.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
                 lately.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }

@@ -67,6 +67,7 @@ async fn all_pages_are_there_and_nothing_in_them_can_run() {
         assert_eq!(page.status, StatusCode::OK, "{path}: {}", page.text());
         let policy = page.header("content-security-policy");
         assert!(policy.contains("default-src 'none'") && !policy.contains("unsafe"), "{path}: {policy}");
+        assert_eq!(page.header("referrer-policy"), "same-origin", "with less, browsers hide the origin of forms");
         let text = page.text();
         assert!(!text.contains(" style=") && !text.contains("<style") && !text.contains(" onclick="), "{path}");
         assert_eq!(

@@ -107,9 +107,15 @@ impl From<Condition> for ConditionView {
 
 impl Trouble {
     fn new(info: &ClusterInfo, problem: &Problem) -> Self {
+        let all_have_leaders = info.leaderless_partition_count == 0;
         let (meanwhile, remedy, command) = match problem {
             Problem::NoMetadataLeader => (
-                "records are written and read all the same, but no topic and no node can be changed".to_owned(),
+                match all_have_leaders {
+                    true => {
+                        "records are written and read all the same, but no topic and no node can be changed".to_owned()
+                    }
+                    false => "partitions with a leader go on, but no topic and no node can be changed".to_owned(),
+                },
                 "start the nodes that are down: the metadata need a majority of their voters",
                 "quorate node list".to_owned(),
             ),
@@ -121,7 +127,12 @@ impl Trouble {
                         "quorate cluster tasks --watch".to_owned(),
                     ),
                     Some(Departure::Serving) | None => (
-                        "the other nodes lead its partitions; once it runs, it catches up by itself".to_owned(),
+                        match all_have_leaders {
+                            true => {
+                                "the other nodes lead its partitions; once it runs, it catches up by itself".to_owned()
+                            }
+                            false => "partitions with a majority elsewhere go on; the others wait for it".to_owned(),
+                        },
                         "start it again; only if it is gone for good, give it up",
                         format!("quorate node remove {node} --dead"),
                     ),
@@ -133,7 +144,12 @@ impl Trouble {
                 "quorate topic recover TOPIC".to_owned(),
             ),
             Problem::UnderReplicated { .. } => (
-                "they take records; replicas that are up catch up by themselves".to_owned(),
+                match all_have_leaders {
+                    true => "they take records; replicas that are up catch up by themselves".to_owned(),
+                    false => {
+                        "those with a majority take records; replicas that are up catch up by themselves".to_owned()
+                    }
+                },
                 "wait, or start the nodes that are down",
                 "quorate cluster tasks --watch".to_owned(),
             ),

@@ -79,7 +79,7 @@ async fn content(asker: &Asker, group: &str, fields: &Fields) -> Result<(Name, M
                 (part.links(|from| format!("{}?from={from}", address(&name))))
             }
         }
-        @if may_manage { (actions(&group)) }
+        @if may_manage { div #actions data-live { (actions(&group)) } }
     };
     Ok((name, content))
 }
@@ -111,7 +111,7 @@ fn members(group: &GroupInfo) -> Markup {
             h2 { "Members" }
             @if group.members.is_empty() { p.note { "The group has no members now. Its offsets stay." } }
             @else {
-                div.scroll {
+                div.scroll tabindex="0" {
                     table {
                         caption { "Members" }
                         thead {
@@ -146,7 +146,7 @@ fn members(group: &GroupInfo) -> Markup {
 
 fn partitions(rows: &[Row<'_>], names: &BTreeMap<TopicId, TopicName>) -> Markup {
     html! {
-        div.scroll {
+        div.scroll tabindex="0" {
             table {
                 caption { "Partitions" }
                 thead {

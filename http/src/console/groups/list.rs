@@ -105,7 +105,7 @@ async fn topic_content(shared: &Shared, asker: &Asker, topic: &str) -> Result<(T
 
 fn table(rows: &[Group]) -> Markup {
     html! {
-        div.scroll {
+        div.scroll tabindex="0" {
             table {
                 caption { "Consumer groups" }
                 thead {

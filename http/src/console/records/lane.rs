@@ -7,6 +7,9 @@ use std::{collections::VecDeque, ops::Range};
 
 use super::row::Row;
 
+/// In a cursor, the place of a partition that has not told its end yet. The next page asks it again.
+pub(super) const END_UNKNOWN: u64 = u64::MAX;
+
 /// Which way the records are walked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walk {
@@ -28,6 +31,8 @@ pub(super) struct Lane {
     reached_ms: Option<i64>,
     /// Why the partition cannot be read now.
     pub(super) trouble: Option<String>,
+    /// Whether the partition has told where it ends. If not, it may hold any number of records.
+    has_end: bool,
     /// How many records to look at next.
     pub(super) step: u64,
 }
@@ -46,7 +51,12 @@ pub(super) enum Next {
 
 impl Lane {
     pub(super) fn new(partition: u32, left: Range<u64>, step: u64) -> Self {
-        Self { partition, left, rows: VecDeque::new(), reached_ms: None, trouble: None, step }
+        Self { partition, left, rows: VecDeque::new(), reached_ms: None, trouble: None, has_end: true, step }
+    }
+
+    /// A partition that does not tell where it ends.
+    pub(super) fn silent(partition: u32, from: u64, why: String) -> Self {
+        Self { trouble: Some(why), has_end: false, ..Self::new(partition, from..from, 0) }
     }
 
     /// The offsets to look at next.
@@ -135,13 +145,17 @@ pub(super) fn next_found(lanes: &mut [Lane], walk: Walk) -> Option<Row> {
 ///
 /// On the way to the newest records, a partition that has ended may go on later.
 pub(super) fn places(lanes: &[Lane], walk: Walk) -> Vec<(u32, u64)> {
-    let is_left = |lane: &&Lane| !lane.rows.is_empty() || !lane.is_looked_at();
+    let is_left = |lane: &&Lane| !lane.rows.is_empty() || !lane.is_looked_at() || !lane.has_end;
     if !lanes.iter().any(|lane| is_left(&lane)) {
         return Vec::new();
     }
     let mut lanes: Vec<&Lane> = lanes.iter().filter(|lane| walk == Walk::Forth || is_left(lane)).collect();
     lanes.sort_by_key(|lane| lane.reached_ms.is_some());
-    lanes.into_iter().map(|lane| lane.place(walk)).collect()
+    let place = |lane: &Lane| match walk {
+        Walk::Back if !lane.has_end => (lane.partition, END_UNKNOWN),
+        _ => lane.place(walk),
+    };
+    lanes.into_iter().map(place).collect()
 }
 
 #[cfg(test)]

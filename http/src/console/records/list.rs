@@ -135,8 +135,12 @@ fn said(search: &Search, walk: Walk, found: &Found, is_first_page: bool) -> Mark
     let Cursor { looked, found: found_until_now, .. } = found.until;
     html! {
         @match (search, walk) {
-            (Search::Key(_) | Search::Text(_), Walk::Back) if found.left == 0 => {
+            (Search::Key(_) | Search::Text(_), Walk::Back) if found.left == 0 && found.troubles.is_empty() => {
                 (count(looked, "record")) " looked at, that is all, and " strong { (number(found_until_now)) " found" } "."
+            },
+            (Search::Key(_) | Search::Text(_), Walk::Back) if !found.troubles.is_empty() => {
+                (count(looked, "record")) " looked at, " strong { (number(found_until_now)) " found" } " until now. "
+                (count(found.troubles.len() as u64, "partition")) " could not be searched."
             },
             (Search::Key(_) | Search::Text(_), Walk::Back) => {
                 (number(looked)) " of " (count(looked + found.left, "record")) " looked at, "

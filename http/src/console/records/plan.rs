@@ -7,7 +7,7 @@ use quorate::{Client, Error, OffsetQuery, PartitionIndex, PartitionInfo, Replica
 
 use super::{
     cursor::Cursor,
-    lane::{Lane, Walk},
+    lane::{END_UNKNOWN, Lane, Walk},
     line::Search,
     scan::PAGE,
     wanted::Wanted,
@@ -60,7 +60,16 @@ impl Plan {
         let (walk, lanes, before) = match (begin, search) {
             (Begin::Older(cursor), _) => {
                 let before = |&(partition, offset)| Some(lane(partition, start(topic, partition)?..offset));
-                (Walk::Back, cursor.places.iter().filter_map(before).collect(), cursor)
+                let (silent, placed): (Vec<_>, Vec<_>) =
+                    cursor.places.iter().copied().partition(|place| place.1 == END_UNKNOWN);
+                let starts: Offsets = silent
+                    .iter()
+                    .filter_map(|&(partition, _)| Some((partition, Ok(start(topic, partition)?))))
+                    .collect();
+                let ends = ends(starts.iter().map(|(partition, _)| *partition).collect()).await;
+                let mut lanes = between(topic, starts, ends);
+                lanes.extend(placed.iter().filter_map(before));
+                (Walk::Back, lanes, cursor)
             }
             (Begin::Newer(cursor), _) => {
                 let starts = cursor.places.iter().map(|&(partition, offset)| (partition, Ok(offset))).collect();
@@ -112,12 +121,8 @@ fn between(topic: &TopicInfo, starts: Offsets, ends: Offsets) -> Vec<Lane> {
     let both = starts.into_iter().zip(ends);
     both.map(|((partition, from), (_, end))| match (from, end) {
         (Ok(from), Ok(end)) => lane(partition, from..end),
-        (Err(why), _) | (_, Err(why)) => {
-            let info = topic.partitions.get(partition as usize);
-            let mut lane = lane(partition, info.map_or(0..0, |info| first_offset(info)..info.high_watermark));
-            lane.trouble = Some(why);
-            lane
-        }
+        (Ok(from), Err(why)) => Lane::silent(partition, from, why),
+        (Err(why), _) => Lane::silent(partition, start(topic, partition).unwrap_or(0), why),
     })
     .collect()
 }

@@ -134,7 +134,10 @@ fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
                 h2 { "Value" }
                 span.muted { (size(value.len() as u64)) }
                 div.row {
-                    button.quiet type="button" hidden data-copy=(paths::value(topic, partition, offset)) { "Copy" }
+                    // The clipboard holds text: other bytes would be changed.
+                    @if str::from_utf8(value).is_ok() {
+                        button.quiet type="button" hidden data-copy=(paths::value(topic, partition, offset)) { "Copy" }
+                    }
                     a.button.quiet href=(paths::value(topic, partition, offset)) download { "Download" }
                 }
             }

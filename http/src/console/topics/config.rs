@@ -85,9 +85,13 @@ fn written(config: &TopicConfig) -> Map<String, Value> {
     }
 }
 
-/// How long records are kept, in short.
+/// How long records are kept, in short. 36 hours are not rounded to a day.
 pub(super) fn kept(config: &TopicConfig) -> String {
-    config.retention_time.map_or_else(|| "ever".to_owned(), lasting)
+    let Some(time) = config.retention_time else { return "ever".to_owned() };
+    match time.as_secs() / 3_600 {
+        hours if hours > 24 && !hours.is_multiple_of(24) => format!("{} {} h", lasting(time), hours % 24),
+        _ => lasting(time),
+    }
 }
 
 #[cfg(test)]
@@ -114,7 +118,7 @@ mod tests {
         assert_eq!(config, expected);
         let inputs = inputs(&Fields::default(), &config).into_string();
         assert!(inputs.contains("value=\"12\"") && inputs.contains("value=\"unlimited\""), "{inputs}");
-        assert_eq!((kept(&config), kept(&TopicConfig::default())), ("1 day".to_owned(), "7 days".to_owned()));
+        assert_eq!((kept(&config), kept(&TopicConfig::default())), ("1 day 12 h".to_owned(), "7 days".to_owned()));
     }
 
     #[test]

@@ -59,12 +59,12 @@ fn table(topic: &TopicInfo, partitions: &[PartitionInfo], may_trim: bool) -> Mar
                 thead {
                     tr {
                         th scope="col" { "Partition" }
+                        th scope="col" { "Replicas on nodes" }
                         th scope="col" { "Leader" }
                         th.n scope="col" { "Start" }
                         th.n scope="col" { "End" }
                         th.n scope="col" { "Size" }
-                        th scope="col" { "Replicas on nodes" }
-                        @if may_trim { th scope="col" {} }
+                        @if may_trim { th.n scope="col" { "Actions" } }
                     }
                 }
                 tbody {
@@ -72,6 +72,7 @@ fn table(topic: &TopicInfo, partitions: &[PartitionInfo], may_trim: bool) -> Mar
                         @let largest = largest(partition);
                         tr #(format!("partition-{}", partition.index)) {
                             th scope="row" { (partition.index) }
+                            td.replicas { (replicas(partition)) }
                             td {
                                 @match partition.leader {
                                     Some(node) => (shown::node(node)),
@@ -81,7 +82,6 @@ fn table(topic: &TopicInfo, partitions: &[PartitionInfo], may_trim: bool) -> Mar
                             td.n { (largest.map_or_else(|| "–".to_owned(), |replica| number(replica.log_start_offset))) }
                             td.n { (number(end(partition))) }
                             td.n { (size(largest.map_or(0, |replica| replica.log_bytes))) }
-                            td.replicas { (replicas(partition)) }
                             @if may_trim {
                                 td.actions {
                                     a href=(format!("{}/partitions/{}/trim", address(&topic.name), partition.index)) { "Trim…" }

@@ -52,7 +52,7 @@ impl<'a> ReplicaHealth<'a> {
     /// In short, where many replicas stand beside each other: the node, and words only if all is not well.
     pub(in crate::console) fn show_on(self, node: NodeId) -> Markup {
         let (sign, words) = self.words();
-        html! { span class=(sign) title=(words) { (node) @if self != Self::InSync { " " (words) } } " " }
+        html! { span class=(sign) title=(words) { @if self == Self::InSync { (node) } @else { "node " (node) " " (words) } } " " }
     }
 }
 
