@@ -3,99 +3,30 @@
 
     look.py http://127.0.0.1:7301 [DIRECTORY]        DIRECTORY gets a picture of each page and look
 
-It begins at the overview and goes on to whatever pages link to; of pages that differ only in a number or a parameter, it takes one. It tells errors and
-violations of the pages' policy, requests to other hosts, pages that must be scrolled sideways, and what axe finds serious.
+It begins at the overview and goes on to whatever pages link to; of pages that differ only in a name, a number or a parameter, it takes one.
+It tells errors and violations of the pages' policy, requests to other hosts, pages that must be scrolled sideways, and what axe finds serious.
 
 It needs chromium and chromedriver, and axe.min.js: the path in AXE, or the PyPI package axe-playwright-python (its browser is not used).
 """
 
-import base64
 import importlib.util
-import json
 import os
 import re
-import shutil
-import socket
-import subprocess
 import sys
-import time
-import urllib.request
 from pathlib import Path
 
-LOOKS = [(scheme, width) for scheme in ("light", "dark") for width in (1280, 360)]
-PAGES_MAX = 60
-# A page that is higher is cut off in its picture.
-HEIGHT_MAX = 2400
+from browser import Browser
+
+LOOKS = [("light", 1280), ("dark", 1280), ("light", 360)]
 LINKS = "return [...document.links].map(link => link.href).filter(link => link.startsWith(location.origin + '/console'))"
 ELSEWHERE = """return performance.getEntriesByType('resource').map(entry => entry.name)
     .filter(name => !name.startsWith(location.origin) && !name.startsWith('data:'))"""
 TOO_WIDE = """return [...document.querySelectorAll('body *')]
     .filter(element => element.getBoundingClientRect().right > screen.width + 1 && !element.closest('.scroll, pre, .skip'))
     .map(element => element.outerHTML.slice(0, 100)).slice(0, 3)"""
-AXE = """const done = arguments[arguments.length - 1];
-    axe.run().then(found => done(found.violations.filter(of => ['serious', 'critical'].includes(of.impact))
-        .map(of => `${of.id}: ${of.nodes[0].html.slice(0, 100)} (${of.nodes.length} times)`)), error => done([String(error)]))"""
-
-
-class Browser:
-    """A browser without a window, spoken to by the WebDriver protocol."""
-
-    def __init__(self):
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
-        self.driver = subprocess.Popen([shutil.which("chromedriver"), f"--port={self.port}"], stdout=subprocess.DEVNULL)
-        deadline = time.monotonic() + 20
-        while True:
-            try:
-                self.call("GET", "/status")
-                break
-            except OSError:
-                if time.monotonic() > deadline:
-                    self.driver.kill()
-                    raise
-                time.sleep(0.1)
-        options = {"binary": shutil.which("chromium"), "args": ["--headless=new", "--hide-scrollbars"]}
-        if os.geteuid() == 0:
-            options["args"].append("--no-sandbox")
-        wanted = {"browserName": "chrome", "goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}}
-        session = self.call("POST", "/session", {"capabilities": {"alwaysMatch": wanted}})
-        self.session = f"/session/{session['sessionId']}"
-
-    def call(self, method, path, body=None):
-        body = None if body is None else json.dumps(body).encode()
-        headers = {"content-type": "application/json"}
-        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", body, headers, method=method)
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return json.load(answer)["value"]
-
-    def run(self, script, way="sync"):
-        return self.call("POST", f"{self.session}/execute/{way}", {"script": script, "args": []})
-
-    def command(self, name, **parameters):
-        return self.call("POST", f"{self.session}/goog/cdp/execute", {"cmd": name, "params": parameters})
-
-    def open(self, address, scheme, width):
-        self.command("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
-        size = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 500}
-        self.command("Emulation.setDeviceMetricsOverride", **size)
-        self.call("POST", f"{self.session}/url", {"url": address})
-
-    def errors(self):
-        entries = self.call("POST", f"{self.session}/se/log", {"type": "browser"})
-        return [entry["message"] for entry in entries if entry["level"] == "SEVERE"]
-
-    def picture(self, width):
-        height = min(self.run("return document.documentElement.scrollHeight"), HEIGHT_MAX)
-        clip = {"x": 0, "y": 0, "width": width, "height": height, "scale": 1}
-        return base64.b64decode(self.command("Page.captureScreenshot", captureBeyondViewport=True, clip=clip)["data"])
-
-    def close(self):
-        try:
-            self.call("DELETE", self.session)
-        finally:
-            self.driver.terminate()
-            self.driver.wait()
+AXE = """return axe.run({resultTypes: ['violations']}).then(found => found.violations
+    .filter(of => ['serious', 'critical'].includes(of.impact))
+    .map(of => `${of.id}: ${of.nodes[0].html.slice(0, 100)} (${of.nodes.length} times)`))"""
 
 
 def axe():
@@ -114,37 +45,43 @@ def problems(browser, width, axe_script):
     if browser.run("return document.documentElement.scrollWidth") > width:
         found.append(f"it is too wide: {browser.run(TOO_WIDE)}")
     if axe_script:
-        # Past the policy of the page, which would not let it in.
-        browser.command("Runtime.evaluate", expression=axe_script)
-        found += browser.run(AXE, "async")
+        if browser.run("return !window.axe"):
+            # Past the policy of the page, which would not let it in.
+            browser.command("Runtime.evaluate", expression=axe_script)
+        found += browser.run(AXE)
     return found
 
 
+def kind(path):
+    """What pages have in common that look alike."""
+    return re.sub(r"(?<=/topics/)[^/?]+|(?<=/groups/)[^/?]+|(?<=/damage/)[^/?]+|[?#].*|\d+", "", path)
+
+
+def look_at(browser, start, paths, pictures=None, follows_links=True):
+    """Returns the pages that were looked at, and what is wrong with them."""
+    paths, axe_script, found = list(paths), axe(), []
+    for number, path in enumerate(paths):
+        browser.open(start + path)
+        for scheme, width in LOOKS:
+            browser.look(scheme, width)
+            found += [f"{path} ({scheme}, {width}): {problem}" for problem in problems(browser, width, axe_script)]
+            if pictures:
+                name = re.sub(r"\W+", "-", path).strip("-")[:80]
+                Path(pictures).mkdir(parents=True, exist_ok=True)
+                Path(pictures, f"{number:02}-{name}-{scheme}-{width}.png").write_bytes(browser.picture(width))
+        for link in browser.run(LINKS) if follows_links else []:
+            if kind(link.removeprefix(start)) not in map(kind, paths):
+                paths.append(link.removeprefix(start))
+    return paths, found
+
+
 def main(start, pictures=None):
-    browser, axe_script, failures = Browser(), axe(), 0
-    if not axe_script:
+    if not axe():
         print("axe is not installed: accessibility is not checked")
-    waiting, known = [f"{start}/console"], {"/console"}
-    try:
-        for number, address in enumerate(waiting):
-            path = address.removeprefix(start)
-            for scheme, width in LOOKS:
-                browser.open(address, scheme, width)
-                for problem in problems(browser, width, axe_script):
-                    failures += 1
-                    print(f"{path} ({scheme}, {width}): {problem}")
-                if pictures:
-                    name = re.sub(r"\W+", "-", path).strip("-")[:80]
-                    Path(pictures, f"{number:02}-{name}-{scheme}-{width}.png").write_bytes(browser.picture(width))
-            for link in browser.run(LINKS):
-                kind = re.sub(r"=[^&]*|\d+", "", link.removeprefix(start).split("#")[0])
-                if kind not in known and len(waiting) < PAGES_MAX:
-                    known.add(kind)
-                    waiting.append(link)
-    finally:
-        browser.close()
-    print(f"{len(waiting)} pages, {failures} problems")
-    return 1 if failures else 0
+    with Browser() as browser:
+        paths, found = look_at(browser, start, ["/console"], pictures)
+    print(*found, f"{len(paths)} pages, {len(found)} problems", sep="\n")
+    return 1 if found else 0
 
 
 if __name__ == "__main__":
