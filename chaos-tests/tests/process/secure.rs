@@ -61,6 +61,7 @@ async fn a_secure_cluster_serves_its_owner_by_the_same_commands_and_nobody_else(
     println!("started within {:.2?}", started.took);
     let said = String::from_utf8(started.stdout).unwrap();
     assert!(said.contains(&format!("the context local-{port} logs in as CORP_anna\n")), "{said}");
+    assert_eq!(anna.json("security status").await["between_nodes"], "sealed");
 
     anna.run("topic create orders").await;
     anna.cli.ok(&["produce", "orders"], b"one cup\n").await;
@@ -111,6 +112,7 @@ async fn an_open_cluster_is_closed_when_it_starts_again_and_another_one_stays_as
     anna.run("local stop").await;
     let closed = anna.run(&format!("{start} --secure")).await;
     println!("and was closed within {:.2?}", closed.took);
+    assert_eq!(anna.json("security status").await["between_nodes"], "sealed");
     assert_eq!(anna.json("topic list").await[0]["name"], "orders");
     let refused = bob.cli.refused(1, &["topic", "list", "--server", &format!("127.0.0.1:{first}")], b"").await;
     assert!(refused.contains("login"), "{refused}");

@@ -8,7 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixStream};
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate::{Client, ClusterRight, ErrorCode, Grant, Login, LoginName, Tls, UserInfo};
+use quorate::{Client, ClusterRight, ErrorCode, Grant, Login, LoginName, PeersState, Secret, Tls, UserInfo};
 use quorate_cluster_config::{Address, CLIENT_PORT_DEFAULT, Name};
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +22,7 @@ use crate::variables;
 
 /// The context of a cluster at the usual ports. The others have their base port behind it.
 const CONTEXT: &str = "local";
-/// Between two tries of a login that a node does not know yet.
+/// Between two tries of a login that a node does not know yet, and between two looks at the nodes.
 const NEWS_PAUSE: Duration = Duration::from_millis(50);
 /// The token of an owner who had a password already. Each start that needs it makes it anew.
 const TOKEN: &str = "local-start";
@@ -44,6 +44,22 @@ pub(crate) fn prepare(dir: &LocalDir, cluster: &LocalCluster) -> Result<Name, Fa
     Contexts::change(|contexts| check_free(contexts, &name, cluster))?;
     cluster.nodes.iter().try_for_each(|node| dir.hide(node.number))?;
     Ok(name)
+}
+
+/// Has a new cluster form closed. Otherwise others could make themselves administrators, or nodes, in its first moments.
+pub(crate) fn form_closed(dir: &LocalDir, cluster: &mut LocalCluster, name: &Name) -> Result<(), Failure> {
+    let secret = Secret::generate();
+    cluster.nodes.iter().try_for_each(|node| dir.save_cluster_secret(node.number, secret.expose()))?;
+    // If this start is interrupted, the next one gives the owner his login, also without the flag.
+    cluster.context = Some(name.clone());
+    dir.save(cluster)
+}
+
+/// Deletes the secret of a cluster that has formed. It opens nothing any more, so a failure does no harm.
+pub(crate) fn forget_secret(dir: &LocalDir, cluster: &LocalCluster) {
+    for node in &cluster.nodes {
+        drop(std::fs::remove_file(dir.cluster_secret(node.number)));
+    }
 }
 
 fn context_of(base_port: NonZeroU16) -> Result<Name, Failure> {
@@ -109,11 +125,21 @@ pub(crate) async fn close(
     })?;
     if is_asked {
         owner.require_login().await?;
-        // The nodes do that one after the other, and then take nobody else for a node.
-        owner.secure_peers().await?;
+        seal(&owner).await?;
         warn_of_others(&owner.users().await?, &who.user);
     }
     Ok(who)
+}
+
+/// Returns once the nodes take nobody else for a node. The caller sets the deadline.
+async fn seal(owner: &Client) -> Result<(), quorate::Error> {
+    loop {
+        match owner.peers().await?.state {
+            PeersState::Open => owner.secure_peers().await?,
+            PeersState::Moving => sleep(NEWS_PAUSE).await,
+            PeersState::Sealed => return Ok(()),
+        }
+    }
 }
 
 /// Lets a new node into a closed cluster.

@@ -59,6 +59,14 @@ pub(crate) fn start(
     Ok(Started { number, process, log_offset, child })
 }
 
+/// Whether this build of the node forms a cluster with a secret.
+pub(crate) fn can_form_closed(program: &Path, cluster: &LocalCluster) -> bool {
+    cluster.nodes.first().is_some_and(|node| {
+        settings_of(command(program, node, ["--seeds", &node.peer_address().to_string()]))
+            .contains("cluster_secret_file")
+    })
+}
+
 /// A failure with the last line that an exited node logged.
 pub(crate) fn exited(dir: &LocalDir, number: u16, log_offset: u64) -> Failure {
     let log_path = dir.log_path(number);
@@ -93,6 +101,10 @@ fn spawn(
     let invitation = dir.invitation(node.number);
     if invitation.exists() {
         node_command.arg("--invitation-file").arg(invitation);
+    }
+    let secret = dir.cluster_secret(node.number);
+    if secret.exists() {
+        node_command.arg("--cluster-secret-file").arg(secret);
     }
     let writers = threads.min(limits::WRITER_THREADS_DEFAULT as usize);
     let ours = [

@@ -11,7 +11,7 @@ use std::env;
 use std::fs::{self, File, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::num::NonZeroU16;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -233,8 +233,17 @@ impl LocalDir {
 
     /// Saves an invitation in a directory that only the owner can read.
     pub(crate) fn save_invitation(&self, number: u16, invitation: &str) -> Result<(), Failure> {
-        let path = self.invitation(number);
-        fs::write(&path, invitation).map_err(|error| failed("write", &path, &error))
+        save_secret(&self.invitation(number), invitation)
+    }
+
+    /// The secret with which a node forms a closed cluster. It is there only until the cluster has formed.
+    pub(crate) fn cluster_secret(&self, number: u16) -> PathBuf {
+        self.node_dir(number).join("cluster.secret")
+    }
+
+    /// Saves that secret for the owner alone.
+    pub(crate) fn save_cluster_secret(&self, number: u16, secret: &str) -> Result<(), Failure> {
+        save_secret(&self.cluster_secret(number), secret)
     }
 
     pub(crate) fn log_path(&self, number: u16) -> PathBuf {
@@ -307,6 +316,11 @@ fn user_dir() -> Option<PathBuf> {
     let variable = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))?;
     Some(state.join("quorate/local"))
+}
+
+fn save_secret(path: &Path, secret: &str) -> Result<(), Failure> {
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path);
+    file.and_then(|mut file| file.write_all(secret.as_bytes())).map_err(|error| failed("write", path, &error))
 }
 
 fn failed(verb: &str, path: &Path, error: &std::io::Error) -> Failure {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::{MetadataCommand, MetadataReply};
 use quorate_protocol::Condition;
 use quorate_raft::WallClock;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::{
     Certificates, CertificatesError, Described,
@@ -46,19 +46,13 @@ const CLIENT_CA: Followed = Followed {
 
 /// Makes the cluster's authority once all nodes understand that. Runs on the metadata leader.
 pub(crate) async fn keep_authority(member: Arc<Member>) {
+    // The first tick comes at once after that: whoever starts a cluster may wait for its authority.
+    until_allowed(&member).await;
     let mut ticks = LeaderTicks::new(AUTHORITY_INTERVAL);
     loop {
         ticks.tick(&member).await;
-        let state = member.metadata.state();
-        if state.authority().is_some() {
+        if member.metadata.state().authority().is_some() {
             return;
-        }
-        if state.allows_authority().is_err() {
-            // A new cluster may have one a moment after it has formed, and somebody may wait for it.
-            let _ = timeout(AUTHORITY_INTERVAL, until_allowed(&member)).await;
-            if member.metadata.state().allows_authority().is_err() {
-                continue;
-            }
         }
         match make_authority(member.identity.cluster, 1, member.clock.now_ms()) {
             Ok(authority) => {

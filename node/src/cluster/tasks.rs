@@ -5,7 +5,7 @@
 //! | `begin_metadata_group` | the first seed, once | begins the metadata group |
 //! | `register`, `register_key`, `keep_directory` | every node | its own row and key in the metadata; where its peers are |
 //! | `move_links` | every node | its own connections to the others: to TLS, while the cluster moves |
-//! | `close_new_cluster` | **the metadata leader only** | takes the rights of strangers in a cluster that formed with a secret, once |
+//! | `close_new_cluster` | **the metadata leader only** | raises the level and takes the rights of strangers in a cluster that formed with a secret, once |
 //! | `watch_nodes`, `ask_peers`, `compare_clocks` | every node | only what this node knows; `ask_peers` stops one that was removed |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas, as the metadata say; begins new Raft groups |
 //! | `delete_old_records` | every node | finishes old segments; as leader: log start (*trim* entry), producers (*expiry* entry) |

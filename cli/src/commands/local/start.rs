@@ -84,6 +84,12 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     let all_ports: Vec<_> = cluster.members().map(|node| node.ports()).collect();
     ports::ensure_free(&all_ports)?;
     let name = if args.secure { Some(secure::prepare(&dir, &cluster)?) } else { cluster.context.clone() };
+    if is_new
+        && let Some(name) = &name
+        && spawn::can_form_closed(&program, &cluster)
+    {
+        secure::form_closed(&dir, &mut cluster, name)?;
+    }
 
     let mut started = Vec::new();
     let formed = tokio::select! {
@@ -178,6 +184,7 @@ async fn close(
     let login = context.within("closing the cluster to others", closing).await?;
     cluster.context = Some(name.clone());
     dir.save(cluster)?;
+    secure::forget_secret(dir, cluster);
     Ok(OwnerView { context: name.to_string(), login: login.to_string() })
 }
 

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::{ChangeUsers, Identity, MetadataCommand, MetadataReply, UserChange};
 use tokio::time::Instant;
 
-use crate::cluster::{LeaderTicks, Member};
+use crate::cluster::{LeaderTicks, Member, planner::plan::raise_level};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,6 +27,10 @@ pub(crate) async fn close_new_cluster(member: Arc<Member>) {
     let change = ChangeUsers { by: Identity::Owner, change: UserChange::Close };
     while member.is_closing() {
         ticks.tick(&member).await;
+        // No client is served until the cluster is closed, so this does not wait for the planner. After a failure, the next turn tries again.
+        if let Some(command) = raise_level(&member, &member.metadata.state()) {
+            drop(member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await);
+        }
         if !member.is_closing() || member.metadata.state().check_users_understood(&change.change).is_err() {
             continue;
         }

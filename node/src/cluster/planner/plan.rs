@@ -78,9 +78,14 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
     let gone = state.nodes().filter(|row| row.leaving.is_some() && !state.carries(row.id));
     let gone = gone.filter(|row| members.committed && !members.joint && !is_member(row.id));
     let forgotten = gone.map(|row| MetadataCommand::ForgetNode { node: row.id });
-    let level = state.level_within_reach().filter(|level| understood_by_all(member, state, *level));
-    let level = level.map(|level| MetadataCommand::RaiseLevel { level });
+    let level = raise_level(member, state);
     taken_back.into_iter().chain(forgotten).chain(level).chain(own_topics::due(state, &member.live_nodes())).collect()
+}
+
+/// The command that raises the metadata level, if that is due.
+pub(crate) fn raise_level(member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
+    let level = state.level_within_reach().filter(|level| understood_by_all(member, state, *level))?;
+    Some(MetadataCommand::RaiseLevel { level })
 }
 
 /// Whether all nodes are up and report that they understand a level. Their registration is not enough: a node that is down may come
