@@ -1,6 +1,6 @@
 //! What a login is checked against: pure functions of the metadata.
 
-use quorate_cluster_config::{LoginName, ScramHash, Verifier};
+use quorate_cluster_config::{LoginName, PASSWORD, ScramHash, Verifier};
 use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::scram::decoy;
 
@@ -16,7 +16,7 @@ pub(super) fn verifier(state: &MetadataState, name: &str, hash: ScramHash) -> Ve
     found.cloned().unwrap_or_else(|| {
         // `anna` and `anna/password` are the same.
         let name = login.map_or_else(|| name.to_owned(), |login| login.to_string());
-        decoy(hash, decoy_key(state), &name)
+        decoy(hash, secret_of_nodes(state), &name)
     })
 }
 
@@ -27,13 +27,20 @@ pub(super) fn any_hash(state: &MetadataState, name: &str) -> ScramHash {
     verifier.map_or(ScramHash::Sha256, |verifier| verifier.hash)
 }
 
-/// A secret that all nodes have and keep for long: what the oldest password or token is checked with. Without any, nobody needs to
-/// be hidden.
-fn decoy_key(state: &MetadataState) -> &[u8] {
+/// A secret that all nodes have and keep for long. Strangers see what is made of it, so it should not follow from a password: they could
+/// try passwords against that without any delay.
+///
+/// It is the key of the certificate authority. Without one, it is what the oldest token is checked with, or else the oldest password.
+pub(super) fn secret_of_nodes(state: &MetadataState) -> &[u8] {
+    if let Some(authority) = state.authority().and_then(|row| row.authority.as_ref()) {
+        return &authority.key;
+    }
     let credentials =
         state.users().flat_map(|user| user.credentials.iter().map(move |credential| (credential, &user.name)));
     // Certificates have no secret.
     let credentials = credentials.filter(|(credential, _)| !credential.verifiers.is_empty());
-    let oldest = credentials.min_by_key(|(credential, user)| (credential.created_at_ms, *user, &credential.name));
+    let oldest = credentials.min_by_key(|(credential, user)| {
+        (credential.name.as_str() == PASSWORD, credential.created_at_ms, *user, &credential.name)
+    });
     oldest.and_then(|(credential, _)| credential.verifiers.first()).map_or(&[][..], |verifier| &verifier.server_key)
 }

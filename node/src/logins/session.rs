@@ -4,6 +4,7 @@ use quorate_cluster_config::{LoginName, Verifier};
 use quorate_raft::WallClock;
 use ring::digest;
 
+use super::lookup::secret_of_nodes;
 use crate::cluster::Member;
 
 /// Separate these hashes from each other, and from all others of the same texts.
@@ -12,10 +13,13 @@ const MARK: &[u8] = b"Quorate login 1";
 
 /// Bytes that only the nodes know, the same at all of them, for signing sessions. They change with the secret of the login, and there are
 /// none once it was revoked or has expired. A certificate has no secret, so it has no sessions either.
+///
+/// The verifiers alone would not do. They follow from the password and from salts that everybody is told, so each session that somebody
+/// makes up would be a guess at the password.
 pub(crate) fn session_key(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
     let state = member.metadata.state();
     let credential = state.credential(login).filter(|credential| !credential.is_expired(member.clock.now_ms()))?;
-    (!credential.verifiers.is_empty()).then(|| hash(SESSION, &credential.verifiers, &[]))
+    (!credential.verifiers.is_empty()).then(|| hash(SESSION, &credential.verifiers, secret_of_nodes(&state)))
 }
 
 /// Tells a login from a later one of the same name. It is no secret, and there is none once the login was revoked or has expired.
@@ -26,10 +30,10 @@ pub(crate) fn login_mark(member: &Member, login: &LoginName) -> Option<[u8; 32]>
     Some(hash(MARK, &credential.verifiers, certificate))
 }
 
-fn hash(label: &[u8], verifiers: &[Verifier], certificate: &[u8]) -> [u8; 32] {
+fn hash(label: &[u8], verifiers: &[Verifier], further: &[u8]) -> [u8; 32] {
     let mut hashed = digest::Context::new(&digest::SHA256);
     hashed.update(label);
-    hashed.update(certificate);
+    hashed.update(further);
     for verifier in verifiers {
         // Each has the size that its hash function gives it.
         hashed.update(&verifier.salt);
