@@ -4,7 +4,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use quorate_cluster_config::{NodeId, ProducerId, TopicId, limits};
-use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
+use quorate_metadata::{GroupAccess, MetadataState, TopicAccess, TopicRow};
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol,
     ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, FetchAnyRequest,
@@ -44,7 +44,7 @@ use super::{
     watched::{Watched, count_refusal},
 };
 use crate::{
-    access::{self, Access},
+    access::{self, Access, Need},
     cluster::{Cluster, Member},
     coordinators::{self, Connection},
     kafka,
@@ -180,17 +180,34 @@ impl ClientServer {
     /// of it are the same protocols.
     async fn connection(mut self, mut stream: Stream) -> Result<(), HandshakeError> {
         let until = Instant::now() + HANDSHAKE_TIMEOUT;
-        let mut first = first_bytes(&mut stream, until).await?;
+        let first = first_bytes(&mut stream, until).await?;
+        let mut is_certified = false;
         if is_tls(first[0]) {
             let accepting = self.cluster.certificates().client_port.accept(Begun::new(first, stream));
             let (secured, binding) = timeout_at(until, accepting).await.map_err(late)??;
             self.caller.channel = Protection::Tls { binding };
             if let Some(shown) = ClientCertificate::of(&secured) {
                 self.recognise(&shown)?;
+                is_certified = self.caller.who != Who::Anonymous;
             }
             stream = Box::new(secured);
-            first = first_bytes(&mut stream, until).await?;
         }
+        // A certificate is watched from here on. Its client may put off the first request until another one has got the same name.
+        let (cluster, access) = (self.cluster.clone(), self.access.clone());
+        let revoked = async {
+            let why = access::until_revoked(&cluster, &access).await;
+            tokio::time::sleep(LAST_ANSWERS_MAX).await;
+            strangers::CLOSED_CLIENT.count(why);
+        };
+        tokio::select! {
+            ended = self.speak(stream, first, until) => ended,
+            () = revoked, if is_certified => Ok(()),
+        }
+    }
+
+    /// Speaks the protocol that the client begins with, inside of TLS if `first` was the beginning of that.
+    async fn speak(mut self, mut stream: Stream, first: [u8; 4], until: Instant) -> Result<(), HandshakeError> {
+        let first = if is_tls(first[0]) { first_bytes(&mut stream, until).await? } else { first };
         if kafka::is_size(first) {
             if !self.has_place {
                 return Err(HandshakeError::TooManyConnections);
@@ -214,6 +231,7 @@ impl ClientServer {
             // Without users nobody is known, and the client would stay a stranger.
             let member = self.member().map_err(|_| HandshakeError::NotReady)?;
             self.caller.who = recognise(member, self.caller.from.ip(), shown);
+            self.access.follow(&self.caller.who);
         }
         Ok(())
     }
@@ -416,7 +434,10 @@ impl QuorateApi for ClientServer {
         let member = self.member()?;
         let max_bytes = self.account.answer_max(request.max_bytes as usize);
         let request = FetchRequest { max_bytes: u32::try_from(max_bytes).unwrap_or(u32::MAX), ..request };
+        let need = Need::Topic { id: request.topic, named: None, access: TopicAccess::Read };
         let fetched = fetch::fetch(member, &self.fetch_budget(member), request, work_until(context.deadline)).await?;
+        // The right may have gone while the fetch has waited.
+        self.access.check(&member.metadata.state(), need).map_err(|refused| refused.for_version(self.version))?;
         self.account.give(fetched.batches.len());
         Ok(fetched)
     }

@@ -118,6 +118,12 @@ impl Drop for Running {
     }
 }
 
+/// Waits until a client has to go that came before logins were needed.
+pub(super) async fn shut_out(asked: ApiKey) -> Closing {
+    leave(KAFKA_LEAVE_MAX).await;
+    Closing::LoginNeeded(asked)
+}
+
 /// Serves a connection until its end. `first` are the bytes that were read of it already.
 pub(crate) async fn serve(mut server: ClientServer, stream: Stream, first: [u8; 4]) {
     let (reader, mut writer) = split(stream);
@@ -180,8 +186,7 @@ async fn read(
         }
         if !is_welcome(&session.server) {
             // It may do nothing from now on. What it asks stays in the network until it has to go.
-            leave(KAFKA_LEAVE_MAX).await;
-            return Err(Closing::LoginNeeded(announced.api));
+            return Err(shut_out(announced.api).await);
         }
         // Answers of any size would pile up behind a fetch that waits, or that the client does not take. Those to appends are small.
         if !announced.is_append()

@@ -20,8 +20,9 @@ use tokio::{
 };
 
 use super::{
-    connection::{Answer, Session},
+    connection::{Answer, Session, shut_out},
     frames::Frame,
+    greeting::is_welcome,
     leaders::{self, Misplaced},
     names::{self, Names},
     partitions::{self, Named},
@@ -69,6 +70,11 @@ pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
     request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
     let mut response = answer(member, &budget, &session.names, session.next_fetch(), request).await;
     drop(claim);
+    if !is_welcome(&session.server) {
+        // The cluster was closed while the fetch has waited, and the records may have come since.
+        drop(response);
+        return Err(shut_out(ApiKey::Fetch).await);
+    }
     if header.version >= LEADERS_SINCE {
         name_leaders(session, &mut response);
     }

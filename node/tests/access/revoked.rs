@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{FutureExt, future::select_all};
-use quorate::{Address, ErrorCode, LoginName, Secret};
-use quorate_protocol::{connect_client, connect_client_as, connect_tcp};
+use quorate::{Address, ErrorCode, LoginName, Record, Secret, TopicConfig, TopicName};
+use quorate_protocol::{FetchRequest, QuorateApiClient, ServeFrom, connect_client, connect_client_as, connect_tcp};
 use quorate_testing::Cluster;
 use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
-use crate::closed::{Closed, PATIENCE, first_user, log_in, name};
+use crate::{
+    closed::{Closed, PATIENCE, first_user, log_in, name},
+    refused::connect,
+};
 
 /// A connection that has logged in and asks for nothing.
 async fn idle(address: &Address, login: &LoginName, secret: &Secret) -> TcpStream {
@@ -89,4 +93,32 @@ async fn once_clients_must_log_in_the_others_may_do_nothing_and_leave_one_after_
     let ((), _, rest) = select_all(strangers).await;
     assert!(rest.into_iter().any(|stranger| stranger.now_or_never().is_none()), "all have left at once");
     admin.topics().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_that_waits_gets_no_record_that_comes_after_its_right_has_gone() {
+    let closed = Closed::start(1).await;
+    let orders = TopicName::parse("shop/orders").unwrap();
+    let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
+    let topic = closed.admin.create_topic(&orders, config).await.unwrap().id;
+    let producer = closed.admin.producer(&orders).build().await.unwrap();
+    let append =
+        async || producer.send(Record::new(Bytes::from_static(b"cup"), 1).into()).await.unwrap().await.unwrap();
+    append().await;
+    let secret = closed.user("bob", &["read shop/*"]).await;
+    let api = QuorateApiClient::from(connect(&closed.addresses[0], "bob", &secret).await);
+    let fetch = |offset| {
+        let (partition, serve_from) = (0, ServeFrom::AnyReplica);
+        let request =
+            FetchRequest { topic, partition, offset, max_bytes: 1_024, min_bytes: 1, max_wait: PATIENCE, serve_from };
+        api.fetch(tarpc::context::current(), request)
+    };
+    let meanwhile = async {
+        // Requests are let in one after the other, so the other one waits by now.
+        fetch(0).await.unwrap().unwrap();
+        closed.admin.revoke_grant(&name("bob"), &crate::closed::grants(&["read shop/*"])).await.unwrap();
+        append().await;
+    };
+    let (waited, ()) = futures::future::join(fetch(1), meanwhile).await;
+    assert_eq!(waited.unwrap().unwrap_err().code, ErrorCode::UnknownTopic);
 }
