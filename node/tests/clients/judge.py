@@ -25,6 +25,10 @@ class Failed(Exception):
     """The first thing that is not as it should be."""
 
 
+class NotRun(Exception):
+    """The test needs something that not everybody has."""
+
+
 class OnlyQuorate(Exception):
     """What a test is about, if other brokers do not have it."""
 

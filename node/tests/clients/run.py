@@ -12,11 +12,16 @@ kafka-acls has Kafka's own tools create a user and give him rights (rights.py).
 kafka-connect and kafka-streams run programs of Apache Kafka (pipelines.py). The suites are tests that clients bring along (suites.py);
 librdkafka's takes half an hour with its build.
 
+These start clusters of their own: closed, passwords and new-certificate (closed.py), revoked-key and waiting-fetch (revoked.py),
+capture, which listens in with tshark (capture.py), and upgrade, which closes a cluster of a released build under load (upgrade.py).
+
 http-api is about the other interface: schemathesis sends requests that its description allows, and others (http_api.py).
 
     KAFKA=apache        use Apache Kafka instead of Quorate: you see whether a script that fails or Quorate is wrong. The end tells
                         what differed, and why: suites.py says where the reasons are kept
     KAFKA=HOST:PORT     use this broker instead. Topics that it creates by itself must have 4 partitions
+    RELEASED=DIRECTORY  has quorate and quorate-node of a released build, for upgrade
+    PORTS=FIRST-LAST    the ports that clusters may use [20000-32200]
     RECORD=DIRECTORY    write the clients' requests there, one of each API and version. The tests of quorate-kafka-protocol read
                         them: make kafka-clients RECORD=node/kafka-protocol/src/tests/captured
 """
@@ -29,15 +34,19 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
+import capture
+import closed
 import http_api
 import judge
 import logins
 import packages
 import pipelines
+import revoked
 import rights
 import scripts
 import suites
 import tls
+import upgrade
 from apache_kafka import ApacheKafka
 from clusters import Quorate, Running
 from recorder import Recorder
@@ -48,6 +57,13 @@ TESTS = {
     "kcat-logins": logins.test,
     "kafka-acls": rights.test,
     "tls": tls.test,
+    "closed": closed.test,
+    "passwords": closed.test_passwords,
+    "new-certificate": closed.test_new_certificate,
+    "revoked-key": revoked.test_certificate,
+    "waiting-fetch": revoked.test_fetch,
+    "capture": capture.test,
+    "upgrade": upgrade.test,
     "kafka-connect": pipelines.test_connect,
     "kafka-streams": pipelines.test_streams,
     "kafka-python-suite": suites.test_kafka_python,
@@ -71,6 +87,8 @@ def test_all(names, cluster, kept, work):
         except judge.OnlyQuorate as only:
             verdict, detail = "skipped", f"only Quorate has {only}"
             cluster.differences.append(f"{name}: {detail}")
+        except judge.NotRun as why:
+            verdict, detail = "skipped", why
         except packages.Missing as missing:
             verdict, detail = "skipped" if packages.IN_CI else "failed", missing
         except judge.Failed as failed:
