@@ -61,6 +61,10 @@ pub(crate) fn routes() -> (Router<Shared>, Document) {
 
 fn complete(document: &mut Document) {
     for operation in document.paths.paths.values_mut().flat_map(operations) {
+        // The names of handlers repeat from module to module, and generators of clients need unique ids.
+        if let (Some(id), Some(tag)) = (&mut operation.operation_id, operation.tags.iter().flatten().next()) {
+            *id = format!("{tag}_{id}");
+        }
         let of_body = operation.request_body.iter().flat_map(|_| PROBLEMS_OF_BODIES);
         let answers = &mut operation.responses.responses;
         for (status, name, _) in PROBLEMS.into_iter().chain(of_body) {

@@ -7,7 +7,7 @@ use axum::{
 use quorate::{Client, Departure, Error, NodeId, NodeInfo, NodeState};
 use quorate_cluster_config::Address;
 use quorate_views::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Line, fields::Fields, places::OfNode};
@@ -40,8 +40,8 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<Line<Vec<NodeView>>, 
 }
 
 /// A node that is to be added.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 pub(super) struct NewNode {
     /// Where the node waits for other nodes.
     #[schema(required, nullable = false, example = "10.0.0.4:7201")]
@@ -83,6 +83,14 @@ pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Resul
     }))
 }
 
+/// A removal that is decided, or stopped.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub(super) enum Removal {
+    Decided(RemovedView),
+    Stopped(KeptView),
+}
+
 /// Remove a node
 ///
 /// The node hands its leadership over, and its replicas move to the other nodes. Then the cluster forgets it; `/v1/tasks` shows how far
@@ -97,7 +105,7 @@ pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Resul
         ("cancel" = Option<bool>, Query, description = "Keep the node after all; replicas that have left it already do not return"),
     ),
     responses(
-        (status = 200, description = "The removal is decided, or stopped", content((RemovedView), (KeptView))),
+        (status = 200, description = "The removal is decided, or stopped", body = Removal),
         (status = 404, description = "There is no such node"),
         (status = 409, description = "The other nodes are too few, or the node has left"),
     ),
@@ -113,11 +121,11 @@ pub(super) async fn remove(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri)
     };
     client.remove_node(node, departure).await?;
     if departure.is_none() {
-        return Ok(Line(KeptView { node: node.0, kept: true }).into_response());
+        return Ok(Line(Removal::Stopped(KeptView { node: node.0, kept: true })).into_response());
     }
     let (info, tasks) = (client.cluster_info().await?, client.tasks().await?);
     let removed = info.nodes.iter().all(|info| info.id != node);
-    Ok(Line(RemovedView { node: node.0, removed, left: tasks.moves.len() }).into_response())
+    Ok(Line(Removal::Decided(RemovedView { node: node.0, removed, left: tasks.moves.len() })).into_response())
 }
 
 /// Drain a node for maintenance

@@ -57,8 +57,8 @@ impl TextOrNumber {
 }
 
 /// Where a consumer group is to go on.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Reset {
     /// The topic.
     #[schema(
@@ -71,7 +71,7 @@ pub(super) struct Reset {
     /// These partitions only; all if they are not given.
     partitions: Option<Vec<PartitionIndex>>,
     /// `first`, `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, or where a reader was (`Quorate-Next`).
-    #[schema(required, nullable = false, inline, example = "@-1h")]
+    #[schema(required, nullable = false)]
     to: Option<TextOrNumber>,
 }
 

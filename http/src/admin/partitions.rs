@@ -22,11 +22,11 @@ use crate::{
 };
 
 /// Where the records begin that stay.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Trim {
     /// The first record to keep: an offset, `-1000` for the last 1,000, or a time such as `@-7d`, before which all batches are deleted.
-    #[schema(required, nullable = false, inline, example = "@-7d")]
+    #[schema(required, nullable = false)]
     before: Option<TextOrNumber>,
 }
 

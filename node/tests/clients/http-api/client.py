@@ -20,9 +20,9 @@ def tool(module, *arguments):
         sys.exit(f"failed: {module} has ended with {code}")
 
 
-# Three nodes are just enough for its replicas, so that no node can be removed meanwhile.
-request = urllib.request.Request(f"{ADDRESS}/v1/topics/kept", method="PUT")
-urllib.request.urlopen(request, timeout=30).read()
+# Three nodes are just enough for the replicas of `kept`, so that no node can be removed meanwhile.
+for topic in ("kept", "orders"):
+    urllib.request.urlopen(urllib.request.Request(f"{ADDRESS}/v1/topics/{topic}", method="PUT"), timeout=30).read()
 description = urllib.request.urlopen(f"{ADDRESS}/v1/openapi.json", timeout=30).read()
 Path("openapi.json").write_bytes(description)
 tool("openapi_spec_validator", "openapi.json")
