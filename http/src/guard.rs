@@ -3,7 +3,7 @@
 //! * *Origin:* browsers name the page that asks whenever it could do harm. Only the node's own pages and the origins of the settings pass.
 //! * *Host:* a page of `evil.example` may give its own name the address of this node (DNS rebinding). Then it is of the same origin, and
 //!   only the name tells. An address is no name, so it always passes. A request with a login in its header passes, too: a browser does not
-//!   send it for other names.
+//!   send it for other names, and a page that makes one up is refused as a wrong login.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -22,7 +22,7 @@ use quorate_cluster_config::visible;
 use crate::problem::Problem;
 
 /// What pages of other origins may send and see.
-const ALLOWED_HEADERS: &str = "authorization, content-type, last-event-id, if-match, idempotency-key";
+const ALLOWED_HEADERS: &str = "authorization, content-encoding, content-type, last-event-id, if-match, idempotency-key";
 const EXPOSED_HEADERS: &str = "etag, link, quorate-next, retry-after";
 const ALLOWED_METHODS: &str = "GET, POST, PUT, PATCH, DELETE";
 

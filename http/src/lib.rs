@@ -95,6 +95,7 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::wrong_method)
         .layer(RequestDecompressionLayer::new().gzip(true).zstd(true))
+        .layer(middleware::map_request(packing::check))
         .layer(packing::layer())
         .layer(middleware::from_fn_with_state(guard, guard::check))
         .with_state(shared)

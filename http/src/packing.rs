@@ -1,16 +1,43 @@
-//! Packs answers for whoever asks for it (`curl --compressed`, browsers).
+//! Packs answers for whoever asks for it (`curl --compressed`, browsers), and checks packed requests before they are unpacked.
 
 use axum::{
-    body::HttpBody,
-    http::{Response, header},
+    body::{Body, HttpBody},
+    extract::Request,
+    http::{HeaderValue, Response, StatusCode, header},
 };
+use futures::{TryStreamExt, stream};
 use tower_http::{
     CompressionLevel,
     compression::{CompressionLayer, Predicate},
 };
 
+use crate::problem::Problem;
+
 /// Smaller answers hardly get smaller.
 const SIZE_MIN: u64 = 1 << 10;
+
+/// Refuses an encoding that cannot be unpacked, with a problem like any other.
+pub(crate) async fn check(request: Request) -> Result<Request, Problem> {
+    match request.headers().get(header::CONTENT_ENCODING).map(HeaderValue::as_bytes) {
+        None | Some(b"identity" | b"zstd") => Ok(request),
+        Some(b"gzip") => Ok(request.map(last_bytes_apart)),
+        Some(_) => Err(Problem::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "unknown-encoding",
+            "Content-Encoding takes gzip or zstd: pack the body so, or send it unpacked and without this header",
+        )),
+    }
+}
+
+/// The decoder ends after the first gzip member. It drops the rest of that chunk silently, and fails only if another chunk follows. With the
+/// last byte as a chunk of its own, `cat a.gz b.gz` is refused instead of losing the records of `b.gz`.
+fn last_bytes_apart(body: Body) -> Body {
+    let chunks = body.into_data_stream().map_ok(|mut chunk| {
+        let last = chunk.split_off(chunk.len().saturating_sub(1));
+        stream::iter([chunk, last].into_iter().filter(|part| !part.is_empty()).map(Ok::<_, axum::Error>))
+    });
+    Body::from_stream(chunks.try_flatten())
+}
 
 pub(crate) fn layer() -> CompressionLayer<Worth> {
     // A node has better things to do than to find the smallest form.

@@ -194,8 +194,22 @@ impl From<PathRejection> for Problem {
     }
 }
 
+/// What to do over HTTP, where the cluster says only what is wrong.
+fn advice(kind: &str) -> Option<&'static str> {
+    match kind.rsplit(':').next()? {
+        "unknown-topic" => Some("GET /v1/topics lists the topics, and PUT /v1/topics/NAME creates one"),
+        "unknown-group" => Some("GET /v1/groups lists the groups"),
+        "unknown-node" => Some("GET /v1/nodes lists the nodes"),
+        "end-offset-mismatch" => Some("read what has come meanwhile, then send the new end as If-Match"),
+        _ => None,
+    }
+}
+
 impl IntoResponse for Problem {
-    fn into_response(self) -> Response {
+    fn into_response(mut self) -> Response {
+        if let Some(advice) = advice(&self.kind) {
+            self.detail = format!("{}; {advice}", self.detail);
+        }
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let (after, end_offset) = (self.after, self.end_offset);
         // On a line of its own, for terminals.

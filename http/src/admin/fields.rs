@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 
 use axum::extract::{FromRequest, Request};
 use bytesize::ByteSize;
+use quorate_cluster_config::decode_text;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use utoipa::{
@@ -38,7 +39,8 @@ impl<T: PartialSchema> FromRequest<Shared> for Fields<T> {
 impl<T: PartialSchema> Fields<T> {
     /// Nothing at all and `null` are objects without fields.
     pub(super) fn read(body: &[u8]) -> Result<Self, Problem> {
-        let given: Map<String, Value> = match body.trim_ascii() {
+        let body = decode_text(body).map_err(|error| Problem::malformed(format!("the body is no JSON: {error}")))?;
+        let given: Map<String, Value> = match body.as_bytes().trim_ascii() {
             [] | b"null" => Map::new(),
             text => serde_json::from_slice(text).map_err(|error| {
                 let example = known::<T>().into_iter().next().unwrap_or_default();

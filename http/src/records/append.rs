@@ -15,10 +15,10 @@ use quorate::{
     Record,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
+use quorate_cluster_config::{Encoding, decode_text};
 use serde::Serialize;
 
 use super::{
-    body::Received,
     decode::{self, Parsed},
     distribute::{Part, Wishes, append_to, distribute},
     json, receive,
@@ -90,17 +90,21 @@ pub(super) async fn append(
     let too_large = || too_large(form, &uri);
     // Who may not is told so before the body takes any memory.
     let partition_count = asker.client.topic(&topic).await?.config.partitions;
-    let Received { bytes, claim: _claim } = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
+    let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
+    let bytes = std::mem::take(&mut received.bytes);
     if form == Form::One {
         let record = Record { key, value: Some(bytes), headers: Vec::new(), timestamp_ms: now_ms() };
         let appended = append_to(&asker.client, &topic, &wishes, wishes.partition, vec![record]).await?;
         return json(&Answer { appended: vec![appended] });
     }
-    let count = bytes.iter().filter(|byte| **byte == b'\n').count() + 1;
-    if count > RECORDS_MAX {
+    let bytes = text(bytes)?;
+    let count = bytes.iter().filter(|byte| **byte == b'\n').count() + usize::from(!bytes.ends_with(b"\n"));
+    // Each line gets a copy of the key.
+    let keys_bytes = count.saturating_mul(key.as_ref().map_or(0, Bytes::len));
+    if count > RECORDS_MAX || keys_bytes > BATCH_BYTES_MAX {
         return Err(too_large());
     }
-    let _records_claim = shared.bytes.claim(count * RECORD_OVERHEAD).await?;
+    received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
     let records = match form {
         Form::Json => decode::records(&bytes, now_ms())?,
         Form::One | Form::Lines => lines(&bytes, key.as_ref(), now_ms()),
@@ -162,6 +166,16 @@ fn too_large(form: Form, uri: &Uri) -> Problem {
 fn in_parts(uri: &Uri) -> String {
     let address = uri.path_and_query().map_or("", |address| address.as_str());
     format!("send a file in parts, as in split -l 10000 --filter=\"curl --data-binary @- 'http://…{address}'\" FILE")
+}
+
+/// A file of lines as `quorate produce` reads it: without a byte-order mark, and UTF-16 as UTF-8. Unmarked bytes stay as they are.
+fn text(body: Bytes) -> Result<Bytes, Problem> {
+    match Encoding::of(&body, true).unwrap_or(Encoding::Unmarked) {
+        encoding @ (Encoding::Unmarked | Encoding::Utf8) => Ok(body.slice(encoding.mark_bytes()..)),
+        Encoding::Utf16 { .. } | Encoding::Foreign(_) => decode_text(&body)
+            .map(Bytes::from)
+            .map_err(|error| Problem::malformed(format!("the body cannot be read line by line: {error}"))),
+    }
 }
 
 /// The lines of a text as records, without their ends. A break at the end of the text begins no further line.

@@ -51,6 +51,13 @@ pub(super) async fn distribute(
         let partition = partition.or_else(by_key).unwrap_or(of_the_others);
         parts.entry(partition).or_default().push(record);
     }
+    // A dump of a topic with more partitions must not be appended in part.
+    if let Some(missing) = parts.keys().find(|partition| **partition >= count) {
+        let detail = format!(
+            "a record names partition {missing}, and topic {topic} has only {count}: leave out the field partition, or send all records to one with ?partition=0"
+        );
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail));
+    }
     if wishes.expected_end.is_some() && parts.len() > 1 {
         return Err(Problem::malformed(
             "If-Match is about one partition, and these records belong to several: name it, as in ?partition=0",

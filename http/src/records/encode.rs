@@ -15,18 +15,6 @@ use serde::{
 
 use crate::budget::ReadersClaim;
 
-/// A text together with the claim on the memory for it, which ends with the last part of the text.
-struct Held {
-    text: Bytes,
-    _claim: ReadersClaim,
-}
-
-impl AsRef<[u8]> for Held {
-    fn as_ref(&self) -> &[u8] {
-        &self.text
-    }
-}
-
 /// Records of one partition, one after the other, as text: a JSON object and a line break each.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
@@ -64,7 +52,7 @@ impl Lines {
 
     /// Keeps a claim on memory for as long as any part of the text is needed.
     pub(super) fn held(self, claim: ReadersClaim) -> Self {
-        Self { text: Bytes::from_owner(Held { text: self.text, _claim: claim }), ..self }
+        Self { text: claim.hold(self.text), ..self }
     }
 
     /// Stands for records that are not here.

@@ -148,7 +148,9 @@ impl Follower {
         let Some(&partition) = self.behind.front() else { return Ok(None) };
         let next = self.cursor.get(partition).unwrap_or_default();
         let Self { shared, asker, topic, read_bytes, .. } = self;
-        let found = read(shared, &asker.client, topic, partition, next, READ, read_bytes).await?;
+        // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
+        let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
+        let found = read(&shared.read_bytes, &asker.client, topic, partition, next, size, read_bytes).await?;
         self.behind.pop_front();
         match found {
             Found::Records(lines, end) => {

@@ -16,7 +16,7 @@ use super::{
     page::{self, Page},
     position::{self, Position},
     read, socket,
-    stream::{Form, answer, whole},
+    stream::{Form, answer, come_again, whole},
 };
 use crate::{
     Shared,
@@ -113,9 +113,16 @@ pub(super) async fn get(
         values.any(|value| value.to_ascii_lowercase().contains(wanted))
     };
     let (is_socket, is_events) = (has(header::UPGRADE, "websocket"), has(header::ACCEPT, "text/event-stream"));
-    let info = asker.client.topic(&topic).await?;
-    let partitions = position::partitions(&info, wishes.partition)?;
-    let cursor = position::resolve(&asker.client, &info, &partitions, wishes.from).await?;
+    let start = async {
+        let info = asker.client.topic(&topic).await?;
+        let partitions = position::partitions(&info, wishes.partition)?;
+        let cursor = position::resolve(&asker.client, &info, &partitions, wishes.from).await?;
+        Ok::<_, Problem>((info, cursor))
+    };
+    let (info, cursor) = match start.await {
+        Err(problem) if is_events && problem.retryable => return Ok(come_again(&problem)),
+        start => start?,
+    };
     let only = wishes.partition;
     let has_end = !is_socket && !is_events && !wishes.follow;
     if !has_end {

@@ -43,6 +43,7 @@ pub(super) async fn gather(
     let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
     let mut partitions: VecDeque<_> = next.partitions().collect();
     let mut expected = 0;
+    let impatient = shared.read_bytes.impatient();
     while records > 0
         && text > 0
         && let Some(partition) = partitions.pop_front()
@@ -51,7 +52,8 @@ pub(super) async fn gather(
         let wanted = share.min(records);
         let read_bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { read_bytes, text_bytes: text.min(PART_BYTES_MAX), records: wanted };
-        let (lines, end) = match read(shared, client, topic, partition, from, size, &mut expected).await {
+        let budget = if parts.is_empty() { &shared.read_bytes } else { &impatient };
+        let (lines, end) = match read(budget, client, topic, partition, from, size, &mut expected).await {
             Ok(Found::Records(lines, end)) => (lines, end),
             Ok(Found::Gap(gap)) => return Err(gap.problem()),
             // What is there already is an answer, too. While it waits, others may wait for its memory.

@@ -9,7 +9,7 @@ use quorate::{
 use serde::Serialize;
 
 use super::{cursor::Cursor, encode::Lines};
-use crate::{Shared, problem::Problem};
+use crate::{Shared, budget::ReadersBudget, problem::Problem};
 
 /// What a partition has from an offset on.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub(super) struct Size {
 ///
 /// A batch comes whole, whatever its size. `expected` is that of the last one, so that its memory is claimed before it comes again.
 pub(super) async fn read(
-    shared: &Shared,
+    budget: &ReadersBudget,
     client: &Client,
     topic: &TopicInfo,
     partition: PartitionIndex,
@@ -67,7 +67,7 @@ pub(super) async fn read(
 ) -> Result<Found, Problem> {
     loop {
         let claimed = size.read_bytes.max(*expected);
-        let mut claim = shared.read_bytes.claim(claimed + size.text_bytes).await?;
+        let claim = budget.claim(claimed + size.text_bytes).await?;
         let read = match client.read_raw(topic, partition, from, size.read_bytes).await {
             Ok(read) => read,
             Err(Error::OffsetOutOfRange { log_start_offset, end_offset, .. }) => {
@@ -89,7 +89,6 @@ pub(super) async fn read(
         if let Some(error) = damage.filter(|_| lines.len() == 0) {
             return Err(damaged(partition, from, &error));
         }
-        claim.shrink_to(lines.text().len());
         let lines = if lines.len() == 0 { lines } else { lines.held(claim) };
         return Ok(Found::Records(lines, read.end_offset));
     }
@@ -136,11 +135,11 @@ pub(super) async fn value(
     partition: PartitionIndex,
     offset: u64,
 ) -> Result<Option<Bytes>, Problem> {
-    let _claim = shared.read_bytes.claim(RECORD_BYTES_MAX).await?;
+    let claim = shared.read_bytes.claim(RECORD_BYTES_MAX).await?;
     match client.read_raw(topic, partition, offset, 1).await {
         Ok(read) => match records(read.raw.batches, offset).next() {
             // Alone, it does not keep the others of its batch in memory.
-            Some(Ok(record)) => Ok(record.value.map(|value| Bytes::copy_from_slice(&value))),
+            Some(Ok(record)) => Ok(record.value.map(|value| claim.hold(Bytes::copy_from_slice(&value)))),
             Some(Err(error)) => Err(damaged(partition, offset, &error)),
             None => Err(not_yet(partition, offset, read.end_offset)),
         },

@@ -29,6 +29,8 @@ const BEAT: Duration = Duration::from_secs(15);
 pub(super) const STALLED_MAX: Duration = Duration::from_secs(10);
 /// How much a client must take in that time.
 const PIECE_BYTES: usize = 64 << 10;
+/// Events are joined up to this size. Each follower has its own copy of them, which no budget counts.
+const JOINED_BYTES_MAX: usize = 8 << 10;
 
 /// How records are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +70,13 @@ pub(super) fn answer(follower: Follower, form: Form, limit: Option<usize>) -> Re
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
     (headers, body).into_response()
+}
+
+/// Tells an `EventSource` of a problem that may pass. It connects again after an answer that ends, but never after a status other than 200.
+pub(super) fn come_again(problem: &Problem) -> Response {
+    // A comment without an empty line: an event without an id makes some clients forget their last one.
+    let text = format!("retry: 1000\n: {}\n", Notice::Problem(problem).json());
+    ([(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")], text).into_response()
 }
 
 /// A long answer, part by part. Its memory is free again once the client has taken it, or was too slow.
@@ -126,7 +135,14 @@ async fn write(mut follower: Follower, form: Form, mut left: usize, client: mpsc
                 left -= lines.len();
                 match form {
                     Form::Lines => lines.text().clone(),
-                    Form::Events => events(before, &lines),
+                    Form::Events => {
+                        for piece in events(before, &lines) {
+                            if !send(&client, piece).await {
+                                return;
+                            }
+                        }
+                        continue;
+                    }
                 }
             }
             (Ok(Step::Gap(gap)), Form::Lines) => format!("{}\n", Notice::Gap(gap).json()).into(),
@@ -160,18 +176,27 @@ async fn send(client: &mpsc::Sender<Bytes>, mut part: Bytes) -> bool {
     true
 }
 
-/// One event a record. Its id is where to go on after it.
-fn events(mut cursor: Cursor, lines: &Lines) -> Bytes {
-    let mut text = Vec::with_capacity(lines.text().len() + lines.len() * 32);
-    for (offset, line) in lines.iter() {
-        cursor.set(lines.partition, offset + 1);
-        // Writing into memory does not fail.
-        let written = write!(text, "id: {cursor}\ndata: ");
-        debug_assert!(written.is_ok(), "{written:?}");
-        text.extend_from_slice(&line);
-        text.extend_from_slice(b"\n\n");
-    }
-    text.into()
+/// One event a record, piece by piece. Its id is where to go on after it. Large records are not copied.
+fn events(mut cursor: Cursor, lines: &Lines) -> impl Iterator<Item = Bytes> {
+    let mut records = lines.iter();
+    let pieces = std::iter::from_fn(move || {
+        let mut text = Vec::new();
+        while text.len() < JOINED_BYTES_MAX
+            && let Some((offset, line)) = records.next()
+        {
+            cursor.set(lines.partition, offset + 1);
+            // Writing into memory does not fail.
+            let written = write!(text, "id: {cursor}\ndata: ");
+            debug_assert!(written.is_ok(), "{written:?}");
+            if line.len() > JOINED_BYTES_MAX {
+                return Some(vec![text.into(), line, Bytes::from_static(b"\n\n")]);
+            }
+            text.extend_from_slice(&line);
+            text.extend_from_slice(b"\n\n");
+        }
+        (!text.is_empty()).then(|| vec![text.into()])
+    });
+    pieces.flatten()
 }
 
 #[cfg(test)]
@@ -184,7 +209,7 @@ mod tests {
     fn each_event_says_where_to_go_on() {
         let records = [Record::new("a\nb", 0), Record::default()];
         let lines = Lines::write("orders", 1, 17, usize::MAX, &records);
-        let text = events([(0, 42), (1, 17)].into_iter().collect(), &lines);
+        let text = events([(0, 42), (1, 17)].into_iter().collect(), &lines).collect::<Vec<_>>().concat();
         let text = String::from_utf8_lossy(&text);
         let events: Vec<_> = text.split_terminator("\n\n").collect();
         assert_eq!(events.len(), 2);

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod admin;
+mod bodies;
 mod console;
 mod console_records;
 mod records;

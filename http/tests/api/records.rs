@@ -23,9 +23,9 @@ use crate::support::{Answer, Api};
 /// How long a test waits for what must come.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-const NDJSON: (&str, &str) = ("content-type", "application/x-ndjson");
+pub(crate) const NDJSON: (&str, &str) = ("content-type", "application/x-ndjson");
 
-async fn start(nodes: u16, partitions: u32) -> Api {
+pub(crate) async fn start(nodes: u16, partitions: u32) -> Api {
     let api = Api::start(nodes).await;
     create(&api, "orders", partitions).await;
     api
@@ -42,7 +42,7 @@ fn name(topic: &str) -> TopicName {
 }
 
 impl Api {
-    async fn post(&self, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
+    pub(crate) async fn post(&self, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
         self.call("POST", path, headers, body).await
     }
 
@@ -104,7 +104,7 @@ impl Reading {
     }
 }
 
-fn values(answer: &Answer) -> Vec<String> {
+pub(crate) fn values(answer: &Answer) -> Vec<String> {
     let value = |line: &str| serde_json::from_str::<Value>(line).unwrap()["value"].as_str().unwrap().to_owned();
     answer.text().lines().map(value).collect()
 }
@@ -312,6 +312,19 @@ async fn followers_see_new_partitions_deleted_records_and_the_end_of_the_topic()
     let end = reading.line().await;
     assert_eq!(end["problem"]["status"], 404, "{end}");
     assert_eq!(reading.next("\n").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_are_whole_whatever_the_size_of_their_records() {
+    let api = start(1, 1).await;
+    let lines = [1, 200_000, 5_000, 5_000, 9_000, 0, 1].map(|size| "x".repeat(size));
+    api.post("/v1/topics/orders/records?split=lines", &[], lines.join("\n")).await;
+    let mut reading = api.stream("/v1/topics/orders/records", &[("accept", "text/event-stream")]).await;
+    reading.event().await;
+    for (next, line) in (1..).zip(lines) {
+        let (id, data) = reading.event().await;
+        assert!(id == format!("0.{next}") && serde_json::from_str::<Value>(&data).unwrap()["value"] == line, "{id}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -29,6 +29,8 @@ use crate::{
 const THREADS: usize = 2;
 /// How long a connection may be idle, and how long the header of a request may take.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+/// The longest header of a request. No budget counts it, and each of thousands of connections may have one.
+const BUFFER_BYTES: usize = 64 << 10;
 /// How long a connection waits for its place.
 const PLACE_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long followers may take to go when the node stops, and how often it is looked for them.
@@ -168,6 +170,7 @@ impl Web {
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_MAX)
+            .max_buf_size(BUFFER_BYTES)
             .keep_alive(!is_full)
             .serve_connection(TokioIo::new(Paced::new(stream, place)), service)
             .with_upgrades();

@@ -1,0 +1,108 @@
+//! Bodies as people and programs send them, and the memory for bodies and answers.
+
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
+
+use axum::{body::Body, http::Request};
+use flate2::{Compression, write::GzEncoder};
+use futures::{future::join_all, stream};
+use tokio::time::timeout;
+
+use crate::records::{NDJSON, start, values};
+
+const RECORDS: &str = "/v1/topics/orders/records";
+const LINES: &str = "/v1/topics/orders/records?split=lines";
+const GZIP: (&str, &str) = ("content-encoding", "gzip");
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(text.as_bytes()).unwrap();
+    packed.finish().unwrap()
+}
+
+/// A text in UTF-8 and in UTF-16, each with its byte-order mark.
+fn marked(text: &str) -> [Vec<u8>; 2] {
+    let text = format!("\u{feff}{text}");
+    [text.clone().into_bytes(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_are_read_as_windows_saves_them() {
+    let api = start(1, 1).await;
+    for body in marked("é\r\nb\r\n") {
+        api.post(LINES, &[], body).await;
+    }
+    for body in marked("{\"value\":\"ü\"}\r\n") {
+        api.post(RECORDS, &[NDJSON], body).await;
+    }
+    api.post(RECORDS, &[], "\u{feff}as it is").await;
+    assert_eq!(values(&api.get(RECORDS).await), ["é", "b", "é", "b", "ü", "ü", "\u{feff}as it is"]);
+    for body in marked("{\"partitions\":1}\r\n") {
+        assert_eq!(api.call("PUT", "/v1/topics/orders", &[], body).await.status, 200);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_body_that_cannot_be_appended_whole_is_not_appended_in_part() {
+    let api = start(1, 1).await;
+    let dump = "{\"partition\":0,\"value\":\"a\"}\n{\"partition\":1,\"value\":\"b\"}";
+    let stalled = stream::iter([Ok("a\n"), Err(io::Error::from(io::ErrorKind::TimedOut))]);
+    for (headers, body, status, why) in [
+        (vec![GZIP], Body::from([gzip("a\n"), gzip("b\n")].concat()), 400, "one by one"),
+        (vec![], gzip("a\n").into(), 400, "gunzip"),
+        (vec![("content-encoding", "br")], "a".into(), 415, "gzip or zstd"),
+        (vec![NDJSON], dump.into(), 404, "?partition=0"),
+        (vec![], Body::from_stream(stalled), 408, "send it again"),
+    ] {
+        let answer = api.post(LINES, &headers, body).await;
+        assert!(answer.status == status && answer.text().contains(why), "{why}: {answer:?}");
+    }
+    api.post(LINES, &[GZIP], gzip("whole\n")).await;
+    assert_eq!(values(&api.get(RECORDS).await), ["whole"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_break_after_the_last_line_is_no_record_and_keys_count_for_each_line() {
+    let api = start(1, 1).await;
+    let most = "a\n".repeat(100_000);
+    assert_eq!(api.post(LINES, &[], format!("{most}a")).await.status, 413);
+    let keyed = api.post(&format!("{LINES}&key={}", "k".repeat(100)), &[], most.clone()).await;
+    assert!(keyed.status == 413 && keyed.text().contains("a request has at most"), "{keyed:?}");
+    assert_eq!(api.post(LINES, &[], most).await.json()["appended"][0]["count"], 100_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
+    let api = start(1, 1).await;
+    // Four of these have all 32 MiB when they end, and each needs more for its records.
+    let file = format!("{}\n", "x".repeat(1023)).repeat(4096);
+    let barrier = std::sync::Arc::new(tokio::sync::Barrier::new(4));
+    let uploads = (0..4).map(|_| {
+        let (file, barrier) = (file.clone(), barrier.clone());
+        let body = stream::once(async move {
+            barrier.wait().await;
+            Ok::<_, io::Error>(file)
+        });
+        api.post(LINES, &[("content-length", "4194304")], Body::from_stream(body))
+    });
+    for answer in join_all(uploads).await {
+        assert_eq!(answer.status, 200, "{}", answer.text());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_hold_their_memory_until_they_are_taken_and_pages_get_shorter_meanwhile() {
+    let api = start(1, 1).await;
+    for _ in 0..6 {
+        api.post(RECORDS, &[], "x".repeat(1_000_000)).await;
+    }
+    let value = || Request::get("/v1/topics/orders/partitions/0/records/0").body(Body::empty()).unwrap();
+    let untaken = join_all((0..14).map(|_| api.begin(value()))).await;
+    // A request that waits for memory gives up after 5 s.
+    let page = timeout(Duration::from_millis(4_900), api.get(RECORDS)).await.unwrap();
+    assert_eq!(values(&page).len(), 1);
+    drop((untaken, page));
+    assert_eq!(values(&api.get(RECORDS).await).len(), 6);
+}
