@@ -9,7 +9,7 @@ import time
 import urllib.error
 import urllib.request
 
-# The tests use ports from here to 310 above.
+# The tests use ports from here to 210 above.
 BASE_PORT = int(os.environ.get("BASE_PORT", "22101"))
 DRIVER_PORT = BASE_PORT + 50
 # A name whose owner has given it the address of the node.
