@@ -38,6 +38,7 @@ pub(crate) fn end(visitor: &Visitor) -> Option<HeaderValue> {
 
 fn cookie(value: &str, max_age: u64, visitor: &Visitor) -> Option<HeaderValue> {
     let secure = if visitor.is_encrypted { "; Secure" } else { "" };
+    // Not Strict: a link to a search that a colleague has sent would lead to the login. No GET changes anything.
     let text = format!("{NAME}={value}; Path=/; Max-Age={max_age}; HttpOnly; SameSite=Lax{secure}");
     HeaderValue::from_str(&text).ok()
 }

@@ -100,7 +100,7 @@ impl Snapshot {
         let us = info.nodes.iter().find(|node| node.id == member.identity.node);
         let state = member.metadata.state();
         let down = info.nodes.iter().filter(|node| node.state == NodeState::Down).count();
-        let leads_metadata = member.metadata.raft().status().role == Role::Leader;
+        let leads_metadata = member.metadata.raft().status().role == Role::Leader && info.metadata_leader.is_some();
         let of_us = |count: fn(&quorate_protocol::NodeInfo) -> u32| us.map_or(0.0, |node| f64::from(count(node)));
         let said = member.versioned_status(None).status;
         let log_bytes: u64 =
@@ -118,7 +118,7 @@ impl Snapshot {
                 ),
                 (
                     "leaderless_partitions",
-                    "Partitions that no node leads, as this node sees it",
+                    "Partitions that no node leads with a majority, as this node sees it",
                     f64::from(info.leaderless_partition_count),
                 ),
                 ("partitions", "Partitions of the cluster", f64::from(info.partition_count)),

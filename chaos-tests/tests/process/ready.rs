@@ -44,6 +44,11 @@ async fn until_ready(node: &Node, arguments: &[&str]) {
     until("the node is ready", WITHIN, asked).await;
 }
 
+async fn metrics_of(node: &Node) -> Result<String, String> {
+    let port = node.settings[0].1.rsplit_once(':').unwrap().1.parse().unwrap();
+    Ok(crate::conditions::get(port, "/metrics").await?.1)
+}
+
 /// The metrics that the alerts and the board ask for. Those of a histogram or a counter have an end of their own.
 fn asked_for() -> BTreeSet<String> {
     let packaging = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/monitoring");
@@ -126,8 +131,7 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     until("all metrics are there", WITHIN, async || {
         let mut metrics = String::new();
         for node in &nodes {
-            let port = node.settings[0].1.rsplit_once(':').unwrap().1.parse().unwrap();
-            metrics.push_str(&crate::conditions::get(port, "/metrics").await?.1);
+            metrics.push_str(&metrics_of(node).await?);
         }
         let is_there = |expected: &str| metrics.lines().any(|line| line.starts_with(expected));
         let mut expected = expected.iter().copied().chain(asked_for.iter().map(String::as_str));
@@ -135,6 +139,26 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
             None => Ok(()),
             Some(missing) => Err(format!("{missing}: {metrics}")),
         }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_has_lost_its_majority_does_not_keep_the_alerts_silent() {
+    let _alone = alone().await;
+    let (_place, mut nodes) = seeds();
+    nodes.iter_mut().for_each(Node::start);
+    until_ready(&nodes[0], &["--caught-up"]).await;
+    until_ready(&nodes[1], &["--caught-up"]).await;
+    let cli = Cli::new(&servers(&nodes[..1]));
+    cli.ok(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "2"], b"").await;
+    nodes[1].kill_9();
+    until("nothing counts as led", WITHIN, async || {
+        let metrics = metrics_of(&nodes[0]).await?;
+        let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
+        let (leaderless, all) = (value("quorate_leaderless_partitions "), value("quorate_partitions "));
+        let is_told = all >= Some(4.0) && leaderless == all && value("quorate_metadata_leader ") == Some(0.0);
+        if is_told { Ok(()) } else { Err(metrics.clone()) }
     })
     .await;
 }

@@ -22,25 +22,24 @@ pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Seen, Problem>
     let rights = Rights::of(asker).await?;
     if rights.may_monitor() {
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
-        drop_leaders_without_majority(&mut sight.info, &mut sight.topics);
+        drop_leaders_without_majority(&sight.info, &mut sight.topics);
         return Ok(Seen { rights, info: sight.info, topics: sight.topics, conditions: sight.conditions });
     }
-    let (mut info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
-    drop_leaders_without_majority(&mut info, &mut topics);
+    let (info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+    drop_leaders_without_majority(&info, &mut topics);
     Ok(Seen { rights, info, topics, conditions: Vec::new() })
 }
 
-/// A leader that has lost its majority keeps its role, but commits nothing. Pages count its partition as one without a leader.
-pub(super) fn drop_leaders_without_majority(info: &mut ClusterInfo, topics: &mut [TopicInfo]) {
+/// A leader that has lost its majority keeps its role, but commits nothing. Pages show its partition without a leader, as nodes count it.
+pub(super) fn drop_leaders_without_majority(info: &ClusterInfo, topics: &mut [TopicInfo]) {
     let down: Vec<_> = info.nodes.iter().filter(|node| node.state == NodeState::Down).map(|node| node.id).collect();
     let runs = |replica: &&ReplicaInfo| replica.role != ReplicaRole::Failed && !down.contains(&replica.node);
     for topic in topics {
         for partition in &mut topic.partitions {
             // A replica that a move is adding does not vote yet.
             let voter_count = partition.replicas.len().min(topic.config.replication_factor as usize);
-            if partition.leader.is_some() && partition.replicas.iter().filter(runs).count() * 2 <= voter_count {
+            if partition.replicas.iter().filter(runs).count() * 2 <= voter_count {
                 partition.leader = None;
-                info.leaderless_partition_count += 1;
             }
         }
     }

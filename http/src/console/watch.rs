@@ -126,10 +126,10 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
         let (looked, seen) = (Instant::now(), host.look().await);
         let Some(watch) = watch.upgrade() else { return };
         match seen {
-            Ok(Sight { mut info, mut topics, conditions, moves }) => {
+            Ok(Sight { info, mut topics, conditions, moves }) => {
                 let (mut lately, now_ms) = (watch.lately.write(), now_ms());
                 lately.rates.take(looked, &topics);
-                drop_leaders_without_majority(&mut info, &mut topics);
+                drop_leaders_without_majority(&info, &mut topics);
                 lately.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
                 lately.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }

@@ -88,6 +88,19 @@ impl Snapshot {
         PartitionInfo { index: id.index, leader: hint.node, leader_epoch: hint.epoch, high_watermark, replicas }
     }
 
+    /// Whether nobody can commit in the partition. A leader that has lost its majority keeps its role, so that it still serves readers.
+    fn is_leaderless(&self, partition: &PartitionInfo, placed: &[Assignment]) -> bool {
+        let runs = |assignment: &&Assignment| {
+            let status = self.replicas.get(&(assignment.node, assignment.replica));
+            self.up.contains(&assignment.node) && status.is_none_or(|status| status.role != ReplicaRole::Failed)
+        };
+        partition.leader.is_none() || placed.iter().filter(runs).count() * 2 <= placed.len()
+    }
+
+    fn has_metadata_majority(&self) -> bool {
+        self.metadata_voters.iter().filter(|voter| self.up.contains(voter)).count() * 2 > self.metadata_voters.len()
+    }
+
     /// Whether a replica of the partition is down, missing, failed, damaged or behind what was committed a while ago.
     fn is_under_replicated(&self, placed: &[Assignment]) -> bool {
         let status = |assignment: &Assignment| self.replicas.get(&(assignment.node, assignment.replica));
@@ -214,17 +227,19 @@ impl Member {
         let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let placed = seen.iter().flat_map(|topic| &topic.partitions);
+        let leaderless = partitions().zip(placed.clone()).filter(|(p, placed)| snapshot.is_leaderless(p, placed));
+        // Right after a restart the node only remembers who led before.
+        let metadata_is_led = self.is_current.load(Relaxed) && snapshot.has_metadata_majority();
         let under_replicated = placed.filter(|placed| snapshot.is_under_replicated(placed)).count();
         ClusterInfo {
             cluster_id: self.identity.cluster,
             answered_by: snapshot.us,
-            // Right after a restart the node only remembers who led before.
-            metadata_leader: self.metadata.raft().status().leader_node.filter(|_| self.is_current.load(Relaxed)),
+            metadata_leader: self.metadata.raft().status().leader_node.filter(|_| metadata_is_led),
             metadata_index: self.metadata.applied_end().borrow().saturating_sub(1),
             nodes: snapshot.nodes(&state, &topics),
             topic_count: count(topics.len()),
             partition_count: count(partitions().count()),
-            leaderless_partition_count: count(partitions().filter(|p| p.leader.is_none()).count()),
+            leaderless_partition_count: count(leaderless.count()),
             under_replicated_partition_count: count(under_replicated),
             metadata_level: state.level(),
             metadata_recoveries: state.metadata_recoveries().map(metadata_recovery).collect(),
