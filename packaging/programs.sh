@@ -23,7 +23,8 @@ for map in "$PWD=/quorate" "$home=/cargo" "$target=/target"; do
 done
 QUORATE_COMMIT=$(git rev-parse --short=12 HEAD)
 export RUSTFLAGS CFLAGS QUORATE_COMMIT CARGO_INCREMENTAL=0
-$cargo build --target-dir "$target" --profile speed --locked --package quorate-cli --package quorate-node
+# mimalloc notes when it was compiled, and is not compiled anew for each commit.
+SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --profile speed --locked --package quorate-cli --package quorate-node
 
 # Fails for a program that would not start on the oldest of these systems.
 check() {
