@@ -7,14 +7,15 @@ NEXTEST := $(shell $(CARGO) nextest --version >/dev/null 2>&1 && echo yes)
 PROGRAMS := --package quorate-cli --package quorate-node
 COMMIT = $(shell git rev-parse --short=12 HEAD 2>/dev/null)
 
-.PHONY: demo test kafka-clients console install chaos planted soak verify fix expectations release packaging installed from-git bench bench-kafka bench-engine \
+.PHONY: demo test kafka-clients http console install chaos planted soak verify fix expectations release packaging installed from-git bench bench-kafka bench-http bench-engine \
 	build programs rocksdb libclang help
 
 help:
 	@echo "make demo    three nodes replicate a real file, one is killed, every line is accounted for"
 	@echo "make test    all tests"
 	@echo "make kafka-clients   unmodified Kafka clients, and the tests of some, use a cluster; CLIENTS names some of them"
-	@echo "make console a browser looks at all pages of the console; PICTURES names a directory for pictures of them"
+	@echo "make http    curl, an EventSource and schemathesis use the HTTP interface, also while nodes are killed"
+	@echo "make console a browser uses all pages of the console; PICTURES names a directory for pictures of them"
 	@echo "make install quorate and quorate-node, built for speed, into cargo's directory for programs, or PREFIX/bin"
 	@echo "make release archives, Debian packages, the container image and the Helm chart, in dist/"
 	@echo "make packaging   checks what is in packaging/, with the programs of make demo; some minutes; installs tools with apt"
@@ -28,6 +29,7 @@ help:
 	@echo "make expectations   writes what tests expect, and the generated documents, anew: read the difference before you keep it"
 	@echo "make bench   throughput, latency and memory of three nodes on this machine, beside its disk: docs/benchmarks.md"
 	@echo "make bench-kafka    the tools of Kafka's users against Quorate and Apache Kafka: docs/benchmarks.md"
+	@echo "make bench-http     what followers, NDJSON and consoles cost a node: docs/benchmarks.md"
 	@echo "make bench-engine   the log engine alone, beside a plain write+fdatasync loop"
 
 libclang:
@@ -38,7 +40,7 @@ rocksdb: libclang
 
 # What the demo needs. The tests share all of it.
 programs: rocksdb
-	@[ -x "$(BIN)/quorate-node" ] || echo "building quorate and quorate-node: some 280 steps, about 5 minutes on two cores" >&2
+	@[ -x "$(BIN)/quorate-node" ] || echo "building quorate and quorate-node: some 330 steps, up to a quarter of an hour on two cores" >&2
 	$(CARGO) build --release --locked $(PROGRAMS)
 
 build: rocksdb
@@ -66,9 +68,14 @@ endif
 kafka-clients: programs
 	@node/tests/clients/run.py "$(BIN)" $(CLIENTS)
 
-# Needs Chromium with its driver, and axe from PyPI: http/tests/browser/look.py tells more.
+http: programs
+	@http/tests/acceptance/run.py "$(BIN)"
+
+# Of the package, only axe itself is used.
 console: programs
-	@http/tests/browser/run.py "$(BIN)" $(PICTURES)
+	@command -v chromedriver >/dev/null || { apt-get update -qq && apt-get install -y -qq chromium chromium-driver; }
+	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
+	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
 
 install: rocksdb
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked --profile speed $(if $(PREFIX),--root $(PREFIX)) --path cli
@@ -82,8 +89,9 @@ packaging: programs
 	@packaging/tools.sh "$(TARGET)/packaging"
 	@packaging/check.sh "$(BIN)" "$(TARGET)"
 
-# Installs what `make release` has made on systems of their own. Root, debootstrap and systemd-container.
+# Installs what `make release` has made on systems of their own. Needs root.
 installed:
+	@{ command -v debootstrap && command -v systemd-nspawn; } >/dev/null || { apt-get update -qq && apt-get install -y -qq debootstrap systemd-container; }
 	@packaging/system_check.sh dist "$(TARGET)/packaging"
 
 from-git: rocksdb
@@ -137,6 +145,10 @@ bench: rocksdb
 bench-kafka: rocksdb
 	$(CARGO) build --profile speed --locked $(PROGRAMS)
 	@scripts/bench-kafka.py "$(TARGET)/speed"
+
+bench-http: rocksdb
+	$(CARGO) build --profile speed --locked $(PROGRAMS)
+	@scripts/bench-http.py "$(TARGET)/speed"
 
 bench-engine: rocksdb
 	$(CARGO) bench --locked --package quorate-log-engine

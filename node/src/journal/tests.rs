@@ -95,7 +95,7 @@ impl Place {
         self.store.crash();
     }
 
-    /// Whether 0.1.0 and other builds without journals take the store.
+    /// Whether 8424bcc and other builds without journals take the store.
     fn is_for_all_builds(&self) -> bool {
         !store_format::has_journal(&self.store.mount()).unwrap()
     }
