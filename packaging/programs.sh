@@ -14,6 +14,9 @@ glibc_max=2.34
 static=$target/libstdc++
 mkdir -p "$static"
 cp "$(${CXX:-c++} -print-file-name=libstdc++.a)" "$static/"
+# It brings along the one function that it would ask of a newer C library.
+${CC:-cc} -O2 -fPIC -c packaging/arc4random.c -o "$static/arc4random.o"
+ar rsD "$static/libstdc++.a" "$static/arc4random.o"
 
 # Without these paths, the programs do not depend on the directories of whoever builds them.
 home=${CARGO_HOME:-$HOME/.cargo}
