@@ -5,7 +5,7 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(TARGET)/release
 NEXTEST := $(shell $(CARGO) nextest --version >/dev/null 2>&1 && echo yes)
 PROGRAMS := --package quorate-cli --package quorate-node
-COMMIT = $(shell git rev-parse --short=12 HEAD 2>/dev/null)
+COMMIT = $(shell packaging/commit.sh)
 
 .PHONY: demo test kafka-clients http console install chaos planted soak verify fix expectations release packaging installed from-git bench bench-kafka bench-http bench-engine \
 	build programs rocksdb libclang help

@@ -24,7 +24,7 @@ RUSTFLAGS="-L native=$static" CFLAGS=
 for map in "$PWD=/quorate" "$home=/cargo" "$target=/target"; do
     RUSTFLAGS="$RUSTFLAGS --remap-path-prefix=$map" CFLAGS="$CFLAGS -ffile-prefix-map=$map"
 done
-QUORATE_COMMIT=$(git rev-parse --short=12 HEAD)
+QUORATE_COMMIT=$(packaging/commit.sh)
 export RUSTFLAGS CFLAGS QUORATE_COMMIT CARGO_INCREMENTAL=0
 # mimalloc notes when it was compiled, and is not compiled anew for each commit.
 SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --profile speed --locked --package quorate-cli --package quorate-node

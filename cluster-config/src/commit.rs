@@ -1,7 +1,8 @@
 //! The commit that a program was built from.
 
 /// The commit that a program was built from: `given` by whoever built it, or else that of the directory into which cargo has checked it
-/// out, as it does for `cargo install --git`. `None` for a build in a checkout of one's own, which may have other changes.
+/// out, as it does for `cargo install --git`. `None` for a build in a checkout of one's own, which may have other changes. Whoever
+/// gives the commit of such a checkout appends `-dirty` if it has any.
 #[must_use]
 pub fn built_from(given: Option<&'static str>, manifest_directory: &'static str) -> Option<&'static str> {
     let of_checkout = || manifest_directory.split_once("/git/checkouts/")?.1.split('/').nth(1);
@@ -23,6 +24,7 @@ mod tests {
         let directory = "/home/anna/.cargo/git/checkouts/quorate-0f1e2d3c4b5a6978/1a2b3c4/cli";
         assert_eq!(built_from(None, directory), Some("1a2b3c4"));
         assert_eq!(built_from(Some("5d6e7f8"), directory), Some("5d6e7f8"));
+        assert_eq!(built_from(Some("5d6e7f8-dirty"), directory), Some("5d6e7f8-dirty"));
         assert_eq!(built_from(Some(""), "/home/anna/quorate/cli"), None);
         assert_eq!(version_text("0.1.0", Some("1a2b3c4")), "0.1.0 (commit 1a2b3c4)");
         assert_eq!(version_text("0.1.0", None), "0.1.0");
