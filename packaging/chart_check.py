@@ -9,8 +9,11 @@ each pod. Needs `helm`, and kubernetes-validate of PyPI.
 
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -29,11 +32,21 @@ RENDERED = {
     "monitored": ["monitor.enabled=true", "monitor.endpoint.scheme=https", "priorityClassName=high", "nodeSelector.disk=ssd"],
 }
 REFUSED = {"replicas=2": "wait for the others for ever", "seeds=1": "a second cluster", "acess=open": "acess", "access=closd": "access"}
+# What is set for a release that has five pods, and why that is refused; None if it is not.
+SCALED = {
+    "replicas=3": "confirmScaleDown=3",
+    "replicas=3,confirmScaleDown=true": "confirmScaleDown",
+    "replicas=3,confirmScaleDown=4": "confirmScaleDown=3",
+    "replicas=3,confirmScaleDown=3": None,
+    "replicas=5,confirmScaleDown=5": None,
+    "replicas=7,confirmScaleDown=5": "confirmScaleDown=0",
+    "replicas=7": None,
+}
 
 
-def template(release: str, values: list[str]) -> subprocess.CompletedProcess[str]:
+def template(release: str, values: list[str], chart: Path = CHART) -> subprocess.CompletedProcess[str]:
     """What helm renders."""
-    command = ["helm", "template", release, str(CHART), "--namespace", "log"]
+    command = ["helm", "template", release, str(chart), "--namespace", "log"]
     return subprocess.run(command + [f"--set={value}" for value in values], capture_output=True, text=True, check=False)
 
 
@@ -66,6 +79,48 @@ def check(release: str, values: list[str], node: str | None) -> None:
     print(f"{release}: {len(objects)} objects")
 
 
+def changed(name: str, change: Callable[[str], str], values: list[str]) -> subprocess.CompletedProcess[str]:
+    """What helm renders after a change to one template, which stands in for what only a cluster would show."""
+    with tempfile.TemporaryDirectory() as work:
+        chart = shutil.copytree(CHART, Path(work) / "quorate")
+        original = chart / "templates" / name
+        text = change(original.read_text("utf-8"))
+        original.unlink()
+        original.with_name("changed.yaml").write_text(text, "utf-8")
+        return template("quorate", values, chart)
+
+
+def check_scaling() -> None:
+    """Fewer pods need a confirmation, which holds for one change."""
+    lookup = 'lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name'
+    for values, reason in SCALED.items():
+        ran = changed("statefulset.yaml", lambda text: text.replace(lookup, 'dict "spec" (dict "replicas" 5)'), [values])
+        if (ran.returncode == 0) != (reason is None) or (reason or "") not in ran.stderr:
+            sys.exit(f"with five pods, {values} should be {f'refused with {reason!r}' if reason else 'accepted'}: {ran.stderr}")
+    print(f"scaling: {len(SCALED)} changes")
+
+
+def check_notes() -> None:
+    """The notes help with a lost volume, whichever pod has lost it."""
+    as_object = '{{- define "notes" }}%s{{ end }}\nnotes: {{ include "notes" . | toJson }}'
+    for access in ("closed", "open"):
+        ran = changed("NOTES.txt", lambda text: as_object % text, [f"access={access}"])
+        notes = "".join(found.get("notes", "") for found in yaml.safe_load_all(ran.stdout) if found)
+        if "quorate node remove OLD --dead" not in notes or re.search(r"exec quorate-\d.* node invite", notes):
+            sys.exit(f"the notes do not help every pod that has lost its volume: {notes}{ran.stderr}")
+    print("notes: they help with a lost volume")
+
+
+def check_monitor() -> None:
+    """The alerts find the job of a release of any name, beside relabelings of the user."""
+    rendered = template("events", ["monitor.enabled=true", "monitor.endpoint.relabelings[0].targetLabel=team"])
+    monitor = next(found for found in yaml.safe_load_all(rendered.stdout) if found and found["kind"] == "PodMonitor")
+    labels = {each["targetLabel"]: each.get("replacement") for each in monitor["spec"]["podMetricsEndpoints"][0]["relabelings"]}
+    if labels != {"job": "quorate/log/events", "team": None}:
+        sys.exit(f"the PodMonitor sets {labels}")
+    print(f"monitor: the job is {labels['job']}")
+
+
 def main() -> None:
     """Checks all of them."""
     node = os.path.abspath(sys.argv[1]) if len(sys.argv) > 1 else None
@@ -75,6 +130,9 @@ def main() -> None:
         refused = template("quorate", [value])
         if refused.returncode == 0 or reason not in refused.stderr:
             sys.exit(f"{value} should be refused with {reason!r}: {refused.stderr}")
+    check_scaling()
+    check_notes()
+    check_monitor()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 # Pods. More of them may be added at any time; the cluster moves replicas to them by itself.
-# Fewer: first `quorate node remove` the nodes of the highest pods, then say confirmScaleDown.
+# Fewer: first `quorate node remove` the nodes of the highest pods, then set confirmScaleDown to the new number, too.
 replicas: 3
-confirmScaleDown: false
+confirmScaleDown: 0
 
 # The first pods, which form the cluster. Later pods join through them. Raise it only when a single pod gets company.
 seeds: 3
@@ -16,7 +16,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The data of each node. Volumes stay when the chart is removed.
+# The data of each node. Volumes stay when the chart is removed. Kubernetes refuses to change these values later: patch the claims.
 storage:
   size: 100Gi
   className: "" # the default one of Kubernetes

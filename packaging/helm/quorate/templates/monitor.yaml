@@ -9,7 +9,15 @@ spec:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: http
-      {{- with .Values.monitor.endpoint }}
+      relabelings:
+        # The alerts look for "quorate" in the job, and take each job for one cluster.
+        - action: replace
+          targetLabel: job
+          replacement: quorate/{{ .Release.Namespace }}/{{ .Release.Name }}
+        {{- with .Values.monitor.endpoint.relabelings }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with omit .Values.monitor.endpoint "relabelings" }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
 {{- end }}

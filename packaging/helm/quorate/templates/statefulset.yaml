@@ -5,8 +5,11 @@
 {{- if and (eq (int .Values.seeds) 1) (gt (int .Values.replicas) 1) }}
 {{- fail (printf "seeds is 1, so the first pod would form a second cluster if it lost its volume: set seeds=%d" (min 3 (int .Values.replicas))) }}
 {{- end }}
-{{- if and $present (lt (int .Values.replicas) (int $present.spec.replicas)) (not .Values.confirmScaleDown) }}
-{{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=true" (int $present.spec.replicas) (int .Values.replicas)) }}
+{{- if and $present (lt (int .Values.replicas) (int $present.spec.replicas)) (ne (int .Values.confirmScaleDown) (int .Values.replicas)) }}
+{{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=%d" (int $present.spec.replicas) (int .Values.replicas) (int .Values.replicas)) }}
+{{- end }}
+{{- if not (has (int .Values.confirmScaleDown) (list 0 (int .Values.replicas))) }}
+{{- fail (printf "confirmScaleDown is still %d, and would let a later change to that many replicas pass unasked: set confirmScaleDown=0" (int .Values.confirmScaleDown)) }}
 {{- end }}
 {{- if and (not $present) (eq .Values.access "closed") (lookup "v1" "Secret" .Release.Namespace (printf "%s-invitation" .Release.Name)) }}
 {{- fail (printf "the secret %s-invitation is left from an earlier installation, and with it the pods would wait to join that cluster: delete it first" .Release.Name) }}
@@ -149,7 +152,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # A rolling update goes on only when the replicas of this node have caught up.
+          # A rolling update goes on only when the replicas of this node have caught up, and after a lost volume when they are rebuilt.
           readinessProbe:
             httpGet:
               path: /readyz?caught-up
