@@ -33,6 +33,7 @@ tests:
         eval_time: 110m
         exp_samples:
           - { labels: '{alertname="QuorateTargetDown"}', value: 1 }
+          - { labels: '{alertname="QuorateClusterGone"}', value: 1 }
           - { labels: '{alertname="QuorateLeaderlessPartitions"}', value: 1 }
           - { labels: '{alertname="QuorateNoMetadataLeader"}', value: 1 }
           - { labels: '{alertname="QuorateNodeDown"}', value: 1 }
@@ -44,10 +45,39 @@ tests:
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="QuorateMembersLost"}', value: 1 }
 
+  - name: all pods of one cluster are gone, and one pod of another
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate/log/events", instance="n1"}', values: "1x10 stale" }
+      - { series: 'up{job="quorate/log/events", instance="n2"}', values: "1x10 stale" }
+      - { series: 'up{job="quorate/log/orders", instance="n1"}', values: "1x10 stale" }
+      - { series: 'up{job="quorate/log/orders", instance="n2"}', values: "1x20" }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="QuorateClusterGone", job="quorate/log/events"}', value: 1 }]
+
+  - name: Prometheus has never seen a node
+    interval: 1m
+    input_series:
+      - { series: 'up{job="prometheus", instance="localhost"}', values: "1x10" }
+    alert_rule_test:
+      - alertname: QuorateClusterGone
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No node of any cluster answers Prometheus, so no other alert can tell of it"
+              action: "See where the nodes are: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` answers, correct the job of Prometheus."
+
   - name: a healthy cluster under load, and one restart of each node
     interval: 1m
     input_series:
       - { series: 'up{job="quorate", instance="n1"}', values: "1x60 0x1 1x120" }
+      - { series: 'up{job="quorate", instance="n2"}', values: "1x70 0x1 1x110" }
       - { series: 'quorate_leaderless_partitions{job="quorate", instance="n1"}', values: "0x180" }
       - { series: 'quorate_metadata_leader{job="quorate", instance="n1"}', values: "1x60 0x120" }
       - { series: 'quorate_metadata_leader{job="quorate", instance="n2"}', values: "0x60 1x120" }

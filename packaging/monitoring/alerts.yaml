@@ -12,6 +12,18 @@ groups:
           summary: "{{ $labels.instance }} does not answer Prometheus"
           action: "Start the node, or see why it has stopped: `journalctl -u quorate-node`. A closed cluster wants a login with the right `monitor`."
 
+      # Pods that are gone are no targets any more, and all other rules fall silent with them. While another cluster has targets,
+      # this alert ends a day after the last target of the gone one.
+      - alert: QuorateClusterGone
+        expr: >-
+          (group by (job) (max_over_time(up{job=~".*quorate.*"}[1d])) unless on (job) (up == 1))
+          or on () absent(up{job=~".*quorate.*"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of {{ or $labels.job \"any cluster\" }} answers Prometheus, so no other alert can tell of it"
+          action: "See where the nodes are: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` answers, correct the job of Prometheus."
+
       - alert: QuorateLeaderlessPartitions
         expr: max by (job) (quorate_leaderless_partitions) > 0
         for: 1m
