@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian packages on fresh Debian 12 systems that have booted, and uses them there as docs/install.md says.
+# Installs the Debian packages and the archive on fresh Debian 12 systems that have booted, and uses them there as docs/install.md says.
 #
 #   packaging/system_check.sh DIST_DIR CACHE_DIR
 #
@@ -17,13 +17,15 @@ fi
 scripts=$(realpath "$(dirname "$0")/system")
 work=$(mktemp -d)
 trap 'umount --quiet "$work"/*/root || true; rm -rf "$work"' EXIT
+# The very commands of the page.
+sed -n '/^To install it as a service/,/^Then /s/^# //p' "$scripts/../../docs/install.md" >"$work/as_service.sh"
 
 # machine NAME: boots a fresh system that runs system/NAME.sh, or what is before the "-" of NAME. Returns when it is off.
 machine() {
     local name=$1 place=$work/$1 network=(--private-network)
     mkdir -p "$place/new" "$place/changes" "$place/root"
     mount -t overlay -o "lowerdir=$cache,upperdir=$place/new,workdir=$place/changes" overlay "$place/root"
-    cp "$dist"/*.deb "$dist"/*-linux.tar.gz "$scripts/../first_use.sh" "$scripts/${name%-*}.sh" "$place/root/root/"
+    cp "$dist"/*.deb "$dist"/*-linux.tar.gz "$scripts/../first_use.sh" "$work/as_service.sh" "$scripts/${name%-*}.sh" "$place/root/root/"
     echo "$name" >"$place/root/etc/hostname"
     cat >"$place/root/etc/systemd/system/check.service" <<UNIT
 [Service]
@@ -45,6 +47,8 @@ UNIT
 
 machine alone
 echo "the archive has run; the packages were installed, used under systemd, and removed"
+machine archive
+echo "the archive was installed as a service, which writes to another directory only with ReadWritePaths"
 
 mount -t tmpfs tmpfs /run
 ip link add machines type bridge

@@ -23,7 +23,8 @@ rm "$tree/share/man/man1/quorate-node.1"
 packaging/settings.py man docs/configuration.md >"$tree/share/man/man5/quorate-node.toml.5"
 
 packaging/settings.py toml docs/configuration.md >"$tree/etc/quorate/node.toml"
-install -m 644 packaging/linux/quorate-node.service "$tree/lib/systemd/system/"
+# The package takes the unit as it is. That of the archive leaves the path to systemd, which looks in /usr/local/bin first.
+sed 's,^ExecStart=/usr/bin/,ExecStart=,' packaging/linux/quorate-node.service >"$tree/lib/systemd/system/quorate-node.service"
 install -m 644 packaging/linux/quorate-node.sysusers "$tree/lib/sysusers.d/quorate-node.conf"
 mkdir -p "$tree/share/quorate/monitoring"
 cp packaging/compose.yaml "$tree/share/quorate/"

@@ -10,7 +10,10 @@ pid() { systemctl show --property MainPID --value quorate-node; }
 tar -xzf quorate-*-linux.tar.gz
 ./first_use.sh quorate-*-linux/bin
 
-installed
+installed | tee said
+grep 'is not started yet' said
+installed | tee said
+grep 'quorate-node does not run' said
 fails systemctl is-active quorate-node
 fails systemctl is-enabled quorate-node
 man --where quorate-node quorate-node.toml quorate-topic-create
@@ -19,7 +22,11 @@ systemd-analyze security --no-pager --threshold=20 quorate-node | tail -n 1
 mkdir -p /var/lib/quorate
 mount -t tmpfs -o size=700M tmpfs /var/lib/quorate
 sed -i 's/^#reserve_bytes = .*/reserve_bytes = "64MiB"/' /etc/quorate/node.toml
+# What an archive has left does not take the place of the package's program.
+cp quorate-*-linux/bin/quorate-node /usr/local/bin/
 systemctl enable --now quorate-node
+[ "$(readlink "/proc/$(pid)/exe")" = /usr/bin/quorate-node ]
+rm /usr/local/bin/quorate-node
 ready
 systemctl status --no-pager --lines 0 quorate-node | grep 'Status: "node 1 of cluster'
 quorate topic create orders --replication-factor 1
@@ -44,7 +51,8 @@ quorate produce orders <<<three
 
 # An upgrade restarts nothing, and a purge leaves the data.
 before=$(pid)
-installed
+installed | tee said
+grep 'still runs the version from before' said
 [ "$(pid)" = "$before" ]
 systemctl stop quorate-node
 [ "$(systemctl show --property Result --value quorate-node)" = success ]
