@@ -19,21 +19,12 @@ step() {
 
 step scripts
 shellcheck packaging/*.sh packaging/debian/*
+shellcheck --shell=bash packaging/system/*.sh
 
-step a release of these programs
-install -D --strip --target-directory "$work/programs" "$programs/quorate" "$programs/quorate-node"
-packaging/release.sh "$target" "$work/programs" "$work/dist" >/dev/null
-(cd "$work/dist" && sha256sum --check --quiet SHA256SUMS)
+packaging/quick_check.sh "$programs" "$target" "$work"
 
-step archive
-mkdir "$work/tree"
-tar -xzf "$work"/dist/quorate-*-linux.tar.gz --strip-components=1 -C "$work/tree"
-packaging/first_use.sh "$work/tree/bin"
-
-step packages
+step lintian
 lintian --allow-root --fail-on error --suppress-tags initial-upload-closes-no-bugs "$work"/dist/*.deb
-for package in "$work"/dist/*.deb; do dpkg-deb --extract "$package" "$work/packages"; done
-packaging/first_use.sh "$work/packages/usr/bin"
 
 step settings and manual pages
 "$programs/quorate-node" --config "$work/tree/etc/quorate/node.toml" config show >/dev/null
@@ -46,7 +37,7 @@ for page in "$work"/tree/share/man/man*/*; do
 done
 
 step systemd unit
-sed "s,^ExecStart=quorate-node,ExecStart=$programs/quorate-node," packaging/linux/quorate-node.service >"$work/quorate-node.service"
+sed "s,^ExecStart=/usr/bin/quorate-node,ExecStart=$programs/quorate-node," packaging/linux/quorate-node.service >"$work/quorate-node.service"
 systemd-analyze verify --man=no "$work/quorate-node.service"
 systemd-analyze security --offline=true --threshold=20 "$work/quorate-node.service" >/dev/null
 

@@ -4,7 +4,7 @@
 #   packaging/release.sh TARGET_DIR [PROGRAMS_DIR OUT_DIR]
 #
 # Whoever builds the same commit in the same way gets the same bytes. With PROGRAMS_DIR, programs that are there already are packed into
-# OUT_DIR.
+# OUT_DIR. With PACK_QUICKLY=1 there is no image, and the rest is hardly compressed: for checks only.
 set -eu
 cd "$(dirname "$0")/.."
 target=$(realpath -m "$1") out=${3:-dist}
@@ -12,6 +12,8 @@ version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Carg
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH LC_ALL=C.UTF-8
 name=quorate-$version-x86_64-linux
+quickly=${PACK_QUICKLY:-} level=9
+if [ -n "$quickly" ]; then level=1; fi
 
 # One version, since another one may pack other bytes. Built without optimisation, which would take longer than all packing.
 tools=$target/packaging
@@ -31,12 +33,12 @@ packaging/tree.sh "$programs" dist/tree
 # pack ARCHIVE DIRECTORY NAME: the directory, under another name.
 pack() {
     tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --format=ustar \
-        --transform="s,^\.,$3," -C "$2" -cf - . | gzip -9n >"$out/$1"
+        --transform="s,^\.,$3," -C "$2" -cf - . | gzip "-${level}n" >"$out/$1"
 }
 pack "$name.tar.gz" dist/tree "$name"
 if [ -d dist/programs/debug ]; then pack "$name-debug.tar.gz" dist/programs/debug "$name-debug"; fi
 pack "quorate-chart-$version.tgz" packaging/helm/quorate quorate
-packaging/image.py dist/tree "$version" "$out/quorate-$version-image.tar"
+if [ -z "$quickly" ]; then packaging/image.py dist/tree "$version" "$out/quorate-$version-image.tar"; fi
 cat >dist/changelog.Debian <<CHANGELOG
 quorate ($version-1) stable; urgency=medium
 
@@ -45,7 +47,7 @@ quorate ($version-1) stable; urgency=medium
  -- The Quorate maintainers <maintainers@quorate.example>  $(date --utc --rfc-email --date "@$SOURCE_DATE_EPOCH")
 CHANGELOG
 for package in quorate-cli quorate-node; do
-    "$tools/bin/cargo-deb" --quiet --locked --no-build --no-strip --package "$package" --output "$out/"
+    "$tools/bin/cargo-deb" --quiet --locked --no-build --no-strip ${quickly:+--fast} --package "$package" --output "$out/"
 done
 
 rm -rf dist/tree dist/programs dist/changelog.Debian
