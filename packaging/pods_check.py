@@ -11,6 +11,7 @@ import json
 import sys
 import threading
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -58,9 +59,13 @@ class Release:
         names = [f"{name}.{self.set['serviceName']}.log.svc", *([] if number else [SERVICE, "quorate"])]
         return Container(self.host, names, environment(self.pod, name), volumes)
 
+    def probe(self, pod: Container, probe: str) -> Ran:
+        """Asks a pod as one of its probes does."""
+        return curl(f"http://{pod.name}:7301{self.pod['containers'][0][probe]['httpGet']['path']}")
+
     def wait(self, pod: Container, probe: str) -> None:
         """Waits until a probe succeeds."""
-        until(lambda: curl(f"http://{pod.name}:7301{self.pod['containers'][0][probe]['httpGet']['path']}"))
+        until(lambda: self.probe(pod, probe))
 
     def quorate(self, *arguments: str | Path, text: str = "") -> Ran:
         """Runs the command line as the administrator."""
@@ -88,15 +93,25 @@ def install(release: Release) -> None:
     said(release.quorate("topic", "create", "orders", "--partitions", "6"))
 
 
+def check_records(release: Release, count: int) -> None:
+    """Fails unless the topic holds each number below `count` once, and nothing else."""
+    found = Counter(map(int, said(release.quorate("consume", "orders")).split()))
+    expected = Counter(range(count))
+    if found != expected:
+        sys.exit(f"of {count} acknowledged records {(expected - found).total()} are lost, and {(found - expected).total()} are too many")
+
+
 def roll(release: Release) -> int:
-    """Restarts each pod once the last one is ready, while numbers are appended. No append may fail. Returns how many there are."""
+    """Restarts each pod once the last one is ready, while numbers are appended. No append may fail or be lost. Returns how many there are."""
     done = threading.Event()
 
     def load() -> tuple[int, float]:
         count, longest = 0, 0.0
         while not done.is_set():
             began, lines = time.monotonic(), "".join(f"{number}:{number}\n" for number in range(count, count + 100))
-            said(release.quorate("produce", "orders", "--key-separator", ":", text=lines))
+            appended = release.quorate("produce", "orders", "--key-separator", ":", text=lines)
+            if appended.returncode != 0:
+                raise RuntimeError(f"an append was refused for good after {time.monotonic() - began:.1f} s: {appended.stderr}")
             count, longest = count + 100, max(longest, time.monotonic() - began)
         return count, longest
 
@@ -110,12 +125,15 @@ def roll(release: Release) -> int:
         finally:
             done.set()
         count, longest = loading.result()
-    print(f"all pods were replaced while {count} records were appended; the slowest command took {longest:.1f} s")
+    if count == 0:
+        sys.exit("nothing was appended while the pods were replaced")
+    check_records(release, count)
+    print(f"all pods were replaced while {count} records were appended: none was refused or lost; the longest wait was {longest:.1f} s")
     return count
 
 
 def lose_volume(release: Release, number: int) -> None:
-    """A pod comes back empty at its old address. The command that the alert names makes the cluster whole."""
+    """A pod comes back empty at its old address. It is not ready before the command that the alert names has made the cluster whole."""
     pod, other = release.pods[number], release.pods[number - 1]
     nodes = json.loads(said(release.quorate("node", "list", "--output", "json")))
     old = next(node["id"] for node in nodes if node["client_address"].startswith(pod.name))
@@ -126,10 +144,16 @@ def lose_volume(release: Release, number: int) -> None:
         assert pod.process.wait(WITHIN) != 0 and "quorate node invite" in pod.log.read_text("utf-8")
         release.put_secret("invitation", said(other.run(*OWNER, "node", "invite")))
         pod.start()
+    deadline = time.monotonic() + WITHIN
+    while f"quorate node remove {old} --dead" not in (answer := release.probe(pod, "readinessProbe")).stdout:
+        if answer.returncode == 0 or time.monotonic() > deadline:
+            sys.exit(f"pod {number} holds nothing, and should ask for the removal of node {old}: {answer.stdout}{answer.stderr}")
+        time.sleep(0.2)
+    # It is refused until the old node counts as down.
+    until(lambda: release.quorate("node", "remove", str(old), "--dead"))
     release.wait(pod, "readinessProbe")
-    said(release.quorate("node", "remove", str(old), "--dead"))
     until(lambda: release.quorate("cluster", "health"))
-    print(f"pod {number} has lost its volume, and the cluster is healthy after `quorate node remove {old} --dead`")
+    print(f"pod {number} has lost its volume, and is ready in a healthy cluster only after `quorate node remove {old} --dead`")
 
 
 def main() -> None:
@@ -141,7 +165,7 @@ def main() -> None:
     # Now there is no majority without the new node.
     release.pods[2].process.kill()
     said(release.quorate("produce", "orders", text=str(count)))
-    assert sorted(map(int, said(release.quorate("consume", "orders")).split())) == list(range(count + 1))
+    check_records(release, count + 1)
     print(f"{sys.argv[2]}: each record is there once")
 
 

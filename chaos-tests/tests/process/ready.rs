@@ -10,18 +10,25 @@ use std::{
     time::Duration,
 };
 
-use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, servers, until};
+use quorate_chaos_tests::{
+    harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, servers, until},
+    node_faults::NodeFaults,
+};
 use tempfile::TempDir;
 
 const WITHIN: Duration = Duration::from_secs(40);
 
 /// Two seeds, neither of them started, and the directory of their files.
 fn seeds() -> (TempDir, Vec<Node>) {
-    let (place, ports) = (tempfile::tempdir().unwrap(), free_ports(6));
-    let seeds = format!("127.0.0.1:{},127.0.0.1:{}", ports[1], ports[4]);
+    seeds_of(NodeKind::Shipped, 2)
+}
+
+fn seeds_of(kind: NodeKind, count: u16) -> (TempDir, Vec<Node>) {
+    let (place, ports) = (tempfile::tempdir().unwrap(), free_ports(3 * count));
+    let seeds: Vec<String> = ports.chunks_exact(3).map(|ports| format!("127.0.0.1:{}", ports[1])).collect();
     let seed = |ports: &[u16]| {
         let directory = place.path().join(ports[0].to_string());
-        let mut node = Node::new(NodeKind::Shipped, &directory, (ports[0], ports[1]), WayIn::Seeds(seeds.clone()));
+        let mut node = Node::new(kind, &directory, (ports[0], ports[1]), WayIn::Seeds(seeds.join(",")));
         node.settings = vec![("QUORATE_HTTP_LISTEN".to_owned(), format!("127.0.0.1:{}", ports[2]))];
         node
     };
@@ -42,6 +49,23 @@ async fn until_ready(node: &Node, arguments: &[&str]) {
         answer => Err(String::from_utf8_lossy(&answer.stderr).into_owned()),
     };
     until("the node is ready", WITHIN, asked).await;
+}
+
+/// Waits until the node says that it is not ready for this reason.
+async fn until_not_ready(node: &Node, arguments: &[&str], reason: &str) {
+    let asked = async || {
+        let answer = ready(node, arguments);
+        let said = String::from_utf8_lossy(&answer.stderr).into_owned();
+        if answer.status.code() == Some(1) && said.contains(reason) { Ok(()) } else { Err(format!("{answer:?}")) }
+    };
+    until(reason, WITHIN, asked).await;
+}
+
+async fn start_all(nodes: &mut [Node]) {
+    nodes.iter_mut().for_each(Node::start);
+    for node in &*nodes {
+        until_ready(node, &["--caught-up"]).await;
+    }
 }
 
 async fn metrics_of(node: &Node) -> Result<String, String> {
@@ -106,9 +130,7 @@ async fn a_service_manager_and_health_checks_hear_how_far_a_node_is() {
 async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     let _alone = alone().await;
     let (_place, mut nodes) = seeds();
-    nodes.iter_mut().for_each(Node::start);
-    until_ready(&nodes[0], &["--caught-up"]).await;
-    until_ready(&nodes[1], &["--caught-up"]).await;
+    start_all(&mut nodes).await;
     let cli = Cli::new(&servers(&nodes));
     cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "2"], b"").await;
     cli.ok(&["produce", "orders"], b"one\ntwo\n").await;
@@ -147,9 +169,7 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
 async fn a_leader_that_has_lost_its_majority_does_not_keep_the_alerts_silent() {
     let _alone = alone().await;
     let (_place, mut nodes) = seeds();
-    nodes.iter_mut().for_each(Node::start);
-    until_ready(&nodes[0], &["--caught-up"]).await;
-    until_ready(&nodes[1], &["--caught-up"]).await;
+    start_all(&mut nodes).await;
     let cli = Cli::new(&servers(&nodes[..1]));
     cli.ok(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "2"], b"").await;
     nodes[1].kill_9();
@@ -159,6 +179,81 @@ async fn a_leader_that_has_lost_its_majority_does_not_keep_the_alerts_silent() {
         let (leaderless, all) = (value("quorate_leaderless_partitions "), value("quorate_partitions "));
         let is_told = all >= Some(4.0) && leaderless == all && value("quorate_metadata_leader ") == Some(0.0);
         if is_told { Ok(()) } else { Err(metrics.clone()) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_whose_disks_fill_together_stay_caught_up() {
+    let _alone = alone().await;
+    let (_place, mut nodes) = seeds_of(NodeKind::PowerLoss, 2);
+    start_all(&mut nodes).await;
+    for node in &nodes {
+        node.set_faults(NodeFaults { full: true, ..NodeFaults::default() }).unwrap();
+    }
+    for node in &nodes {
+        until_not_ready(node, &[], "log.reserve_bytes").await;
+        let answer = ready(node, &["--caught-up"]);
+        assert!(answer.status.success(), "{answer:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_lost_its_disk_has_caught_up_once_the_old_replicas_are_rebuilt() {
+    let _alone = alone().await;
+    let (_place, mut nodes) = seeds_of(NodeKind::Shipped, 3);
+    start_all(&mut nodes).await;
+    let cli = Cli::new(&servers(&nodes[..2]));
+    cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "3"], b"").await;
+    cli.ok(&["produce", "orders"], b"one\n").await;
+    nodes[2].kill_9();
+    fs::remove_dir_all(&nodes[2].data_dir).unwrap();
+    nodes[2].start();
+    until_ready(&nodes[2], &[]).await;
+    until_not_ready(&nodes[2], &["--caught-up"], "run `quorate node remove 3 --dead`").await;
+
+    // The command is refused until the old node counts as down.
+    until("the old node is removed", WITHIN, async || {
+        let removal = cli.run(&["node", "remove", "3", "--dead"], b"").await;
+        if removal.code == Some(0) { Ok(()) } else { Err(removal.stderr) }
+    })
+    .await;
+    until_ready(&nodes[2], &["--caught-up"]).await;
+    // Now there is no majority without the new node.
+    nodes[0].stop().await;
+    cli.ok(&["produce", "orders"], b"two\n").await;
+    assert_eq!(cli.ok(&["consume", "orders"], b"").await, b"one\ntwo\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_doctor_names_a_node_that_lacks_a_listener_of_the_others() {
+    let _alone = alone().await;
+    let (_place, mut nodes) = seeds();
+    let ports = free_ports(2);
+    let listener = |port: u16| ("QUORATE_LISTENERS".to_owned(), format!("outside=127.0.0.1:{port}"));
+    nodes[0].settings.push(listener(ports[0]));
+    start_all(&mut nodes).await;
+    let (cli, first) = (Cli::of(&binary("quorate")), nodes[0].client_address());
+    let directory = tempfile::tempdir().unwrap();
+    let arguments = ["doctor", "--server", first.as_str(), "--dir", directory.path().to_str().unwrap()];
+    until("the doctor warns", WITHIN, async || {
+        let found = String::from_utf8_lossy(&cli.run(&arguments, b"").await.stdout).into_owned();
+        let line = found.lines().find(|line| line.contains("node 2: it lacks the listener outside, which node 1 has"));
+        let warns = line.is_some_and(|line| line.contains("a note"));
+        if warns { Ok(()) } else { Err(found) }
+    })
+    .await;
+    assert!(ready(&nodes[1], &[]).status.success(), "it serves the clients of its first listener");
+
+    nodes[1].stop().await;
+    nodes[1].settings.push(listener(ports[1]));
+    nodes[1].start();
+    until_ready(&nodes[1], &["--caught-up"]).await;
+    until("the doctor finds the cluster healthy", WITHIN, async || {
+        let found = String::from_utf8_lossy(&cli.run(&arguments, b"").await.stdout).into_owned();
+        let complaints = ["lacks the listener", "unhealthy", "no answer"];
+        let is_well = found.contains("\ncluster ") && !complaints.iter().any(|complaint| found.contains(complaint));
+        if is_well { Ok(()) } else { Err(found) }
     })
     .await;
 }

@@ -3,6 +3,10 @@
 //! Whoever restarts the nodes of a cluster one after the other waits for this before the next one. Otherwise two replicas of a partition
 //! could lag at once, and then no majority would have the newest records. Later on, a replica that lags is no reason to keep clients away.
 //! Nor is a partition that gets no leader: the next restart takes no majority away that is not there.
+//!
+//! A node that has lost its disk comes back with a new id and without replicas, so none of them lags. It has caught up once the cluster
+//! has forgotten the node that was at its address: then that node's replicas are rebuilt. Neither the removal nor the rebuilding asks
+//! whether a node is ready.
 
 use std::{
     collections::BTreeMap,
@@ -10,22 +14,28 @@ use std::{
     time::Duration,
 };
 
-use quorate_cluster_config::PartitionId;
+use quorate_cluster_config::{NodeId, PartitionId};
+use quorate_metadata::{Leaving, MetadataState};
 use quorate_protocol::ReplicaRole;
 
 use crate::{
-    cluster::Cluster,
+    cluster::Member,
     peers::{NodeStatus, ReplicaStatus},
 };
 
 /// How long after its start a node waits for the leaders of its partitions. After a power cut the other nodes come back meanwhile.
 const LEADERS_WAIT: Duration = Duration::from_secs(120);
 
-/// Why the node is not ready for the next one to be restarted, if the query asks for that.
-pub(super) fn missing(cluster: &Cluster, query: Option<&str>) -> Option<String> {
-    let member = cluster.member().filter(|member| is_asked(query) && !member.has_caught_up.load(Relaxed))?;
+/// Why the node is not ready for the next one to be restarted.
+pub(super) fn missing(member: &Member) -> Option<String> {
+    if member.has_caught_up.load(Relaxed) {
+        return None;
+    }
     if !member.replicas.all_started() || !member.is_current.load(Relaxed) {
         return Some("the node has not heard of its cluster since its start yet".to_owned());
+    }
+    if let Some(why) = predecessor_remains(&member.metadata.state(), member.identity.node) {
+        return Some(why);
     }
     let own = member.replicas.statuses();
     match lagging(&own, &member.board.up(), member.began.elapsed() < LEADERS_WAIT) {
@@ -37,8 +47,21 @@ pub(super) fn missing(cluster: &Cluster, query: Option<&str>) -> Option<String> 
     }
 }
 
+/// What is still to happen to another node of the cluster that had the address of `node`, if there is one.
+fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
+    let address = &state.node(node)?.place.peer_address;
+    let predecessor = state.nodes().find(|row| row.id != node && row.place.peer_address == *address)?;
+    let old = predecessor.id;
+    let next = if predecessor.leaving == Some(Leaving::Dead) {
+        "`quorate cluster tasks` shows how far that is".to_owned()
+    } else {
+        format!("run `quorate node remove {old} --dead`")
+    };
+    Some(format!("node {old} had this address before, and its replicas are not rebuilt yet: {next}"))
+}
+
 /// Whether a query has `caught-up`, or `caught-up=true`.
-fn is_asked(query: Option<&str>) -> bool {
+pub(super) fn is_asked(query: Option<&str>) -> bool {
     let asks = |parameter: &str| match parameter.split_once('=') {
         Some((name, value)) => name == "caught-up" && value != "false",
         None => parameter == "caught-up",
@@ -71,7 +94,7 @@ fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], need_leaders: bool
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster_config::{NodeId, ReplicaId, TopicId};
+    use quorate_cluster_config::{ReplicaId, TopicId};
     use quorate_metadata::LEVELS;
 
     use super::*;

@@ -3,7 +3,8 @@
 //! - `/livez`: the process works.
 //! - `/readyz`: this node is registered in the cluster, has opened its replicas, and can serve clients. The other nodes do not
 //!   matter: a node that waits for a majority is ready. `/readyz?caught-up` is for whoever restarts one node after the other: see
-//!   `caught_up.rs`.
+//!   `caught_up.rs`. It passes on a full disk: Kubernetes leads clients only to pods that pass, equal volumes fill together, and
+//!   clients must still be able to read and to make room.
 //! - `/metrics`: what Prometheus collects.
 //!
 //! The first two are free for all: they tell nothing, and those who ask have no login.
@@ -61,7 +62,7 @@ async fn choose(cluster: Arc<Cluster>, caller: &Caller, request: &Parts) -> Resp
     }
     match request.uri.path() {
         "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
-        "/readyz" => match not_ready(&cluster).or_else(|| caught_up::missing(&cluster, request.uri.query())) {
+        "/readyz" => match not_ready(&cluster, request.uri.query()) {
             None => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
             Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
         },
@@ -107,13 +108,17 @@ fn with_header(mut response: Response<Full<Bytes>>, (name, value): (HeaderName, 
 }
 
 /// Why clients should not use this node yet, or no longer.
-fn not_ready(cluster: &Cluster) -> Option<String> {
+fn not_ready(cluster: &Cluster, query: Option<&str>) -> Option<String> {
     let Some(member) = cluster.member() else { return Some("the node is not part of a cluster yet".to_owned()) };
     if member.metadata.state().node(member.identity.node).is_none() {
         return Some("the node has not received the metadata of its cluster yet".to_owned());
     }
+    let of_node = |why: String| format!("node {}: {why}", member.identity.node);
     match member.replicas.starting() {
-        0 => member.cannot_serve().map(|why| format!("node {}: {why}", member.identity.node)),
+        0 if caught_up::is_asked(query) => {
+            member.cannot_serve_readers().map(of_node).or_else(|| caught_up::missing(member))
+        }
+        0 => member.cannot_serve().map(of_node),
         count => Some(format!("{count} replicas are still being opened")),
     }
 }

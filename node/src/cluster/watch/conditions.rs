@@ -17,8 +17,10 @@ use crate::{
     peers::{NodeReport, NodeStatus},
 };
 
+/// The kind of condition under which a node takes no records, but still serves reads and trims.
+const DISK_FULL: &str = "disk_full";
 /// The kinds of conditions that keep a whole node from serving clients. Other nodes may serve them meanwhile.
-const CANNOT_SERVE: [&str; 4] = ["disk_full", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
+const CANNOT_SERVE: [&str; 4] = [DISK_FULL, "metadata_stopped", "all_replicas_failed", "client_connections_full"];
 
 /// Conditions that background loops of this node have set, by kind.
 #[derive(Debug, Default)]
@@ -56,8 +58,16 @@ impl Member {
 
     /// Why clients should use another node; `None` if this one can serve them.
     pub(crate) fn cannot_serve(&self) -> Option<String> {
-        let mut conditions = self.own_conditions().into_iter();
-        conditions.find(|condition| CANNOT_SERVE.contains(&condition.kind.as_str())).map(|condition| condition.message)
+        self.obstacles().next().map(|condition| condition.message)
+    }
+
+    /// Why even clients that only read and trim should use another node; `None` if this one can serve them.
+    pub(crate) fn cannot_serve_readers(&self) -> Option<String> {
+        self.obstacles().find(|condition| condition.kind != DISK_FULL).map(|condition| condition.message)
+    }
+
+    fn obstacles(&self) -> impl Iterator<Item = Condition> {
+        self.own_conditions().into_iter().filter(|condition| CANNOT_SERVE.contains(&condition.kind.as_str()))
     }
 
     /// The current conditions of this node.
@@ -70,6 +80,7 @@ impl Member {
             open_files::condition(self),
             journal::condition(self),
             self.clock_wrong(),
+            self.listener_missing(),
             removals::condition(self),
             open::condition(self),
             certificates::condition(self),
@@ -93,7 +104,7 @@ impl Member {
                 "{count} of its replicas stopped for want of disk room, quota or open files: they go on by themselves once there are some; make room, or raise the limit"
             ),
         };
-        Some(self.unhealthy("disk_full", message))
+        Some(self.unhealthy(DISK_FULL, message))
     }
 
     fn metadata_stopped(&self) -> Option<Condition> {
@@ -108,6 +119,15 @@ impl Member {
         let message = self.clock.complaint()?;
         // The node is healthy all the same: retention ignores a wrong clock, and nothing else depends on it.
         Some(Condition { unhealthy: false, ..self.unhealthy("clock", message) })
+    }
+
+    fn listener_missing(&self) -> Option<Condition> {
+        let (node, name) = self.lacking_listener()?;
+        let message = format!(
+            "it lacks the listener {name}, which node {node} has, so clients of that listener may not reach it; add it to listeners and restart the node"
+        );
+        // Every cluster passes through this while it gets a listener, one node after the other.
+        Some(Condition { unhealthy: false, ..self.unhealthy("listener_missing", message) })
     }
 
     fn replicas_failed(&self) -> Option<Condition> {
