@@ -201,6 +201,14 @@ impl Member {
         nodes
     }
 
+    /// The live nodes without those that have just stopped answering. New partitions prefer them: a partition that begins on a dead node
+    /// has no leader until that node is back.
+    pub(crate) fn answering_nodes(&self) -> Vec<NodeId> {
+        let (mut nodes, now) = (self.live_nodes(), Instant::now());
+        nodes.retain(|node| !self.detector.misses(*node, now));
+        nodes
+    }
+
     /// Stops this node if it was removed, as far as the others can be believed.
     pub(crate) fn heed_removal(&self) {
         let (us, state) = (self.identity.node, self.metadata.state());

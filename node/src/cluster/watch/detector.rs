@@ -122,6 +122,11 @@ impl Detector {
         }
     }
 
+    /// Whether a node is silent, or has not answered since one of its connections broke. That is known seconds before it counts as down.
+    pub(crate) fn misses(&self, node: NodeId, now: Instant) -> bool {
+        self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now))
+    }
+
     /// Handles a ping of another node, with the nodes it suspects and whether it hears this node; returns the suspects of this
     /// node.
     pub(crate) fn hear_ping(&self, from: NodeId, suspects: Vec<NodeId>, heard: bool, now: Instant) -> Vec<NodeId> {
@@ -376,6 +381,19 @@ mod tests {
         assert!(early().is_empty());
         detector.doubt(NodeId(9));
         assert!(early().is_empty(), "one that is no member");
+    }
+
+    #[test]
+    fn a_node_is_missed_from_its_first_broken_connection_to_its_first_answer() {
+        let (detector, now) = detector();
+        let missed = |now| [2, 3].map(|node| detector.misses(NodeId(node), now));
+        assert_eq!(missed(now), [false, false]);
+        detector.doubt(NodeId(3));
+        assert_eq!(missed(now), [false, true]);
+        let now = now + SUSPECT_AFTER;
+        detector.look(&nodes(&[2, 3]), now, false);
+        detector.answered(NodeId(3), Answer::Suspects(vec![]), now);
+        assert_eq!(missed(now), [true, false]);
     }
 
     #[test]
