@@ -38,22 +38,11 @@ impl Guard {
         Self { hosts, origins }
     }
 
-    /// Whether a browser reaches this node by that name. The port does not matter: a page cannot choose it for its own name.
-    fn knows(&self, host: &str) -> bool {
-        let name = without_port(host);
-        let is_address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
-        let is_local = name.eq_ignore_ascii_case("localhost") || name.to_ascii_lowercase().ends_with(".localhost");
-        is_address || is_local || self.hosts.iter().any(|known| known.eq_ignore_ascii_case(name))
-    }
-
     /// The origin to allow in the answer; `None` for requests of the node's own pages, and of programs.
     fn judge(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Problem> {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-        if !headers.contains_key(AUTHORIZATION) && !self.knows(host) {
-            let name = visible(without_port(host), "");
-            return Err(Problem::forbidden(format!(
-                "this node does not go by the name {name}: use its address, or add the name to http.hosts in the settings of the node"
-            )));
+        if !headers.contains_key(AUTHORIZATION) {
+            check_host(&self.hosts, host).map_err(Problem::forbidden)?;
         }
         let Some(origin) = headers.get(ORIGIN) else { return Ok(None) };
         let text = origin.to_str().unwrap_or_default();
@@ -68,6 +57,24 @@ impl Guard {
             "pages of {text} may not use this node: add the origin to http.cors_origins in the settings of the node"
         )))
     }
+}
+
+/// Checks that the header `Host` has an address, `localhost` or one of the `names` of the node. The port does not matter: a page cannot
+/// choose it for its own name.
+///
+/// # Errors
+/// Says that the node does not go by this name, and what to do.
+pub fn check_host(names: &[String], host: &str) -> Result<(), String> {
+    let name = without_port(host);
+    let is_address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
+    let is_local = name.eq_ignore_ascii_case("localhost") || name.to_ascii_lowercase().ends_with(".localhost");
+    if is_address || is_local || names.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+        return Ok(());
+    }
+    let name = visible(name, "");
+    Err(format!(
+        "this node does not go by the name {name}: use its address, or add the name to http.hosts in the settings of the node"
+    ))
 }
 
 fn without_port(host: &str) -> &str {

@@ -1,8 +1,8 @@
 //! What the node gives to its HTTP interface.
 
-use std::{fmt::Debug, net::SocketAddr, pin::Pin};
+use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin};
 
-use quorate::{Client, ClusterInfo, Condition, Error, LoginName, MoveInfo, TopicInfo};
+use quorate::{Client, ClusterInfo, Condition, Error, LoginName, MoveInfo, NodeId, TopicInfo};
 
 /// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -51,6 +51,17 @@ pub struct Sight {
     pub conditions: Vec<Condition>,
     /// Replicas on their way.
     pub moves: Vec<MoveInfo>,
+    /// What the nodes run on. Only nodes know it of each other, and only of those that are up.
+    pub machines: BTreeMap<NodeId, Machine>,
+}
+
+/// What a node runs, and how much room it has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Machine {
+    /// The version of its program.
+    pub version: String,
+    /// Bytes free on the disk of its logs, if it has looked.
+    pub disk_available_bytes: Option<u64>,
 }
 
 impl Sight {
@@ -61,7 +72,7 @@ impl Sight {
     pub async fn of(client: &Client) -> Result<Self, Error> {
         let info = client.cluster_info().await?;
         let (topics, conditions, tasks) = tokio::try_join!(client.topics(), client.conditions(), client.tasks())?;
-        Ok(Self { info, topics, conditions, moves: tasks.moves })
+        Ok(Self { info, topics, conditions, moves: tasks.moves, machines: BTreeMap::new() })
     }
 }
 

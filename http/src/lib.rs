@@ -27,7 +27,8 @@ use tower_http::decompression::RequestDecompressionLayer;
 
 pub use console::Watch;
 pub use credentials::credentials;
-pub use host::{BoxFuture, Host, LoginRefused, Sight, Visitor};
+pub use guard::check_host;
+pub use host::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 pub use openapi::document;
 pub use problem::overloaded;
 

@@ -1,6 +1,6 @@
 //! Nodes: who is down, drained or leaves, and what each of them carries.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use axum::{
     Router,
@@ -20,7 +20,7 @@ use super::{
     text::text,
     topics::ReplicaHealth,
 };
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Machine, Shared, asker::Asker, problem::Problem};
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
@@ -37,10 +37,10 @@ async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
 }
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Seen { rights, info, topics, conditions } = see(shared, asker).await?;
+    let Seen { rights, info, topics, conditions, machines } = see(shared, asker).await?;
     Ok(html! {
         div #nodes data-live {
-            (table(&info, &topics, rights.is_admin()))
+            (table(&info, &topics, &machines, rights.is_admin()))
             @if !conditions.is_empty() { (reported(&conditions)) }
         }
         @if rights.is_admin() {
@@ -71,7 +71,12 @@ fn reported(conditions: &[Condition]) -> Markup {
 }
 
 /// All nodes. With `acts`, what can be done with each of them stands in its row.
-pub(super) fn table(info: &ClusterInfo, topics: &[TopicInfo], acts: bool) -> Markup {
+pub(super) fn table(
+    info: &ClusterInfo,
+    topics: &[TopicInfo],
+    machines: &BTreeMap<NodeId, Machine>,
+    acts: bool,
+) -> Markup {
     let sizes = sizes(topics);
     let has_racks = info.nodes.iter().any(|node| node.rack.is_some());
     html! {
@@ -85,6 +90,7 @@ pub(super) fn table(info: &ClusterInfo, topics: &[TopicInfo], acts: bool) -> Mar
                         th.n scope="col" { "Leads" }
                         th.n scope="col" { "Replicas" }
                         th.n scope="col" { "Logs" }
+                        @if !machines.is_empty() { th.n scope="col" { "Disk free" } th scope="col" { "Version" } }
                         @if has_racks { th scope="col" { "Rack" } }
                         th scope="col" { "Metadata" }
                         th scope="col" { "Address" }
@@ -99,6 +105,7 @@ pub(super) fn table(info: &ClusterInfo, topics: &[TopicInfo], acts: bool) -> Mar
                             td.n { (node.leader_count) }
                             td.n { (node.replica_count) }
                             td.n { @if let Some(bytes) = sizes.get(&node.id) { (size(*bytes)) } @else { "–" } }
+                            @if !machines.is_empty() { (machine(machines.get(&node.id))) }
                             @if has_racks { td { @if let Some(rack) = &node.rack { (text(rack.as_str())) } } }
                             td {
                                 @if info.metadata_leader == Some(node.id) { "leader" }
@@ -112,6 +119,14 @@ pub(super) fn table(info: &ClusterInfo, topics: &[TopicInfo], acts: bool) -> Mar
                 }
             }
         }
+    }
+}
+
+/// Two cells. Nodes that are down or of older builds tell neither.
+fn machine(machine: Option<&Machine>) -> Markup {
+    html! {
+        td.n { @if let Some(bytes) = machine.and_then(|machine| machine.disk_available_bytes) { (size(bytes)) } @else { "–" } }
+        td { @if let Some(machine) = machine { (text(&machine.version)) } @else { "–" } }
     }
 }
 

@@ -33,8 +33,8 @@ async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
 }
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Seen { rights, info, topics, conditions } = see(shared, asker).await?;
-    let nodes = nodes::table(&info, &topics, false);
+    let Seen { rights, info, topics, conditions, machines } = see(shared, asker).await?;
+    let nodes = nodes::table(&info, &topics, &machines, false);
     let topics: Vec<TopicInfo> = topics.into_iter().filter(|topic| !topic.name.is_system()).collect();
     let (since, rates) = shared.watch.lately(|lately| {
         let rates = match rights.may_monitor() {

@@ -1,9 +1,11 @@
 //! The cluster as the user may see it.
 
-use quorate::{ClusterInfo, Condition, NodeState, PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
+use std::collections::BTreeMap;
+
+use quorate::{ClusterInfo, Condition, NodeId, NodeState, PartitionInfo, ReplicaRole, TopicInfo};
 
 use super::rights::Rights;
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Machine, Shared, asker::Asker, problem::Problem};
 
 /// What a page is made of.
 #[derive(Clone, Debug)]
@@ -13,6 +15,8 @@ pub(super) struct Seen {
     pub(super) topics: Vec<TopicInfo>,
     /// What nodes report about themselves: for those who may see all of them.
     pub(super) conditions: Vec<Condition>,
+    /// What they run on: for the same users.
+    pub(super) machines: BTreeMap<NodeId, Machine>,
 }
 
 /// Looks at the cluster for a page.
@@ -23,22 +27,26 @@ pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Seen, Problem>
     if rights.may_monitor() {
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
         drop_leaders_without_majority(&sight.info, &mut sight.topics);
-        return Ok(Seen { rights, info: sight.info, topics: sight.topics, conditions: sight.conditions });
+        return Ok(Seen {
+            rights,
+            info: sight.info,
+            topics: sight.topics,
+            conditions: sight.conditions,
+            machines: sight.machines,
+        });
     }
     let (info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
     drop_leaders_without_majority(&info, &mut topics);
-    Ok(Seen { rights, info, topics, conditions: Vec::new() })
+    Ok(Seen { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
 }
 
 /// A leader that has lost its majority keeps its role, but commits nothing. Pages show its partition without a leader, as nodes count it.
 pub(super) fn drop_leaders_without_majority(info: &ClusterInfo, topics: &mut [TopicInfo]) {
     let down: Vec<_> = info.nodes.iter().filter(|node| node.state == NodeState::Down).map(|node| node.id).collect();
-    let runs = |replica: &&ReplicaInfo| replica.role != ReplicaRole::Failed && !down.contains(&replica.node);
     for topic in topics {
         for partition in &mut topic.partitions {
-            // A replica that a move is adding does not vote yet.
             let voter_count = partition.replicas.len().min(topic.config.replication_factor as usize);
-            if partition.replicas.iter().filter(runs).count() * 2 <= voter_count {
+            if !partition.has_majority(voter_count, |node| !down.contains(&node)) {
                 partition.leader = None;
             }
         }

@@ -41,7 +41,8 @@ pub(super) struct Lately {
 pub struct Watch {
     host: Arc<dyn Host>,
     lately: RwLock<Lately>,
-    asked: Mutex<Instant>,
+    /// When a page was last asked for.
+    asked: Mutex<Option<Instant>>,
     hurry: Arc<Notify>,
     looks: AtomicBool,
 }
@@ -52,7 +53,7 @@ impl Watch {
         let watch = Arc::new(Self {
             host,
             lately: RwLock::default(),
-            asked: Mutex::new(Instant::now()),
+            asked: Mutex::default(),
             hurry: Arc::default(),
             looks: AtomicBool::new(false),
         });
@@ -76,15 +77,15 @@ impl Watch {
     /// For a page: what has happened lately.
     pub(super) fn lately<T>(self: &Arc<Self>, read: impl FnOnce(&Lately) -> T) -> T {
         self.begin();
-        let before = std::mem::replace(&mut *self.asked.lock(), Instant::now());
-        if before.elapsed() > READS {
+        let before = self.asked.lock().replace(Instant::now());
+        if before.is_none_or(|before| before.elapsed() > READS) {
             self.hurry.notify_one();
         }
         read(&self.lately.read())
     }
 
     fn pause(&self) -> Duration {
-        if self.asked.lock().elapsed() > READS { RARELY } else { OFTEN }
+        if self.asked.lock().is_none_or(|asked| asked.elapsed() > READS) { RARELY } else { OFTEN }
     }
 }
 
@@ -126,7 +127,7 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
         let (looked, seen) = (Instant::now(), host.look().await);
         let Some(watch) = watch.upgrade() else { return };
         match seen {
-            Ok(Sight { info, mut topics, conditions, moves }) => {
+            Ok(Sight { info, mut topics, conditions, moves, .. }) => {
                 let (mut lately, now_ms) = (watch.lately.write(), now_ms());
                 lately.rates.take(looked, &topics);
                 drop_leaders_without_majority(&info, &mut topics);

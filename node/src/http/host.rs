@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate::{Client, LoginName, PASSWORD};
-use quorate_http::{BoxFuture, Host, LoginRefused, Sight, Visitor};
+use quorate_http::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 use quorate_metadata::Identity;
 use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
@@ -79,7 +79,10 @@ impl Host for NodeHost {
             let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
             let (_, topics) = member.look_at_topics(&member.metadata.state(), |_| true);
             let (info, conditions) = (member.cluster_info(|_, _| true), member.conditions());
-            Ok(Sight { info, topics, conditions, moves: tasks.moves })
+            let machines = self.cluster.machines(member).into_iter().map(|(node, machine)| {
+                (node, Machine { version: machine.version, disk_available_bytes: machine.disk_available_bytes })
+            });
+            Ok(Sight { info, topics, conditions, moves: tasks.moves, machines: machines.collect() })
         })
     }
 

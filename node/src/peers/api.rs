@@ -178,6 +178,15 @@ pub(crate) struct NodeReport {
 /// The advertised addresses of a node's further listeners for clients, by their names.
 pub(crate) type Listeners = BTreeMap<Name, Address>;
 
+/// What a node runs, and how much room it has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Machine {
+    /// The version of its program, with the commit if that is known.
+    pub version: String,
+    /// Bytes free on the disk of its logs; none before it has looked.
+    pub disk_available_bytes: Option<u64>,
+}
+
 /// The leader of a partition, and its term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LeaderHint {
@@ -281,6 +290,8 @@ pub(crate) trait PeerApi {
     async fn join_invited(join: Join, proof: Proof) -> Result<Admission, PeerFailure>;
     /// Since version 10: appends records to the audit, as the leader of its partition.
     async fn record(records: Vec<AuditRecord>) -> Result<(), PeerFailure>;
+    /// Since version 12: as `report_with_listeners`, and what the node runs on.
+    async fn report_with_machine() -> Result<(NodeReport, Listeners, Machine), PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {

@@ -23,8 +23,8 @@ const CHECKSUM_AT: usize = 60;
 /// The versions of the peer protocol this build speaks. Version 1 sent log frames of format 0. Version 2 had neither snapshots nor
 /// trims, version 3 no versions of statuses, version 4 no nodes that join, version 5 no metadata levels, version 6 no checksums of
 /// messages, version 7 no reports, version 8 no listeners in reports, version 9 neither TLS nor an audit, and no questions about clients.
-/// Version 10 had no clients whom other nodes have let in.
-pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 11 };
+/// Version 10 had no clients whom other nodes have let in, version 11 no machine in reports.
+pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 12 };
 /// The first version in which a node takes clients whom another one has let in.
 const CLIENTS_SINCE: u16 = 11;
 /// How long TLS, and after it the handshake, may take.

@@ -21,8 +21,8 @@ use tokio::{sync::OwnedSemaphorePermit, task::JoinSet, time::Instant};
 
 use super::{
     api::{
-        Admission, Findings, Hello, Joined, Listeners, NodeReport, PeerApi, PeerApiRequest, PeerFailure, StepRequest,
-        VersionedStatus,
+        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerApi, PeerApiRequest, PeerFailure,
+        StepRequest, VersionedStatus,
     },
     arrival,
     frame::{FrameReader, LaneFrameKind, SessionKey},
@@ -359,6 +359,11 @@ impl PeerApi for PeerServer {
     async fn report_with_listeners(self, _: Context) -> Result<(NodeReport, Listeners), PeerFailure> {
         let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
         Ok((member.report(), member.own_listeners()))
+    }
+
+    async fn report_with_machine(self, _: Context) -> Result<(NodeReport, Listeners, Machine), PeerFailure> {
+        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
+        Ok((member.report(), member.own_listeners(), self.cluster.machine(member)))
     }
 
     async fn anonymous_clients(self, _: Context) -> Result<Vec<AnonymousClient>, PeerFailure> {

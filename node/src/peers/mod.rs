@@ -23,8 +23,8 @@ mod transport;
 mod trust;
 
 pub(crate) use api::{
-    Admission, Findings, Hello, Joined, LeaderHint, Listeners, NodeReport, NodeStatus, PeerApiClient, PeerFailure,
-    ReplicaStatus, StepRequest, Survey, VersionedStatus, shortened,
+    Admission, Findings, Hello, Joined, LeaderHint, Listeners, Machine, NodeReport, NodeStatus, PeerApiClient,
+    PeerFailure, ReplicaStatus, StepRequest, Survey, VersionedStatus, shortened,
 };
 pub(crate) use directory::Directory;
 pub use directory::Expulsion;

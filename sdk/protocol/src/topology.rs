@@ -166,6 +166,17 @@ pub struct PartitionInfo {
     pub replicas: Vec<ReplicaInfo>,
 }
 
+impl PartitionInfo {
+    /// Whether a majority of the voters runs. Without one, a leader still serves readers, but commits nothing.
+    ///
+    /// The voters are the first `voter_count` replicas: one that a move is adding comes last.
+    #[must_use]
+    pub fn has_majority(&self, voter_count: usize, is_up: impl Fn(NodeId) -> bool) -> bool {
+        let voters = self.replicas.iter().take(voter_count);
+        voters.filter(|replica| replica.role != ReplicaRole::Failed && is_up(replica.node)).count() * 2 > voter_count
+    }
+}
+
 /// What a replica does, as last heard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplicaRole {

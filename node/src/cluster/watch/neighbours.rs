@@ -1,4 +1,4 @@
-//! The further listeners of the other nodes, and whether this node has heard from all of them since it started.
+//! The further listeners and the machines of the other nodes, and whether this node has heard from all of them since it started.
 
 use std::{
     collections::BTreeMap,
@@ -7,19 +7,24 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use quorate_cluster_config::{Address, Name, NodeId};
+use quorate_cluster_config::{Address, Name, NodeId, version_text};
 use tokio::time::{Instant, sleep};
 
-use crate::{cluster::Member, peers::Listeners};
+use crate::{
+    cluster::{Cluster, Member},
+    peers::{Listeners, Machine},
+};
 
 /// How long after its start a node waits for the others, before it tells clients of the cluster. Nodes that are down never answer.
 const MET_WITHIN: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What the other nodes have said of their listeners.
+/// What the other nodes have said of themselves.
 #[derive(Debug)]
 pub(crate) struct Neighbours {
     listeners: RwLock<BTreeMap<NodeId, Listeners>>,
+    /// Nodes of older builds do not tell.
+    machines: RwLock<BTreeMap<NodeId, Machine>>,
     begun: Instant,
     /// Whether there is nothing to wait for any more.
     met: AtomicBool,
@@ -27,12 +32,41 @@ pub(crate) struct Neighbours {
 
 impl Neighbours {
     pub(crate) fn new() -> Self {
-        Self { listeners: RwLock::default(), begun: Instant::now(), met: AtomicBool::new(false) }
+        Self {
+            listeners: RwLock::default(),
+            machines: RwLock::default(),
+            begun: Instant::now(),
+            met: AtomicBool::new(false),
+        }
     }
 
     /// Saves what a node has said.
-    pub(crate) fn take(&self, node: NodeId, listeners: Listeners) {
+    pub(crate) fn take(&self, node: NodeId, listeners: Listeners, machine: Option<Machine>) {
         self.listeners.write().insert(node, listeners);
+        match machine {
+            Some(machine) => self.machines.write().insert(node, machine),
+            None => self.machines.write().remove(&node),
+        };
+    }
+}
+
+impl Cluster {
+    /// The machine of this node.
+    pub(crate) fn machine(&self, member: &Member) -> Machine {
+        let available = member.space.available();
+        Machine {
+            version: version_text(env!("CARGO_PKG_VERSION"), self.commit()),
+            // Until the disk is first read, nothing is refused: it counts as endless.
+            disk_available_bytes: (available < u64::MAX / 2).then_some(available),
+        }
+    }
+
+    /// The machines of all nodes that are up.
+    pub(crate) fn machines(&self, member: &Member) -> BTreeMap<NodeId, Machine> {
+        let mut machines = member.neighbours.machines.read().clone();
+        machines.retain(|node, _| member.board.is_up(*node));
+        machines.insert(member.identity.node, self.machine(member));
+        machines
     }
 }
 
@@ -50,6 +84,14 @@ impl Member {
             return Some(listener.advertised().clone());
         }
         self.neighbours.listeners.read().get(&node)?.get(name).cloned()
+    }
+
+    /// A node that is up and has a listener which this node lacks, and the name of that listener.
+    pub(crate) fn lacking_listener(&self) -> Option<(NodeId, Name)> {
+        let is_lacking = |name: &&Name| self.config.listeners.iter().all(|own| own.name != **name);
+        let others = self.neighbours.listeners.read();
+        let mut up = others.iter().filter(|(node, _)| self.board.is_up(**node));
+        up.find_map(|(node, listeners)| Some((*node, listeners.keys().find(is_lacking)?.clone())))
     }
 
     /// Returns once this node knows which others are up, a few seconds after its start at the latest. Before, it would tell clients

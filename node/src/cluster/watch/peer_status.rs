@@ -23,9 +23,10 @@ use crate::{
     peers::{LeaderHint, Listeners, NodeReport, NodeStatus, PeerCalls, VersionedStatus, within},
 };
 
-/// The version of the peer protocol from which on nodes report, and the one from which on they tell their listeners, too.
+/// The versions of the peer protocol from which on nodes report, tell their listeners, and tell of their machine.
 const REPORTS_SINCE: u16 = 8;
 const LISTENERS_SINCE: u16 = 9;
+const MACHINE_SINCE: u16 = 12;
 /// How often every other node is asked.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node may take to answer.
@@ -160,18 +161,22 @@ fn leaders(status: &NodeStatus) -> impl Iterator<Item = (ReplicaId, u64)> {
 
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
     let (asked, context) = (Instant::now(), within(CALL_TIMEOUT));
-    let (report, listeners) = match client.version {
-        ..REPORTS_SINCE => (None, Listeners::new()),
+    let (report, listeners, machine) = match client.version {
+        ..REPORTS_SINCE => (None, Listeners::new(), None),
         REPORTS_SINCE..LISTENERS_SINCE => match client.report(context).await {
-            Ok(Ok(report)) => (Some(report), Listeners::new()),
+            Ok(Ok(report)) => (Some(report), Listeners::new(), None),
             _ => return,
         },
-        _ => match client.report_with_listeners(context).await {
-            Ok(Ok((report, listeners))) => (Some(report), listeners),
+        LISTENERS_SINCE..MACHINE_SINCE => match client.report_with_listeners(context).await {
+            Ok(Ok((report, listeners))) => (Some(report), listeners, None),
+            _ => return,
+        },
+        _ => match client.report_with_machine(context).await {
+            Ok(Ok((report, listeners, machine))) => (Some(report), listeners, Some(machine)),
             _ => return,
         },
     };
-    member.neighbours.take(node, listeners);
+    member.neighbours.take(node, listeners, machine);
     if let Some(report) = report {
         member.board.take_report(node, Reported { asked, came: Instant::now(), report: Arc::new(report) });
     }

@@ -90,11 +90,7 @@ impl Snapshot {
 
     /// Whether nobody can commit in the partition. A leader that has lost its majority keeps its role, so that it still serves readers.
     fn is_leaderless(&self, partition: &PartitionInfo, placed: &[Assignment]) -> bool {
-        let runs = |assignment: &&Assignment| {
-            let status = self.replicas.get(&(assignment.node, assignment.replica));
-            self.up.contains(&assignment.node) && status.is_none_or(|status| status.role != ReplicaRole::Failed)
-        };
-        partition.leader.is_none() || placed.iter().filter(runs).count() * 2 <= placed.len()
+        partition.leader.is_none() || !partition.has_majority(placed.len(), |node| self.up.contains(&node))
     }
 
     fn has_metadata_majority(&self) -> bool {
