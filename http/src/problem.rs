@@ -12,7 +12,7 @@ use quorate_views::readable_json;
 use serde::Serialize;
 
 /// What clients are told to wait before another try, seconds.
-const LATER_SECONDS: u64 = 1;
+const LATER_SECONDS: u32 = 1;
 /// How browsers and curl are asked to log in. Not `Basic` alone: a browser would open a window of its own instead of the console's page.
 const CHALLENGE: &str = "Bearer realm=\"Quorate\"";
 /// What the client library says about this is for programs that use it.
@@ -27,6 +27,17 @@ pub(crate) enum Effect {
     None,
     /// It may have been changed.
     Unknown,
+}
+
+/// What has become of the records for each partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, utoipa::ToSchema)]
+pub(crate) struct Partitions {
+    /// The partitions that have their records.
+    pub(crate) appended: Vec<u32>,
+    /// Those that may have them.
+    pub(crate) unknown: Vec<u32>,
+    /// Those that do not have them.
+    pub(crate) refused: Vec<u32>,
 }
 
 /// A refusal.
@@ -50,9 +61,13 @@ pub(crate) struct Problem {
     pub(crate) retryable: bool,
     /// Whether something was changed.
     pub(crate) outcome: Effect,
+    /// Only if a request was appended to some of its partitions and not to all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Partitions>)]
+    pub(crate) partitions: Option<Box<Partitions>>,
     /// For the header `Retry-After`, seconds.
     #[serde(skip)]
-    after: Option<u64>,
+    after: Option<u32>,
     /// For the header `ETag`: the end of a partition.
     #[serde(skip)]
     end_offset: Option<u64>,
@@ -74,6 +89,7 @@ impl Problem {
             code: None,
             retryable,
             outcome: Effect::None,
+            partitions: None,
             after: (status == StatusCode::TOO_MANY_REQUESTS || status == StatusCode::SERVICE_UNAVAILABLE)
                 .then_some(LATER_SECONDS),
             end_offset: None,
@@ -111,7 +127,7 @@ impl Problem {
 
     /// Another try counts only after so many seconds.
     pub(crate) fn later(mut self, seconds: u64) -> Self {
-        self.after = Some(seconds);
+        self.after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
         self
     }
 
@@ -201,6 +217,8 @@ fn advice(kind: &str) -> Option<&'static str> {
         "unknown-group" => Some("GET /v1/groups lists the groups"),
         "unknown-node" => Some("GET /v1/nodes lists the nodes"),
         "end-offset-mismatch" => Some("read what has come meanwhile, then send the new end as If-Match"),
+        "unavailable" => Some("try again later; GET /v1/health tells what is wrong"),
+        "unknown-outcome" => Some("a retry may do it twice, unless an append has the Idempotency-Key of its first try"),
         _ => None,
     }
 }

@@ -5,6 +5,7 @@ const FOUND_MAX = 50;
 const ROWS_A_SECOND = 50;
 const TURN_MS = 200;
 const AGAIN_MS = 1000;
+const REFUSAL_MS = 2000;
 const SHOWN_SIGNS = 240;
 const SHOWN_BYTES = 24;
 
@@ -63,6 +64,16 @@ function row(record) {
   );
 }
 
+/** Why records cannot be read, if the node says so. A browser does not tell why a WebSocket was refused. */
+async function refusal(address) {
+  try {
+    const answer = await fetch(`${address}?from=last&limit=1`, { signal: AbortSignal.timeout(REFUSAL_MS) });
+    return answer.ok ? null : await answer.json();
+  } catch {
+    return null;
+  }
+}
+
 /** New records at the top of the table, not more than somebody can see. */
 class Follower {
   constructor(button) {
@@ -80,7 +91,9 @@ class Follower {
     address.protocol = address.protocol === 'https:' ? 'wss:' : 'ws:';
     address.search = '?follow&from=last';
     this.socket = new WebSocket(address);
+    let wasOpen = false;
     this.socket.onopen = () => {
+      wasOpen = true;
       if (this.note) this.note = ' The connection was interrupted: what came meanwhile is not shown.';
     };
     this.socket.onmessage = ({ data }) => {
@@ -98,7 +111,9 @@ class Follower {
         this.leftOut += 1;
       }
     };
-    this.socket.onclose = () => {
+    this.socket.onclose = async () => {
+      if (!wasOpen) this.problem = await refusal(this.button.dataset.follow);
+      if (!this.socket.onclose) return;
       if (this.problem && !this.problem.retryable) {
         this.note = ` It has ended: ${this.problem.detail}`;
         return;

@@ -65,6 +65,7 @@ pub(super) struct Answer {
         (status = 200, description = "The records are appended", body = Answer),
         (status = 400, description = "The request is not understood", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "There is no such topic or partition", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "Some partitions have their records and some do not: see `partitions`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The partition has another end, which the header `ETag` names", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "More than one request may have", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "The key was used for other records", body = Problem, content_type = "application/problem+json"),

@@ -2,47 +2,56 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-use quorate::PartitionIndex;
+use quorate::{PartitionIndex, TopicId};
 
 /// The most partitions that are read at once: a cursor stays short enough for a header of each event.
-pub(super) const PARTITIONS_MAX: usize = 64;
+pub(crate) const PARTITIONS_MAX: usize = 64;
 
-/// The next offset of each partition, written as `0.42-1.17`: 42 of partition 0, 17 of partition 1.
+/// The next offset of each partition, written as `0.42-1.17~5`: 42 of partition 0 and 17 of partition 1, in the topic with the id 5.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cursor(BTreeMap<PartitionIndex, u64>);
+pub(crate) struct Cursor {
+    offsets: BTreeMap<PartitionIndex, u64>,
+    /// The offsets of a deleted topic would skip records of a later one with its name. People who write a cursor may leave it out.
+    pub(super) topic: Option<TopicId>,
+}
 
 impl Cursor {
     pub(crate) fn get(&self, partition: PartitionIndex) -> Option<u64> {
-        self.0.get(&partition).copied()
+        self.offsets.get(&partition).copied()
     }
 
     pub(super) fn set(&mut self, partition: PartitionIndex, next_offset: u64) {
-        self.0.insert(partition, next_offset);
+        self.offsets.insert(partition, next_offset);
     }
 
     pub(super) fn partitions(&self) -> impl Iterator<Item = PartitionIndex> {
-        self.0.keys().copied()
+        self.offsets.keys().copied()
+    }
+
+    /// All offsets together, as far as 64 bits hold them.
+    pub(super) fn sum(&self) -> u64 {
+        self.offsets.values().fold(0, |sum, offset| sum.wrapping_add(*offset))
     }
 
     /// How many partitions it names.
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.offsets.len()
     }
 }
 
 impl FromIterator<(PartitionIndex, u64)> for Cursor {
     fn from_iter<I: IntoIterator<Item = (PartitionIndex, u64)>>(positions: I) -> Self {
-        Self(positions.into_iter().collect())
+        Self { offsets: positions.into_iter().collect(), topic: None }
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, (partition, next_offset)) in self.0.iter().enumerate() {
+        for (index, (partition, next_offset)) in self.offsets.iter().enumerate() {
             let separator = if index == 0 { "" } else { "-" };
             write!(formatter, "{separator}{partition}.{next_offset}")?;
         }
-        Ok(())
+        self.topic.map_or(Ok(()), |topic| write!(formatter, "~{topic}"))
     }
 }
 
@@ -50,10 +59,14 @@ impl FromStr for Cursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
+        let read = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse::<u64>().ok());
+        let (text, topic) = match text.split_once('~') {
+            Some((text, topic)) => (text, Some(TopicId(read(topic).flatten().ok_or(())?))),
+            None => (text, None),
+        };
         let mut positions = BTreeMap::new();
         for position in text.split('-') {
             let (partition, next_offset) = position.split_once('.').ok_or(())?;
-            let read = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse::<u64>().ok());
             let partition =
                 read(partition).flatten().and_then(|index| PartitionIndex::try_from(index).ok()).ok_or(())?;
             let next_offset = read(next_offset).flatten().ok_or(())?;
@@ -61,7 +74,7 @@ impl FromStr for Cursor {
                 return Err(());
             }
         }
-        Ok(Self(positions))
+        Ok(Self { offsets: positions, topic })
     }
 }
 
@@ -71,15 +84,28 @@ mod tests {
 
     #[test]
     fn a_cursor_is_read_back_as_it_was_written() {
-        for text in ["0.0", "0.42-1.17", "7.18446744073709551615"] {
+        for text in ["0.0", "0.42-1.17", "0.42-1.17~5", "7.18446744073709551615"] {
             assert_eq!(text.parse::<Cursor>().map(|cursor| cursor.to_string()).as_deref(), Ok(text));
         }
     }
 
     #[test]
     fn what_is_no_cursor_is_refused() {
-        for text in ["", "42", "0.", ".1", "0.1-", "0.1-0.2", "0.+1", "4294967296.1", "0.18446744073709551616", "0.1 "]
-        {
+        for text in [
+            "",
+            "42",
+            "0.",
+            ".1",
+            "0.1-",
+            "0.1-0.2",
+            "0.+1",
+            "4294967296.1",
+            "0.18446744073709551616",
+            "0.1 ",
+            "0.1~",
+            "~1",
+            "0.1~1~1",
+        ] {
             assert_eq!(text.parse::<Cursor>(), Err(()), "{text:?}");
         }
         let many: Vec<_> = (0..=PARTITIONS_MAX).map(|partition| format!("{partition}.1")).collect();

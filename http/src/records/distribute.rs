@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use futures::future::join_all;
-use quorate::{Appended, Client, Error, ErrorCode, OffsetQuery, PartitionIndex, Record, TopicName, partition_of_key};
+use quorate::{
+    Append, Appended, Client, Error, ErrorCode, OffsetQuery, PartitionIndex, Record, TopicName, partition_of_key,
+};
 use serde::Serialize;
 
 use super::decode::Parsed;
-use crate::problem::{Effect, Problem};
+use crate::problem::{Effect, Partitions, Problem};
 
 /// What a request says besides its records.
 #[derive(Debug, Default)]
@@ -63,37 +65,62 @@ pub(super) async fn distribute(
             "If-Match is about one partition, and these records belong to several: name it, as in ?partition=0",
         ));
     }
-    let parts =
-        parts.into_iter().map(|(partition, records)| append_to(client, topic, wishes, Some(partition), records));
-    let (mut appended, mut failed) = (Vec::new(), None);
-    for part in join_all(parts).await {
+    let appends: Vec<_> = parts
+        .into_iter()
+        .map(|(index, records)| (index, prepare(client, topic, wishes, Some(index), records)))
+        .collect();
+    // Nor must a request with one record that is too large.
+    appends.iter().try_for_each(|(_, append)| append.check())?;
+    let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
+    let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());
+    for (index, part) in join_all(sent).await {
         match part {
-            Ok(part) => appended.push(part),
+            Ok(part) => {
+                partitions.appended.push(index);
+                appended.push(part);
+            }
             // The worst is told: what may have been appended.
-            Err(problem) if problem.outcome == Effect::Unknown => failed = Some(problem),
-            Err(problem) => failed = failed.or(Some(problem)),
+            Err(problem) if problem.outcome == Effect::Unknown => {
+                partitions.unknown.push(index);
+                failed = Some(problem);
+            }
+            Err(problem) => {
+                partitions.refused.push(index);
+                failed = failed.or(Some(problem));
+            }
         }
     }
     match failed {
         None => Ok(appended),
         Some(problem) if appended.is_empty() => Err(problem),
-        Some(problem) => Err(partly(problem, &appended, wishes.idempotency_key.is_some())),
+        Some(problem) => Err(partly(problem, partitions, wishes.idempotency_key.is_some())),
     }
 }
 
-/// Some partitions have their records, and one does not.
-fn partly(mut problem: Problem, appended: &[Part], may_repeat: bool) -> Problem {
-    let there: Vec<_> = appended.iter().map(|part| part.partition.to_string()).collect();
-    let there = format!("{}; the records for partition {} are appended", problem.detail, there.join(", "));
-    if may_repeat {
+/// Some partitions have their records, and some do not.
+fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Problem {
+    let told = [
+        (&partitions.appended, "are appended"),
+        (&partitions.unknown, "may be appended"),
+        (&partitions.refused, "are not appended"),
+    ];
+    let told = told.into_iter().filter(|(indexes, _)| !indexes.is_empty()).map(|(indexes, what)| {
+        let indexes: Vec<_> = indexes.iter().map(PartitionIndex::to_string).collect();
+        format!("the records for partition {} {what}", indexes.join(", "))
+    });
+    let there = format!("{}; {}", problem.detail, told.collect::<Vec<_>>().join("; "));
+    if !has_key {
+        // Of a status that is worth another try, `curl --retry` would append them once more.
+        let detail = format!(
+            "{there}: send again only what is not appended, and next time an Idempotency-Key, with which all may be repeated"
+        );
+        problem = Problem::new(StatusCode::CONFLICT, "partly-appended", detail);
+    } else if problem.retryable {
         problem.detail = format!("{there}: repeat the whole request, with the same Idempotency-Key");
     } else {
-        // Of a status that is worth another try, `curl --retry` would append them once more.
-        let detail =
-            format!("{there}: send only the others, and next time an Idempotency-Key, with which all may be repeated");
-        problem = Problem::new(StatusCode::CONFLICT, "partly-appended", detail);
+        problem.detail = there;
     }
-    problem.outcome = Effect::Unknown;
+    (problem.outcome, problem.partitions) = (Effect::Unknown, Some(Box::new(partitions)));
     problem
 }
 
@@ -105,6 +132,16 @@ pub(super) async fn append_to(
     partition: Option<PartitionIndex>,
     records: Vec<Record>,
 ) -> Result<Part, Problem> {
+    send(client, topic, partition, prepare(client, topic, wishes, partition, records)).await
+}
+
+fn prepare(
+    client: &Client,
+    topic: &TopicName,
+    wishes: &Wishes,
+    partition: Option<PartitionIndex>,
+    records: Vec<Record>,
+) -> Append {
     let mut append = client.append(topic).records(records);
     if let Some(partition) = partition {
         append = append.partition(partition);
@@ -115,6 +152,15 @@ pub(super) async fn append_to(
     if let Some(key) = &wishes.idempotency_key {
         append = append.idempotency_key(key.clone());
     }
+    append
+}
+
+async fn send(
+    client: &Client,
+    topic: &TopicName,
+    partition: Option<PartitionIndex>,
+    append: Append,
+) -> Result<Part, Problem> {
     match append.await {
         Ok(Appended { partition, first_offset, count, duplicate }) => {
             Ok(Part { partition, offset: first_offset, count, duplicate })
@@ -143,12 +189,14 @@ mod tests {
 
     #[test]
     fn what_is_appended_in_part_is_repeated_only_with_a_key() {
-        let appended = [Part { partition: 2, offset: 7, count: 1, duplicate: false }];
-        let told = |may_repeat| partly(Problem::overloaded("the node is busy"), &appended, may_repeat);
+        let partitions = Partitions { appended: vec![2], unknown: vec![0, 3], refused: vec![1] };
+        let told = |has_key| partly(Problem::overloaded("the node is busy"), partitions.clone(), has_key);
         assert_eq!(
             [told(true), told(false)].map(|problem| (problem.status, problem.retryable)),
             [(429, true), (409, false)]
         );
-        assert!(told(false).detail.contains("partition 2") && told(false).outcome == Effect::Unknown);
+        let Problem { detail, outcome, .. } = told(false);
+        assert!(detail.contains("partition 0, 3 may be appended") && outcome == Effect::Unknown, "{detail}");
+        assert!(!partly(Problem::too_large("no"), partitions.clone(), true).detail.contains("repeat"));
     }
 }

@@ -2,16 +2,26 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use quorate::{PartitionIndex, TopicInfo};
-use tokio::{sync::broadcast::error::RecvError, time::Instant};
+use quorate::{Client, LoginName, PartitionIndex, TopicInfo};
+use tokio::{
+    sync::broadcast::error::RecvError,
+    time::{Instant, timeout},
+};
 
 use super::{
     cursor::Cursor,
     encode::Lines,
+    outage::{self, Awaited},
+    position::replaced,
     read::{Found, Gap, Size, read},
     tail::{Feed, Key},
 };
-use crate::{Shared, asker::Asker, host::Host, problem::Problem};
+use crate::{
+    Shared,
+    asker::Asker,
+    host::{Host, Visitor},
+    problem::Problem,
+};
 
 /// How much is read at once of what is there already.
 const READ: Size = Size { read_bytes: 64 << 10, text_bytes: 256 << 10, records: usize::MAX };
@@ -30,7 +40,9 @@ pub(super) enum Step {
 #[derive(Debug)]
 pub(super) struct Follower {
     shared: Shared,
-    asker: Asker,
+    /// Who follows. It keeps no client: thousands of addresses would each keep their connections to the nodes.
+    login: Option<(LoginName, Option<[u8; 32]>)>,
+    visitor: Visitor,
     topic: TopicInfo,
     key: Key,
     /// The partition that is read, if it is one only.
@@ -39,6 +51,10 @@ pub(super) struct Follower {
     cursor: Cursor,
     /// The partitions that may have records between the cursor and the feed.
     behind: VecDeque<PartitionIndex>,
+    /// Those of them that did not answer.
+    awaited: Awaited,
+    /// The partition that has just answered again: it is read however long that takes.
+    back: Option<PartitionIndex>,
     /// The size of the last batches that were read.
     read_bytes: usize,
     feed: Option<Feed>,
@@ -57,14 +73,18 @@ impl Follower {
         let key = Key::new(&asker, topic.id, only);
         // Thousands of followers need no lists of replicas.
         topic.partitions = Vec::new();
+        let mark = asker.login.as_ref().and_then(|login| shared.host.login_mark(login));
         Self {
             shared,
-            asker,
+            login: asker.login.map(|login| (login, mark)),
+            visitor: asker.visitor,
             topic,
             key,
             only,
             cursor,
             behind: VecDeque::new(),
+            awaited: Awaited::default(),
+            back: None,
             read_bytes: 0,
             feed: None,
             joined: Instant::now(),
@@ -85,23 +105,31 @@ impl Follower {
     pub(super) async fn next(&mut self) -> Result<Step, Problem> {
         loop {
             let problem = match &mut self.feed {
-                Some(feed) if self.behind.is_empty() => match feed.recv().await {
-                    Ok(lines) => match self.take(&lines) {
-                        Some(step) => return Ok(step),
-                        None => continue,
-                    },
-                    Err(RecvError::Lagged(_)) => {
-                        self.behind = self.cursor.partitions().collect();
-                        continue;
+                Some(feed) if self.behind.is_empty() => {
+                    let received = tokio::select! {
+                        received = feed.recv() => received,
+                        Some(partition) = self.awaited.next() => {
+                            self.behind.push_back(partition);
+                            self.back = Some(partition);
+                            continue;
+                        }
+                    };
+                    match received {
+                        Ok(lines) => {
+                            if let Some(step) = self.take(&lines) {
+                                return Ok(step);
+                            }
+                        }
+                        Err(RecvError::Lagged(_)) => self.behind = self.cursor.partitions().collect(),
+                        // Whatever has ended it, the next reads tell, or it has passed.
+                        Err(RecvError::Closed) => {
+                            self.feed = None;
+                            // At once, if the feed has lasted: who has lost his login is to hear so.
+                            tokio::time::sleep_until(self.joined + RETRY_PAUSE).await;
+                        }
                     }
-                    // Whatever has ended it, the next reads tell, or it has passed.
-                    Err(RecvError::Closed) => {
-                        self.feed = None;
-                        // At once, if the feed has lasted: who has lost his login is to hear so.
-                        tokio::time::sleep_until(self.joined + RETRY_PAUSE).await;
-                        continue;
-                    }
-                },
+                    continue;
+                }
                 // Large futures, which only few followers need at a time.
                 Some(_) => match Box::pin(self.catch_up()).await {
                     Ok(Some(step)) => return Ok(step),
@@ -121,14 +149,26 @@ impl Follower {
         }
     }
 
+    /// A client in the name of who follows, as long as the secret that was shown still counts.
+    fn client(&self) -> Result<Client, Problem> {
+        if let Some((login, mark)) = &self.login
+            && self.shared.host.login_mark(login) != *mark
+        {
+            return Err(Problem::not_logged_in(format!(
+                "the login {login} was revoked or has another secret: log in anew"
+            )));
+        }
+        Ok(self.shared.clients.of(self.login.as_ref().map(|(login, _)| login), &self.visitor))
+    }
+
     /// Gets a feed. What was appended before it is read afterwards, so nothing falls between.
     async fn join(&mut self) -> Result<(), Problem> {
-        let Self { shared, asker, topic, key, .. } = self;
-        let feed = shared.tails.join(&shared.read_bytes, &asker.client, &topic.name, key).await?;
-        let now = asker.client.topic(&topic.name).await?;
+        let client = self.client()?;
+        let Self { shared, topic, key, .. } = self;
+        let feed = shared.tails.join(&shared.read_bytes, &client, &topic.name, key).await?;
+        let now = client.topic(&topic.name).await?;
         if now.id != topic.id {
-            let detail = format!("topic {} was deleted, and another one has its name now", topic.name);
-            return Err(Problem::new(axum::http::StatusCode::NOT_FOUND, "topic-deleted", detail));
+            return Err(replaced(&topic.name));
         }
         topic.config.partitions = now.config.partitions;
         if self.only.is_none() {
@@ -146,13 +186,23 @@ impl Follower {
     /// Reads what one partition has after the cursor, and puts it behind the others if there is more.
     async fn catch_up(&mut self) -> Result<Option<Step>, Problem> {
         let Some(&partition) = self.behind.front() else { return Ok(None) };
-        let next = self.cursor.get(partition).unwrap_or_default();
-        let Self { shared, asker, topic, read_bytes, .. } = self;
+        if self.awaited.has(partition) {
+            self.behind.pop_front();
+            return Ok(None);
+        }
+        let (client, next) = (self.client()?, self.cursor.get(partition).unwrap_or_default());
+        let is_patient = self.back.take() == Some(partition) || self.only.is_some();
+        let Self { shared, topic, read_bytes, .. } = self;
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
-        let found = read(&shared.read_bytes, &asker.client, topic, partition, next, size, read_bytes).await?;
+        let reading = read(&shared.read_bytes, &client, topic, partition, next, size, read_bytes);
+        let found = if is_patient { Some(reading.await) } else { timeout(outage::PATIENCE, reading).await.ok() };
         self.behind.pop_front();
-        match found {
+        let Some(found) = found.filter(|found| !found.as_ref().is_err_and(|problem| problem.retryable)) else {
+            self.awaited.add(client, topic.name.clone(), partition);
+            return Ok(None);
+        };
+        match found? {
             Found::Records(lines, end) => {
                 if lines.next_offset() < end {
                     self.behind.push_back(partition);

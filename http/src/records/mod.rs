@@ -5,6 +5,7 @@
 //! * *Reading:* `get.rs` chooses between four ways to answer, which are `page.rs`, `stream.rs` for lines and events, and `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` know where to begin and to go on, `encode.rs` writes records as JSON.
 //! * *Waiting:* `follower.rs` reads without an end. `tail.rs` reads new records once for all followers, `read.rs` reads old ones.
+//!   `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the ends of a partition, and single values.
 
 mod append;
@@ -16,6 +17,7 @@ mod encode;
 mod follower;
 mod get;
 mod newest;
+mod outage;
 mod page;
 mod partition;
 mod position;
@@ -33,6 +35,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(crate) use {
     body::receive,
+    cursor::PARTITIONS_MAX,
     position::{Position, resolve, unknown_partition},
     read::records,
     tail::Tails,

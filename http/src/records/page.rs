@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 use quorate::{Client, TopicInfo};
+use tokio::time::timeout;
 
 use super::{
     cursor::Cursor,
     encode::Lines,
+    outage,
     read::{Found, Size, read},
 };
 use crate::{Shared, problem::Problem};
@@ -42,6 +44,10 @@ pub(super) async fn gather(
     let share = limit.div_ceil(next.len().max(1));
     let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
     let mut partitions: VecDeque<_> = next.partitions().collect();
+    // An answer may be full before the last partition has had its turn, so each one begins with another.
+    partitions.rotate_left((next.sum() % next.len().max(1) as u64) as usize);
+    // Those that have not answered in time: they come once more, behind the others.
+    let mut late = Vec::new();
     let mut expected = 0;
     let impatient = shared.read_bytes.impatient();
     while records > 0
@@ -53,7 +59,17 @@ pub(super) async fn gather(
         let read_bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { read_bytes, text_bytes: text.min(PART_BYTES_MAX), records: wanted };
         let budget = if parts.is_empty() { &shared.read_bytes } else { &impatient };
-        let (lines, end) = match read(budget, client, topic, partition, from, size, &mut expected).await {
+        let reading = read(budget, client, topic, partition, from, size, &mut expected);
+        let is_patient = parts.is_empty() && (partitions.is_empty() || late.contains(&partition));
+        let Ok(found) = (if is_patient { Ok(reading.await) } else { timeout(outage::PATIENCE, reading).await }) else {
+            if !parts.is_empty() {
+                break;
+            }
+            late.push(partition);
+            partitions.push_back(partition);
+            continue;
+        };
+        let (lines, end) = match found {
             Ok(Found::Records(lines, end)) => (lines, end),
             Ok(Found::Gap(gap)) => return Err(gap.problem()),
             // What is there already is an answer, too. While it waits, others may wait for its memory.

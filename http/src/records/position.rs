@@ -3,7 +3,7 @@
 use std::{str::FromStr, time::SystemTime};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, PartitionIndex, TopicInfo};
+use quorate::{Client, OffsetQuery, PartitionIndex, TopicInfo, TopicName};
 use quorate_cluster_config::{moment, visible};
 
 use super::{
@@ -84,15 +84,23 @@ pub(crate) async fn resolve(
     partitions: &[PartitionIndex],
     position: Position,
 ) -> Result<Cursor, Problem> {
-    let query = match position {
-        Position::Offset(offset) => return Ok(partitions.iter().map(|partition| (*partition, offset)).collect()),
-        Position::After(cursor) => return go_on(client, topic, partitions, cursor).await,
-        Position::Newest(count) => return newest::find(client, topic, partitions, count).await,
-        Position::First => OffsetQuery::First,
-        Position::Last => OffsetQuery::Last,
-        Position::AtTime(ms) => OffsetQuery::AtTime { ms },
+    let mut cursor = match position {
+        Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
+        Position::After(cursor) => go_on(client, topic, partitions, cursor).await?,
+        Position::Newest(count) => newest::find(client, topic, partitions, count).await?,
+        Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
+        Position::Last => offsets(client, topic, partitions, OffsetQuery::Last).await?,
+        Position::AtTime(ms) => offsets(client, topic, partitions, OffsetQuery::AtTime { ms }).await?,
     };
-    offsets(client, topic, partitions, query).await
+    cursor.topic = Some(topic.id);
+    Ok(cursor)
+}
+
+/// For who was reading a topic that is gone.
+pub(super) fn replaced(topic: &TopicName) -> Problem {
+    let detail =
+        format!("topic {topic} was deleted, and another one has its name now: begin anew, as with ?from=first");
+    Problem::new(axum::http::StatusCode::NOT_FOUND, "topic-deleted", detail)
 }
 
 /// The offset of each partition that a query means.
@@ -116,6 +124,9 @@ async fn go_on(
     partitions: &[PartitionIndex],
     cursor: Cursor,
 ) -> Result<Cursor, Problem> {
+    if cursor.topic.is_some_and(|id| id != topic.id) {
+        return Err(replaced(&topic.name));
+    }
     if let Some(other) = cursor.partitions().find(|named| !partitions.contains(named)) {
         return Err(match other < topic.config.partitions {
             true => Problem::malformed(format!(

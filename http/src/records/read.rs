@@ -7,8 +7,9 @@ use quorate::{
     limits::RECORD_BYTES_MAX, split_batches,
 };
 use serde::Serialize;
+use tokio::time::timeout;
 
-use super::{cursor::Cursor, encode::Lines};
+use super::{cursor::Cursor, encode::Lines, outage};
 use crate::{Shared, budget::ReadersBudget, problem::Problem};
 
 /// What a partition has from an offset on.
@@ -121,8 +122,11 @@ pub(super) fn decoded(batches: Bytes, from: u64) -> impl Iterator<Item = Result<
 /// Tells who may not read before an answer without an end begins. What passes is no reason to refuse it: a browser would not ask again.
 pub(super) async fn check(client: &Client, topic: &TopicInfo, cursor: &Cursor) -> Result<(), Problem> {
     let Some(partition) = cursor.partitions().next() else { return Ok(()) };
-    match client.read_raw(topic, partition, cursor.get(partition).unwrap_or_default(), 1).await {
-        Err(error) if !error.is_retryable() && !matches!(error, Error::OffsetOutOfRange { .. }) => Err(error.into()),
+    let reading = client.read_raw(topic, partition, cursor.get(partition).unwrap_or_default(), 1);
+    match timeout(outage::PATIENCE, reading).await {
+        Ok(Err(error)) if !error.is_retryable() && !matches!(error, Error::OffsetOutOfRange { .. }) => {
+            Err(error.into())
+        }
         _ => Ok(()),
     }
 }

@@ -10,14 +10,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use quorate::{Client, Consumer, LoginName, PartitionIndex, Position, RawBatches, TopicId, TopicName};
-use tokio::sync::{
-    OnceCell,
-    broadcast::{self, WeakSender},
+use tokio::{
+    sync::{
+        OnceCell,
+        broadcast::{self, WeakSender},
+    },
+    time::timeout,
 };
 
-use super::{encode::Lines, read::decoded};
+use super::{encode::Lines, outage, read::decoded};
 use crate::{asker::Asker, budget::ReadersBudget, problem::Problem};
 
 /// How many parts a follower may be behind before it reads by itself. They stay in memory until all have taken them.
@@ -34,18 +38,22 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// New records as they come.
 pub(super) type Feed = broadcast::Receiver<Arc<Lines>>;
 
-/// Who reads what. Only followers with the same rights and quotas share a reader.
+/// Who reads what. Only followers with the same rights share a reader, wherever they are.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     login: Option<LoginName>,
-    from: IpAddr,
+    /// Certificates with the same name may end at different times.
+    certified_at: Option<IpAddr>,
+    is_encrypted: bool,
     topic: TopicId,
     partition: Option<PartitionIndex>,
 }
 
 impl Key {
     pub(super) fn new(asker: &Asker, topic: TopicId, partition: Option<PartitionIndex>) -> Self {
-        Self { login: asker.login.clone(), from: asker.visitor.from.ip(), topic, partition }
+        let Asker { login, visitor, .. } = asker;
+        let certified_at = visitor.certified.is_some().then(|| visitor.from.ip());
+        Self { login: login.clone(), certified_at, is_encrypted: visitor.is_encrypted, topic, partition }
     }
 }
 
@@ -57,7 +65,7 @@ type Reader = Arc<OnceCell<WeakSender<Arc<Lines>>>>;
 pub(crate) struct Tails(Mutex<HashMap<Key, Reader>>);
 
 impl Tails {
-    /// Joins those who wait for new records. The feed has every record appended after this call.
+    /// Joins those who wait for new records. The feed has every record appended after this call, or it ends.
     pub(super) async fn join(
         &self,
         bytes: &ReadersBudget,
@@ -76,10 +84,13 @@ impl Tails {
         Ok(broadcast::channel(1).1)
     }
 
-    /// The reader for this key. Those that have ended are forgotten.
+    /// The reader for this key. Those that have ended are forgotten, and those that nobody sets up any more.
     fn reader(&self, key: &Key) -> Reader {
         let mut readers = self.0.lock();
-        readers.retain(|_, reader| reader.get().is_none_or(|sender| sender.upgrade().is_some()));
+        readers.retain(|_, reader| match reader.get() {
+            Some(sender) => sender.upgrade().is_some(),
+            None => Arc::strong_count(reader) > 1,
+        });
         readers.entry(key.clone()).or_default().clone()
     }
 }
@@ -90,15 +101,43 @@ async fn start(
     topic: &TopicName,
     partition: Option<PartitionIndex>,
 ) -> Result<WeakSender<Arc<Lines>>, Problem> {
-    let mut builder = client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES);
-    if let Some(partition) = partition {
-        builder = builder.partitions(vec![partition]);
-    }
-    let consumer = builder.build().await?;
+    let (consumer, left_out) = consumer(client, topic, partition).await?;
     let sender = broadcast::Sender::new(PARTS_BEHIND_MAX);
     let weak = sender.downgrade();
-    tokio::spawn(hand_out(consumer, topic.to_string(), bytes.clone(), sender));
+    let handing_out = hand_out(consumer, topic.to_string(), bytes.clone(), sender);
+    let answered = |partition| outage::until_answered(client.clone(), topic.clone(), partition);
+    let mut back: FuturesUnordered<_> = left_out.into_iter().map(answered).collect();
+    tokio::spawn(async move {
+        tokio::select! {
+            () = handing_out => {}
+            // The followers begin another reader, and read what they have missed.
+            Some(_) = back.next() => {}
+        }
+    });
     Ok(weak)
+}
+
+/// A consumer at the end of the partitions, and those that it leaves out because they have no leader.
+async fn consumer(
+    client: &Client,
+    topic: &TopicName,
+    only: Option<PartitionIndex>,
+) -> Result<(Consumer, Vec<PartitionIndex>), Problem> {
+    let builder = || client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES);
+    if let Some(partition) = only {
+        return Ok((builder().partitions(vec![partition]).build().await?, Vec::new()));
+    }
+    if let Ok(consumer) = timeout(outage::PATIENCE, builder().build()).await {
+        return Ok((consumer?, Vec::new()));
+    }
+    let mut partitions: Vec<_> = (0..client.topic(topic).await?.config.partitions).collect();
+    let silent = outage::silent(client, topic, &partitions).await;
+    partitions.retain(|partition| !silent.contains(partition));
+    match (partitions.is_empty(), silent.is_empty()) {
+        (true, _) => Err(Problem::not_ready(format!("no partition of topic {topic} has a leader"))),
+        (_, true) => Ok((builder().build().await?, silent)),
+        _ => Ok((builder().partitions(partitions).build().await?, silent)),
+    }
 }
 
 /// Reads until nobody has listened for a while, or until an error that does not pass. Its followers then meet the error themselves.

@@ -219,9 +219,9 @@ def errors(cluster):
     with ThreadPoolExecutor() as pool:
         appending = pool.submit(cluster.ask, "POST", path, "x", node=leader)
         events = pool.submit(cluster.ok, "GET", f"{path}?from=last", headers={"Accept": "text/event-stream"}, node=leader)
-        expect(503, "", cluster.ask("GET", f"{path}?from=last", node=leader))
+        expect(503, "/v1/health", cluster.ask("GET", f"{path}?from=last", node=leader))
         is_unknown = json.loads(appending.result().body)["outcome"] == "unknown"
-        expect(504 if is_unknown else 503, "", appending.result())
+        expect(*((504, "Idempotency-Key") if is_unknown else (503, "/v1/health")), appending.result())
         # After a 503, an EventSource would never connect again.
         assert events.result().body.startswith(b"retry: 1000\n: "), events.result()
     return "".join(told)

@@ -6,5 +6,6 @@ mod admin;
 mod bodies;
 mod console;
 mod console_records;
+mod outages;
 mod records;
 mod support;

@@ -31,13 +31,13 @@ pub(crate) async fn start(nodes: u16, partitions: u32) -> Api {
     api
 }
 
-async fn create(api: &Api, topic: &str, partitions: u32) {
+pub(crate) async fn create(api: &Api, topic: &str, partitions: u32) {
     let nodes = api.client.cluster_info().await.unwrap().nodes.len();
     let config = TopicConfig { partitions, replication_factor: nodes.min(3) as u32, ..TopicConfig::default() };
     api.client.create_topic(&name(topic), config).await.unwrap();
 }
 
-fn name(topic: &str) -> TopicName {
+pub(crate) fn name(topic: &str) -> TopicName {
     topic.parse().unwrap()
 }
 
@@ -46,12 +46,12 @@ impl Api {
         self.call("POST", path, headers, body).await
     }
 
-    async fn append(&self, value: impl Into<Body>) {
+    pub(crate) async fn append(&self, value: impl Into<Body>) {
         let answer = self.post("/v1/topics/orders/records", &[], value).await;
         assert_eq!(answer.status, 200, "{}", answer.text());
     }
 
-    async fn stream(&self, path: &str, headers: &[(&str, &str)]) -> Reading {
+    pub(crate) async fn stream(&self, path: &str, headers: &[(&str, &str)]) -> Reading {
         let mut request = Request::get(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -63,7 +63,7 @@ impl Api {
 }
 
 /// An answer without an end, read piece by piece.
-struct Reading {
+pub(crate) struct Reading {
     body: BodyDataStream,
     text: String,
 }
@@ -87,21 +87,26 @@ impl Reading {
     }
 
     /// The next line as JSON.
-    async fn line(&mut self) -> Value {
+    pub(crate) async fn line(&mut self) -> Value {
         serde_json::from_str(&self.next("\n").await.unwrap()).unwrap()
     }
 
-    /// The next event with its id and its data, leaving out comments.
+    /// The next event with the offsets of its id, and its data, leaving out comments.
     async fn event(&mut self) -> (String, String) {
         loop {
             let event = self.next("\n\n").await.unwrap();
             let field =
                 |name: &str| event.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().to_owned();
             if !event.starts_with(':') {
-                return (field("id: "), field("data: "));
+                return (offsets(&field("id: ")).to_owned(), field("data: "));
             }
         }
     }
+}
+
+/// A cursor without the id of its topic.
+fn offsets(cursor: &str) -> &str {
+    cursor.split_once('~').unwrap().0
 }
 
 pub(crate) fn values(answer: &Answer) -> Vec<String> {
@@ -154,7 +159,7 @@ async fn pages_follow_each_other_and_each_position_has_its_records() {
         let values = values(&page);
         assert!(values.len() <= 60);
         if values.is_empty() {
-            assert_eq!(page.header("quorate-next"), "0.100-1.100-2.50");
+            assert_eq!(offsets(page.header("quorate-next")), "0.100-1.100-2.50");
             break;
         }
         found.extend(values);
@@ -228,6 +233,8 @@ async fn what_is_wrong_is_told_with_what_to_do() {
         let detail = answer.json()["detail"].as_str().unwrap().to_owned();
         assert!(answer.status == status && detail.contains(why), "{body}: {} {detail}", answer.status);
     }
+    let one_too_large = both.replace("\"b\"", &format!("\"{}\"", "b".repeat(1 << 20)));
+    assert_eq!(api.post(path, &[NDJSON], one_too_large).await.status, 413);
     let nothing = api.get(path).await;
     assert_eq!((nothing.status.as_u16(), nothing.text()), (200, ""));
 }

@@ -79,7 +79,10 @@ impl Answer {
 
 impl Api {
     pub(crate) async fn start(nodes: u16) -> Self {
-        let cluster = Cluster::start(nodes).await.unwrap();
+        Self::of(Cluster::start(nodes).await.unwrap()).await
+    }
+
+    pub(crate) async fn of(cluster: Cluster) -> Self {
         let client = cluster.client().await.unwrap();
         let router = quorate_http::router(Arc::new(Open(client.clone())), Settings::default());
         Self { cluster, client, router }

@@ -97,6 +97,14 @@ impl Append {
         self.idempotency_key = Some(key.into());
         self
     }
+
+    /// Checks the records without sending them, for who appends to several partitions and wants none to begin if one must fail.
+    ///
+    /// # Errors
+    /// If there is no record, one is too large, or all of them are more than a batch.
+    pub fn check(&self) -> Result<(), Error> {
+        self.gather().map(drop)
+    }
 }
 
 impl IntoFuture for Append {

@@ -195,7 +195,9 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
             input type="search" name="q" value=(fields.get("q")) aria-label="Find records" aria-describedby="search-help"
                 placeholder="42, 3@42, @-10m, key:order-17 or a text" autocomplete="off" spellcheck="false";
             button.quiet { "Find" }
-            button.quiet #follow type="button" hidden data-follow=(format!("{}/records", paths::api(&topic.name))) { "Follow" }
+            @if topic.partitions.len() <= crate::records::PARTITIONS_MAX {
+                button.quiet #follow type="button" hidden data-follow=(format!("{}/records", paths::api(&topic.name))) { "Follow" }
+            }
             @if may_write { a.button href=(format!("{}/write", address(&topic.name))) { "Write a record" } }
         }
         details.more #search-help {

@@ -1,0 +1,76 @@
+//! Readers and writers of several partitions: while one has no leader, while one has much more than the others, and after their topic is gone.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use quorate::TopicConfig;
+use quorate_testing::Cluster;
+use serde_json::{Value, json};
+
+use crate::{
+    records::{NDJSON, create, name, start, values},
+    support::Api,
+};
+
+const PATH: &str = "/v1/topics/orders/records";
+
+async fn append_to(api: &Api, partition: u32, value: &'static str) {
+    let answer = api.post(&format!("{PATH}?partition={partition}"), &[], value).await;
+    assert_eq!(answer.status, 200, "{}", answer.text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_without_a_leader_keeps_nobody_from_the_others() {
+    let mut api = Api::of(Cluster::builder(3).client_timeout(Duration::from_secs(5)).start().await.unwrap()).await;
+    let config = TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() };
+    let topic = api.client.create_topic(&name("orders"), config).await.unwrap();
+    append_to(&api, 0, "away").await;
+    append_to(&api, 1, "before").await;
+    let away = u16::try_from(topic.partitions[0].replicas[0].node.0).unwrap();
+    api.cluster.kill(away).unwrap();
+
+    assert_eq!(values(&api.get(&format!("{PATH}?from=0")).await), ["before"]);
+    // An empty page would say that this is all.
+    assert_eq!(api.get(&format!("{PATH}?from=0.0-1.1")).await.status, 503);
+    let mut reading = api.stream(&format!("{PATH}?follow&from=0"), &[]).await;
+    assert_eq!(reading.line().await["value"], "before");
+    append_to(&api, 1, "meanwhile").await;
+    assert_eq!(reading.line().await["value"], "meanwhile");
+
+    let both = "{\"partition\":0,\"value\":\"lost\"}\n{\"partition\":1,\"value\":\"alone\"}";
+    let partly = api.post(PATH, &[NDJSON], both).await;
+    assert_eq!((partly.status.as_u16(), &partly.json()["partitions"]["appended"]), (409, &json!([1])));
+    assert_eq!(reading.line().await["value"], "alone");
+
+    api.cluster.restart(away).await.unwrap();
+    assert_eq!(reading.line().await["value"], "away");
+    append_to(&api, 0, "back").await;
+    assert_eq!(reading.line().await["value"], "back");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_partition_has_its_turn_in_short_pages() {
+    let api = start(1, 3).await;
+    for partition in 0..3 {
+        api.post(&format!("{PATH}?split=lines&partition={partition}"), &[], "a\nb\nc").await;
+    }
+    let (mut from, mut partitions) = ("first".to_owned(), BTreeSet::new());
+    for _ in 0..3 {
+        let page = api.get(&format!("{PATH}?limit=1&from={from}")).await;
+        partitions.insert(serde_json::from_str::<Value>(page.text()).unwrap()["partition"].as_u64());
+        page.header("quorate-next").clone_into(&mut from);
+    }
+    assert_eq!(partitions.len(), 3, "{partitions:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cursor_skips_no_records_of_a_later_topic_with_the_same_name() {
+    let api = start(1, 1).await;
+    api.append("old").await;
+    let cursor = api.get(PATH).await.header("quorate-next").to_owned();
+    api.client.delete_topic(&name("orders")).await.unwrap();
+    create(&api, "orders", 1).await;
+    api.append("first").await;
+    api.append("second").await;
+    let refused = api.get(&format!("{PATH}?from={cursor}")).await;
+    assert!(refused.status == 404 && refused.text().contains("?from=first"), "{}", refused.text());
+}
