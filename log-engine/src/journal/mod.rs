@@ -12,6 +12,7 @@ mod put_back;
 mod reading;
 mod recover;
 mod refused;
+mod regulars;
 mod rounds;
 mod settler;
 
@@ -64,7 +65,8 @@ pub struct JournalOptions {
     pub regions: usize,
     /// Bytes of a region, a multiple of 4,096.
     pub region_bytes: u64,
-    /// While there is more to write, a round begins this long after the one before, at the earliest. It then serves more logs.
+    /// While there is more to write, a round begins this long after the one before, at the earliest. It then serves more logs. One
+    /// or two logs that write alone do not wait.
     pub round_interval: Duration,
     /// What is in the journal for longer than this, or twice as long at most, is synced in its segments, even if the region is not
     /// full. So a start never needs rounds of long ago.

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::{
     JournalOptions, at,
     format::{PAGE, PIECE_HEAD_SIZE, PieceHead, ROUND_HEAD_SIZE, RoundHead, encode_file_head},
+    regulars::Regulars,
     settler::{Finished, Settler, Standing, Touched},
 };
 use crate::{
@@ -63,6 +64,9 @@ pub(crate) struct Journal {
     /// The segments with bytes in the rounds since then.
     touched: Vec<Touched>,
     settler: Settler,
+    /// When it was last given segments.
+    handed_at: Instant,
+    regulars: Regulars,
     round_interval: Duration,
     settle_interval: Duration,
     /// When to look next whether rounds are old.
@@ -95,6 +99,8 @@ impl Journal {
             written_to: PAGE,
             touched: Vec::new(),
             settler: Settler::start(options)?,
+            handed_at: Instant::now(),
+            regulars: Regulars::default(),
             round_interval: options.round_interval,
             settle_interval: options.settle_interval,
             look_at: Instant::now(),
@@ -117,7 +123,7 @@ impl Journal {
 
     /// When the next round may begin, if the last one began then.
     pub(crate) fn next_round(&self, began: Instant) -> Instant {
-        began + self.round_interval
+        if self.regulars.are_alone() { began } else { began + self.round_interval }
     }
 
     /// Writes the first few of these pieces in one round and syncs it. Returns how many. None means that the logs have to sync their
@@ -157,6 +163,7 @@ impl Journal {
                 self.touched.push(Touched { log: Arc::clone(log), file: Arc::clone(file) });
             }
         }
+        self.regulars.note(pieces.iter().map(|piece| Arc::as_ptr(piece.log).addr()));
         self.write_round(pieces, counters)?;
         Ok(count)
     }
@@ -199,7 +206,10 @@ impl Journal {
     /// Has the segments of the rounds so far synced in the background.
     fn hand_over(&mut self) {
         self.handed = self.next - 1;
-        self.settler.settle(Finished { touched: std::mem::take(&mut self.touched), last: self.handed });
+        // The next region will probably take as long to fill as this one.
+        let filled_in = std::mem::replace(&mut self.handed_at, Instant::now()).elapsed();
+        let within = (filled_in * 3 / 4).min(self.settle_interval / 4);
+        self.settler.settle(Finished { touched: std::mem::take(&mut self.touched), last: self.handed, within });
     }
 
     fn write_round(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<()> {

@@ -12,10 +12,14 @@ use std::{
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
     thread::JoinHandle,
+    time::{Duration, Instant},
 };
 
 use super::JournalOptions;
 use crate::{Shortage, segment_file::SegmentFile, shared::Shared};
+
+/// The longest time from one background sync to the next, while there are more.
+const STEP_MAX: Duration = Duration::from_millis(5);
 
 /// How a journal is doing. Its threads share this with whoever watches them.
 #[derive(Debug)]
@@ -92,6 +96,30 @@ pub(super) struct Finished {
     pub(super) touched: Vec<Touched>,
     /// The number of the last round.
     pub(super) last: u64,
+    /// The time over which the syncs may be spread.
+    pub(super) within: Duration,
+}
+
+impl Finished {
+    /// Syncs the segments at an even pace: a thousand syncs in a row would hold up the appends meanwhile. Hurries once there is other work,
+    /// which it returns.
+    fn settle_evenly(
+        &mut self,
+        work: &Receiver<Work>,
+        options: &JournalOptions,
+    ) -> Option<Result<Work, RecvTimeoutError>> {
+        let step = (self.within / u32::try_from(self.touched.len()).unwrap_or(u32::MAX).max(1)).min(STEP_MAX);
+        let (mut due, mut came) = (Instant::now(), None);
+        self.touched.retain(|touched| {
+            if came.is_none() {
+                let waited = work.recv_timeout(due.saturating_duration_since(Instant::now()));
+                came = Some(waited).filter(|waited| !matches!(waited, Err(RecvTimeoutError::Timeout)));
+                due += step;
+            }
+            !touched.is_settled(options)
+        });
+        came
+    }
 }
 
 #[derive(Debug)]
@@ -154,15 +182,17 @@ fn run(work: &Receiver<Work>, standing: &Standing, options: &JournalOptions) {
     // Where a segment cannot be synced, the next start needs its rounds and all later ones. Until then they keep its log in memory,
     // so that it is not opened again without its lost bytes.
     let (mut unsettled, mut closed) = (VecDeque::<Finished>::new(), Vec::new());
+    let mut came = None;
     loop {
-        let next = match unsettled.is_empty() && closed.is_empty() {
+        let next = came.take().unwrap_or_else(|| match unsettled.is_empty() && closed.is_empty() {
             true => work.recv().map_err(Into::into),
             false => work.recv_timeout(options.recheck_interval),
-        };
+        });
         match next {
             Ok(Work::Closed(touched)) => closed.extend(touched),
             Ok(Work::Rounds(mut rounds)) => {
                 rounds.touched.append(&mut closed);
+                came = rounds.settle_evenly(work, options);
                 unsettled.push_back(rounds);
             }
             Err(RecvTimeoutError::Timeout) => {}
