@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate::{Client, connect_tcp};
-use quorate_cluster_config::Address;
+use quorate_cluster_config::{Address, Name};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -63,6 +63,8 @@ pub(crate) struct Context {
     began: Instant,
     /// How long a password manager took, which asks people, too. That is no time for the cluster.
     asked: Arc<OnceLock<Duration>>,
+    /// The saved cluster that the command has connected to.
+    saved: Arc<OnceLock<Name>>,
     pub(crate) format: Format,
 }
 
@@ -70,12 +72,17 @@ impl Context {
     pub(crate) fn new(global: &GlobalArgs) -> Self {
         let cluster = ClusterChoice { servers: global.server.clone(), context: global.context.clone() };
         let (timeout, format) = (global.timeout, global.output);
-        Self { cluster, timeout, began: Instant::now(), asked: Arc::default(), format }
+        Self { cluster, timeout, began: Instant::now(), asked: Arc::default(), saved: Arc::default(), format }
     }
 
     /// Whether the command line itself selects a cluster.
     pub(crate) fn names_cluster(&self) -> bool {
         self.cluster.is_made()
+    }
+
+    /// The name of the saved cluster that the command has connected to, if it has.
+    pub(crate) fn saved(&self) -> Option<&Name> {
+        self.saved.get()
     }
 
     /// `--timeout`, or its default.
@@ -102,8 +109,11 @@ impl Context {
     /// person wants to know at once if no server listens, so this fails early in that case.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         let begun = Instant::now();
-        let Reach { servers, socket, tls, login } = self.cluster.reach().await?;
+        let Reach { servers, socket, tls, login, context } = self.cluster.reach().await?;
         self.asked.get_or_init(|| begun.elapsed());
+        if let Some(name) = context {
+            self.saved.get_or_init(|| name);
+        }
         let mut builder = Client::builder().servers(servers.clone()).timeout(self.timeout());
         if let Some(tls) = tls {
             builder = builder.tls(tls);

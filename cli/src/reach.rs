@@ -63,6 +63,8 @@ pub(crate) struct Reach {
     pub(crate) socket: Option<PathBuf>,
     pub(crate) tls: Option<Tls>,
     pub(crate) login: Option<Login>,
+    /// The saved cluster that all this is taken from.
+    pub(crate) context: Option<Name>,
 }
 
 impl ClusterChoice {
@@ -88,7 +90,7 @@ impl ClusterChoice {
             return Reach::to(&self.servers);
         }
         if let Some(context) = &self.context {
-            return Reach::saved(Contexts::load()?.get(context)?).await;
+            return Reach::saved(context, Contexts::load()?.get(context)?).await;
         }
         if let Some(servers) = variables::read(variables::SERVER)? {
             let servers: Result<Vec<Server>, _> = servers.split(',').map(|server| server.trim().parse()).collect();
@@ -108,7 +110,7 @@ impl ClusterChoice {
             }
         };
         match named {
-            Some(name) => Reach::saved(contexts.get(&name)?).await,
+            Some(name) => Reach::saved(&name, contexts.get(&name)?).await,
             None => Ok(Reach { servers: servers::usual(), ..Reach::default() }),
         }
     }
@@ -133,7 +135,7 @@ impl Reach {
         Ok(Self { servers: servers.iter().map(node).collect::<Result<_, _>>()?, ..Self::default() })
     }
 
-    async fn saved(cluster: &Cluster) -> Result<Self, Failure> {
+    async fn saved(name: &Name, cluster: &Cluster) -> Result<Self, Failure> {
         let login = match (&cluster.login, &cluster.certificate) {
             // The variable counts instead, and a password manager need not be asked.
             _ if variables::read(variables::TOKEN)?.is_some() => None,
@@ -141,7 +143,8 @@ impl Reach {
             (None, Some(saved)) => Some(Login::certificate(&saved.file, &saved.key)),
             (None, None) => None,
         };
-        Ok(Self { servers: cluster.servers.clone(), socket: None, tls: cluster.ca.clone(), login })
+        let context = Some(name.clone());
+        Ok(Self { servers: cluster.servers.clone(), socket: None, tls: cluster.ca.clone(), login, context })
     }
 }
 
