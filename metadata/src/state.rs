@@ -7,7 +7,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_cluster_config::{Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName};
+use quorate_cluster_config::{
+    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName,
+};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
 
@@ -111,6 +113,13 @@ pub enum Row {
     RecordsLost(LostRecords),
     /// The key of a certificate with which a client logs in.
     ClientKey(ClientKeyRow),
+    /// The key of a certificate that was revoked.
+    RevokedKey {
+        /// The key.
+        key: ClientKey,
+        /// The metadata index of the revocation. Without it, there is no such row any more.
+        revoked_at: Option<u64>,
+    },
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and nothing in them ever counts as current.
@@ -364,6 +373,7 @@ impl MetadataState {
                 Row::AuditedGone(index) => self.audit.unload(index),
                 Row::RecordsLost(lost) => self.audit.load_lost(lost),
                 Row::ClientKey(row) => self.users.load_key(row),
+                Row::RevokedKey { key, revoked_at } => self.users.load_revoked_key(key, revoked_at),
             }
         }
     }

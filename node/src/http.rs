@@ -30,7 +30,8 @@ use quorate_protocol::tls::{ClientCertificate, is_tls};
 use tokio::{io::AsyncReadExt, time::timeout};
 
 use crate::{
-    clients::{Begun, Budget, Caller, Channel, Claim},
+    access::{Ending, until_key_is_known},
+    clients::{Begun, Budget, Caller, Channel, Claim, Who},
     cluster::Cluster,
     logins::recognise,
     net::{Listener, Stream},
@@ -94,12 +95,18 @@ async fn begin(
     if is_tls(first[0]) {
         let (secured, binding) = cluster.certificates().http_port.accept(Begun::new(first, stream)).await?;
         caller.channel = Channel::Tls { binding };
-        if let Some(shown) = ClientCertificate::of(&secured)
+        let shown = ClientCertificate::of(&secured);
+        stream = Box::new(secured);
+        if let Some(shown) = shown
             && let Some(member) = cluster.member()
         {
             caller.who = recognise(member, from.ip(), &shown);
+            // Beyond this connection only the name is known, which other certificates may have, too.
+            if matches!(caller.who, Who::Certified(_)) {
+                let (member, key) = (member.clone(), shown.key());
+                stream = Box::new(Ending::new(stream, async move { until_key_is_known(&member, key).await }));
+            }
         }
-        stream = Box::new(secured);
         stream.read_exact(&mut first).await?;
     }
     Ok((first, Box::new(Begun::new(first, stream)), caller))
@@ -110,7 +117,7 @@ async fn probe(cluster: Arc<Cluster>, stream: Stream, caller: Caller, _place: Cl
     let service = service_fn(move |request: Request<Incoming>| {
         let (head, _) = request.into_parts();
         let (cluster, caller) = (cluster.clone(), caller.clone());
-        async move { Ok::<_, Infallible>(probes::answer(cluster, &caller, &head).await) }
+        async move { Ok::<_, Infallible>(monitor::answer(cluster, &caller, &head).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

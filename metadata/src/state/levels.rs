@@ -30,7 +30,7 @@ pub struct Levels {
 /// | 3 | coordinators may hold rows of groups whose members use `group.protocol=consumer` |
 /// | 4 | users and their rights; a certificate authority |
 /// | 5 | keys and invitations of nodes; quotas; users change their own passwords; a password may count for one mechanism of SCRAM only; records of changes for the audit; coordinators may hold to which users members belong |
-/// | 6 | clients log in with certificates; partitions may hold batches with idempotency keys: see [`KeyedBatches`] |
+/// | 6 | clients log in with certificates, and revoked ones are remembered; opening a cluster keeps the other rights of `anonymous`; partitions may hold batches with idempotency keys: see [`KeyedBatches`] |
 pub const LEVELS: Levels = Levels { min: 1, max: 6 };
 
 /// The level at which partitions may hold batches of Kafka's clients.

@@ -3,7 +3,9 @@
 //! *Architecture invariant:* clients cannot make a closed cluster one without an administrator whose login does not expire.
 //! Each change is checked for that as a whole, whatever it is. Only who owns the data directory of a node may leave it so.
 
-use quorate_cluster_config::{ANONYMOUS, Grant, LoginName, Name, Quota, QuotaOf, ScramHash, Verifier, limits};
+use quorate_cluster_config::{
+    ANONYMOUS, ClientKey, Grant, LoginName, Name, Quota, QuotaOf, ScramHash, Verifier, limits,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Map, MetadataState, NoKafkaBatches, Row};
@@ -115,6 +117,10 @@ impl Users {
 
     pub(super) fn load_key(&mut self, row: ClientKeyRow) {
         self.keys.load(row);
+    }
+
+    pub(super) fn load_revoked_key(&mut self, key: ClientKey, revoked_at: Option<u64>) {
+        self.keys.load_revoked(key, revoked_at);
     }
 
     pub(super) fn rows(&self) -> impl Iterator<Item = Row> {
@@ -244,7 +250,7 @@ impl MetadataState {
         if rows.is_empty() {
             return Ok((MetadataReply::UsersChanged, rows));
         }
-        rows.extend(certificates::gone(self, &rows));
+        rows.extend(certificates::gone(self, &rows, index));
         rows.push(Row::UsersChangedAt(index));
         // A clone shares all rows, so this is cheap.
         let mut after = self.clone();

@@ -8,7 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{
-    ClusterRight, Grant, GroupRight, Name, NamePattern, TopicId, TopicName, TopicRight, limits,
+    ClientKey, ClusterRight, Grant, GroupRight, Name, NamePattern, TopicId, TopicName, TopicRight, limits,
 };
 use quorate_coordinator::Requester;
 use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Rights, TopicAccess, TopicRow};
@@ -38,6 +38,8 @@ pub(crate) struct Access {
 #[derive(Debug)]
 struct Known {
     identity: Identity,
+    /// The key of the certificate that the client has shown.
+    key: Option<ClientKey>,
     /// The users and rights that the rest follows from.
     revision: Option<u64>,
     is_admin: bool,
@@ -52,6 +54,7 @@ impl Default for Known {
     fn default() -> Self {
         Self {
             identity: Identity::Anonymous,
+            key: None,
             revision: None,
             is_admin: false,
             topics: HashMap::new(),
@@ -62,10 +65,20 @@ impl Default for Known {
 }
 
 impl Known {
+    /// The key of the certificate, if the client counts only by the name in it.
+    fn key_of_name(&self) -> Option<ClientKey> {
+        self.key.filter(|_| matches!(self.identity, Identity::Certified(_)))
+    }
+
+    /// `None` if the cluster does not know the client any more. The name in a certificate counts only until the cluster knows its key.
+    fn rights<'a>(&self, state: &'a MetadataState) -> Option<Rights<'a>> {
+        state.rights(&self.identity).filter(|_| self.key_of_name().is_none_or(|key| !state.knows_key(&key)))
+    }
+
     fn renew(&mut self, state: &MetadataState) {
         if self.revision != Some(state.users_revision()) {
             self.revision = Some(state.users_revision());
-            self.is_admin = state.rights(&self.identity).is_some_and(Rights::is_admin);
+            self.is_admin = self.rights(state).is_some_and(Rights::is_admin);
             self.topics.clear();
         }
     }
@@ -119,12 +132,26 @@ impl Access {
         self.audit.count_use(self.event(of_right(right), format!("topic:{}", topic.name), AuditOutcome::Done));
     }
 
+    /// Notes the key of the client's certificate, before it is known who the client is.
+    pub(crate) fn show(&self, key: ClientKey) {
+        self.known.lock().key = Some(key);
+    }
+
+    /// The key of the certificate, if the client counts only by the name in it.
+    pub(super) fn key_of_name(&self) -> Option<ClientKey> {
+        self.known.lock().key_of_name()
+    }
+
+    fn rights<'a>(&self, state: &'a MetadataState) -> Option<Rights<'a>> {
+        self.known.lock().rights(state)
+    }
+
     /// Notes who the client is. A Kafka client may log in anew.
     pub(crate) fn follow(&self, who: &Who) {
         let mut known = self.known.lock();
         let identity = who.identity();
         if identity != known.identity {
-            *known = Known { identity, ..Known::default() };
+            *known = Known { identity, key: known.key, ..Known::default() };
             self.logged_in.notify_waiters();
         }
     }
@@ -155,7 +182,7 @@ impl Access {
         if let Some(access) = known.topics.get(&topic.id) {
             return *access;
         }
-        let access = state.rights(&known.identity).map_or(TopicAccess::Hidden, |rights| rights.on_topic(&topic.name));
+        let access = known.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(&topic.name));
         if known.topics.len() >= limits::TOPICS_MAX {
             known.topics.clear();
         }
@@ -168,22 +195,22 @@ impl Access {
         self.on_topic(state, topic) >= TopicAccess::See
             || topic.name.is_system()
                 && topic.name == TopicName::consumer_groups()
-                && state.rights(&self.identity()).is_some_and(Rights::are_any)
+                && self.rights(state).is_some_and(Rights::are_any)
     }
 
     /// What the client may do with a topic of this name, whether it exists or not.
     pub(crate) fn on_name(&self, state: &MetadataState, name: &TopicName) -> TopicAccess {
-        state.rights(&self.identity()).map_or(TopicAccess::Hidden, |rights| rights.on_topic(name))
+        self.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(name))
     }
 
     /// Whether the client has a right.
     pub(crate) fn holds(&self, state: &MetadataState, wanted: &Grant) -> bool {
-        state.rights(&self.identity()).is_some_and(|rights| rights.hold(wanted))
+        self.rights(state).is_some_and(|rights| rights.hold(wanted))
     }
 
     /// What the client may do with a consumer group.
     pub(crate) fn on_group(&self, state: &MetadataState, group: &Name) -> GroupAccess {
-        state.rights(&self.identity()).map_or(GroupAccess::Hidden, |rights| rights.on_group(group))
+        self.rights(state).map_or(GroupAccess::Hidden, |rights| rights.on_group(group))
     }
 
     /// The client as a member of a consumer group.
@@ -209,7 +236,7 @@ impl Access {
             return Ok(());
         }
         let identity = self.identity();
-        let rights = state.rights(&identity).ok_or_else(|| refusal::revoked(&identity))?;
+        let rights = self.rights(state).ok_or_else(|| refusal::revoked(&identity))?;
         if identity == Identity::Anonymous && !rights.are_any() {
             self.note_refused(&Grant::Cluster(ClusterRight::Monitor));
             return Err(refusal::no_login());

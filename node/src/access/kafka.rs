@@ -21,8 +21,40 @@ pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
         | ApiKey::CreateAcls
         | ApiKey::DeleteAcls
         | ApiKey::DescribeUserScramCredentials
-        | ApiKey::AlterUserScramCredentials => ClusterRight::Admin,
-        _ => ClusterRight::Monitor,
+        | ApiKey::AlterUserScramCredentials
+        | ApiKey::DescribeClientQuotas
+        | ApiKey::AlterClientQuotas => ClusterRight::Admin,
+        // Of these, only DescribeConfigs asks: for the settings of a broker.
+        ApiKey::DescribeConfigs
+        | ApiKey::Produce
+        | ApiKey::Fetch
+        | ApiKey::Metadata
+        | ApiKey::ListOffsets
+        | ApiKey::OffsetForLeaderEpoch
+        | ApiKey::DescribeCluster
+        | ApiKey::InitProducerId
+        | ApiKey::ApiVersions
+        | ApiKey::SaslHandshake
+        | ApiKey::SaslAuthenticate
+        | ApiKey::CreateTopics
+        | ApiKey::DeleteTopics
+        | ApiKey::DeleteRecords
+        | ApiKey::CreatePartitions
+        | ApiKey::AlterConfigs
+        | ApiKey::IncrementalAlterConfigs
+        | ApiKey::JoinGroup
+        | ApiKey::SyncGroup
+        | ApiKey::Heartbeat
+        | ApiKey::LeaveGroup
+        | ApiKey::OffsetCommit
+        | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::FindCoordinator
+        | ApiKey::OffsetFetch
+        | ApiKey::DescribeGroups
+        | ApiKey::ListGroups
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::DeleteGroups
+        | ApiKey::OffsetDelete => ClusterRight::Monitor,
     }
 }
 
@@ -36,13 +68,13 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::OffsetForLeaderEpoch
         | ApiKey::DescribeConfigs
         | ApiKey::DescribeCluster
-        | ApiKey::DescribeClientQuotas
-        | ApiKey::AlterClientQuotas
         | ApiKey::InitProducerId
         | ApiKey::ApiVersions
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
         // These need a right on the cluster.
+        | ApiKey::DescribeClientQuotas
+        | ApiKey::AlterClientQuotas
         | ApiKey::DescribeAcls
         | ApiKey::CreateAcls
         | ApiKey::DeleteAcls

@@ -23,7 +23,9 @@ pub(super) fn revoked(identity: &Identity) -> ApiError {
     let message = match identity {
         Identity::Anonymous | Identity::Owner => return no_login(),
         Identity::User(login) => format!("the login {login} was revoked: log in with another password or token"),
-        Identity::Certified(user) => format!("there is no user {user} any more, whom your certificate names"),
+        Identity::Certified(user) => format!(
+            "your certificate does not count by its name any more: the user {user} was deleted, or its key was made a token or revoked"
+        ),
     };
     ApiError::new(ErrorCode::NotAuthenticated, message)
 }

@@ -1,10 +1,15 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeSet, HashSet},
+    mem::discriminant,
+};
 
-use quorate_cluster_config::{Address, ClusterRight, Grant, LoginName, Name, TopicConfig, TopicId, TopicName};
+use quorate_cluster_config::{
+    Address, ClientKey, ClusterRight, Grant, LoginName, Name, TopicConfig, TopicId, TopicName,
+};
 use quorate_kafka_protocol::ApiKey;
-use quorate_metadata::{Credential, GroupAccess, MetadataState, Row, TopicAccess, TopicRow, UserRow};
+use quorate_metadata::{ClientKeyRow, Credential, GroupAccess, MetadataState, Row, TopicAccess, TopicRow, UserRow};
 use quorate_protocol::{ApiError, ErrorCode, LOGINS_SINCE, QuorateApiRequest as Call, TrimRequest};
 
 use super::{Access, check, kafka, refused};
@@ -96,6 +101,32 @@ fn each_call_is_refused_without_its_right_and_with_a_lower_one() {
 }
 
 #[test]
+fn each_request_about_security_has_a_sample() {
+    let kind = |sample: Sample| match sample.call {
+        Call::Security { request } => Some(discriminant(&request)),
+        _ => None,
+    };
+    assert_eq!(all().into_iter().filter_map(kind).collect::<HashSet<_>>().len(), 22);
+}
+
+#[test]
+fn the_name_in_a_certificate_gives_no_right_once_its_key_is_known() {
+    let key = ClientKey([1; 32]);
+    let login = LoginName { user: name("anna"), credential: name("reader") };
+    let trim = Call::Trim { request: TrimRequest { topic: ORDERS, partition: 0, before: 1 } };
+    for row in [Row::ClientKey(ClientKeyRow { login, key: Some(key) }), Row::RevokedKey { key, revoked_at: Some(8) }] {
+        let (access, mut state) = (Access::default(), state(&["admin"]));
+        access.show(key);
+        access.follow(&Who::Certified(name("anna")));
+        assert_eq!(allowed(&trim, &access, &state), Ok(()));
+        state.load(vec![row, Row::UsersChangedAt(8)]);
+        assert_eq!(allowed(&trim, &access, &state).unwrap_err().code, ErrorCode::NotAuthenticated);
+        access.follow(&Who::User(LoginName::of_password(name("anna"))));
+        assert_eq!(allowed(&trim, &access, &state), Ok(()), "a login counts instead of the certificate");
+    }
+}
+
+#[test]
 fn what_one_may_not_see_looks_as_what_does_not_exist() {
     let access = anna("password");
     let state = state(&["manage shop/*"]);
@@ -160,7 +191,7 @@ fn kafka_clients_need_the_same_rights() {
     assert_eq!(kafka::on_cluster(ApiKey::DescribeConfigs), ClusterRight::Monitor);
     for api in ApiKey::ALL {
         let name = format!("{api:?}");
-        let is_about_users = name.ends_with("Acls") || name.contains("ScramCredentials");
+        let is_about_users = name.ends_with("Acls") || name.contains("ScramCredentials") || name.ends_with("Quotas");
         assert_eq!(kafka::on_cluster(*api) == ClusterRight::Admin, is_about_users, "{name}");
     }
 }

@@ -26,20 +26,39 @@ pub(crate) const KAFKA_LEAVE_MAX: Duration = Duration::from_secs(25);
 pub(crate) async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
     loop {
         let login = access.login();
-        let identity = access.identity();
+        let (identity, key) = (access.identity(), access.key_of_name());
         tokio::select! {
-            why = until_gone(cluster, &identity) => return why,
+            why = until_gone(cluster, &identity, key) => return why,
             () = login => {}
         }
     }
 }
 
-async fn until_gone(cluster: &Cluster, identity: &Identity) -> String {
+/// `key` is that of a certificate that counts by its name.
+async fn until_gone(cluster: &Cluster, identity: &Identity, key: Option<ClientKey>) -> String {
     let Some(member) = cluster.member() else { return std::future::pending().await };
-    match identity {
-        Identity::Owner => std::future::pending().await,
-        Identity::Anonymous => until_shut_out(member, LEAVE_MAX).await,
-        Identity::User(_) | Identity::Certified(_) => until_unknown(member, identity).await,
+    match (identity, key) {
+        (Identity::Owner, _) => std::future::pending().await,
+        (Identity::Anonymous, _) => until_shut_out(member, LEAVE_MAX).await,
+        (Identity::Certified(user), Some(key)) => tokio::select! {
+            why = until_unknown(member, identity) => why,
+            () = until_key_is_known(member, key) => format!("a certificate of {user} does not count by its name any more"),
+        },
+        (Identity::User(_) | Identity::Certified(_), _) => until_unknown(member, identity).await,
+    }
+}
+
+/// Returns once a key was made that of a token, or was revoked. The name in its certificate counts for nothing from then on.
+pub(crate) async fn until_key_is_known(member: &Member, key: ClientKey) {
+    let mut applied = member.metadata.applied_end();
+    loop {
+        applied.borrow_and_update();
+        if member.metadata.state().knows_key(&key) {
+            return;
+        }
+        if applied.changed().await.is_err() {
+            return std::future::pending().await;
+        }
     }
 }
 

@@ -1,9 +1,11 @@
 //! Who asks: what the connection of a client has shown so far.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, sync::Arc};
 
 use quorate_cluster_config::{LoginName, Name};
 use quorate_metadata::Identity;
+
+use crate::cluster::{Cluster, Member};
 
 /// The client at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +59,21 @@ impl Caller {
 
     /// Whether nobody on the way could see a login or take over what follows it.
     pub(crate) fn may_log_in(&self) -> bool {
-        self.channel != Channel::Plain || self.from.ip().to_canonical().is_loopback()
+        self.channel != Channel::Plain || self.is_local()
+    }
+
+    /// Whether the client is on the machine of the node.
+    pub(crate) fn is_local(&self) -> bool {
+        self.from.ip().to_canonical().is_loopback()
+    }
+
+    /// The node as a member of its cluster, once it can tell what this client may do.
+    pub(crate) fn member<'a>(&self, cluster: &'a Cluster) -> Option<&'a Arc<Member>> {
+        let member = cluster.member()?;
+        // Until this node is registered, its metadata may know no node at all.
+        let is_registered = member.metadata.state().node(member.identity.node).is_some();
+        // Who owns the data directory is administrator, whoever the users are.
+        let knows_client = member.knows_users() || self.who == Who::Owner;
+        (is_registered && knows_client).then_some(member)
     }
 }

@@ -231,6 +231,7 @@ impl ClientServer {
             // Without users nobody is known, and the client would stay a stranger.
             let member = self.member().map_err(|_| HandshakeError::NotReady)?;
             self.caller.who = recognise(member, self.caller.from.ip(), shown);
+            self.access.show(shown.key());
             self.access.follow(&self.caller.who);
         }
         Ok(())
@@ -317,12 +318,7 @@ impl ClientServer {
     }
 
     pub(crate) fn member(&self) -> Result<&Arc<Member>, ApiError> {
-        let member = self.cluster.member().ok_or_else(errors::not_ready)?;
-        // Until this node is registered, its metadata may know no node at all.
-        let is_registered = member.metadata.state().node(member.identity.node).is_some();
-        // Who owns the data directory is administrator, whoever the users are.
-        let knows_client = member.knows_users() || self.caller.who == Who::Owner;
-        if is_registered && knows_client { Ok(member) } else { Err(errors::not_ready()) }
+        self.caller.member(&self.cluster).ok_or_else(errors::not_ready)
     }
 
     fn check(&self, append: ProduceRequest) -> Result<produce::Checked, ApiError> {

@@ -3,15 +3,29 @@
 //!
 //! Prometheus logs in as it does elsewhere, and so does curl: by `basic_auth` with the name and the secret, or by `authorization` with both
 //! as `NAME:SECRET`. A certificate that the cluster knows is enough, too.
+//!
+//! A page in a browser on the same machine is no such program. It can give its own name the address of this node (DNS rebinding), and then
+//! only that name tells.
 
-use hyper::header::HeaderValue;
+use std::sync::Arc;
+
+use http_body_util::Full;
+use hyper::{
+    Response, StatusCode,
+    body::Bytes,
+    header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue},
+    http::request::Parts,
+};
 use quorate_cluster_config::ClusterRight;
 use quorate_protocol::{ApiError, scram::ScramError};
 
+use super::probes;
 use crate::{
     access::{Access, Need},
+    certificates,
     clients::{Caller, Who},
-    cluster::Cluster,
+    cluster::{Cluster, Member},
+    metrics::answers::answered_http,
 };
 
 /// Why somebody may not see the metrics.
@@ -37,15 +51,57 @@ impl From<ScramError> for Refused {
     }
 }
 
+/// Answers a probe, unless it asks for the metrics too early or by the name of somebody else.
+pub(super) async fn answer(cluster: Arc<Cluster>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
+    let is_free = matches!(request.uri.path(), "/livez" | "/readyz");
+    let admitted = if is_free { Ok(()) } else { admit(&cluster, caller, request).await };
+    let Err((status, why)) = admitted else { return probes::answer(cluster, caller, request).await };
+    answered_http(status.as_u16());
+    let mut response = Response::new(Full::new(Bytes::from(format!("{why}\n"))));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+}
+
+/// Checks what [`check`] relies on: that the node knows its users, and that a client on the same machine is no page of others.
+async fn admit(cluster: &Cluster, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
+    let member = caller.member(cluster);
+    if !caller.is_local() {
+        // Until then, the metadata of a closed cluster may be those of an open one.
+        let why = "the node is starting and does not know yet who may see the metrics; try again";
+        return member.map(|_| ()).ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
+    }
+    // Browsers always name a host.
+    let Some(host) = request.headers.get(HOST) else { return Ok(()) };
+    let names = certificates::names(cluster.config());
+    let Err(unknown) = quorate_http::check_host(&names, host.to_str().unwrap_or_default()) else { return Ok(()) };
+    // A page can make up a login, so only a right one counts.
+    let has_right = match member {
+        Some(member) => check_right(cluster, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
+        None => false,
+    };
+    if has_right { Ok(()) } else { Err((StatusCode::FORBIDDEN, unknown)) }
+}
+
 /// Checks whether a client may see the metrics, by its address or by what the header `Authorization` says.
 pub(super) async fn check(
     cluster: &Cluster,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
 ) -> Result<(), Refused> {
-    let from = caller.from.ip().to_canonical();
     // Before a node is a member of a cluster, it has no metrics.
-    let Some(member) = cluster.member().filter(|_| !from.is_loopback()) else { return Ok(()) };
+    let Some(member) = cluster.member().filter(|_| !caller.is_local()) else { return Ok(()) };
+    check_right(cluster, member, caller, authorization).await
+}
+
+/// Checks whether a client may see the metrics wherever it is.
+async fn check_right(
+    cluster: &Cluster,
+    member: &Member,
+    caller: &Caller,
+    authorization: Option<&HeaderValue>,
+) -> Result<(), Refused> {
+    let from = caller.from.ip().to_canonical();
     let may_look = |who: &Who| -> Result<(), ApiError> {
         let access = Access::default();
         access.follow(who);

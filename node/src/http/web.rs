@@ -15,7 +15,7 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use super::{arriving::Arriving, host::NodeHost, paced::Paced, probes};
+use super::{arriving::Arriving, host::NodeHost, monitor, paced::Paced, probes};
 use crate::{
     certificates,
     clients::{Budget, Caller, Channel, Claim, Who},
@@ -197,7 +197,7 @@ impl Web {
         if probes::has(request.uri().path()) {
             // A browser asks for everything by the same connection.
             let (cluster, (head, _)) = (self.cluster.clone(), request.into_parts());
-            let answered = self.main.spawn(async move { probes::answer(cluster, &caller, &head).await });
+            let answered = self.main.spawn(async move { monitor::answer(cluster, &caller, &head).await });
             return answered
                 .await
                 .map_or_else(|_| status(StatusCode::SERVICE_UNAVAILABLE), |answer| answer.map(Body::new));

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{ClusterRight, Name, Quota, QuotaKind, QuotaOf};
+use quorate_cluster_config::{Name, Quota, QuotaKind, QuotaOf};
 use quorate_kafka_protocol::{
-    ErrorCode, Float64,
+    ApiKey, ErrorCode, Float64,
     messages::{
         AlterClientQuotasRequest, AlterClientQuotasRequestEntry, AlterClientQuotasRequestOp, AlterClientQuotasResponse,
         AlterClientQuotasResponseEntry, ClientQuotaEntity, DescribeClientQuotasRequest,
@@ -16,7 +16,7 @@ use quorate_metadata::{ChangeUsers, MetadataCommand, UserChange};
 use quorate_protocol::SecurityRequest;
 
 use super::{connection::Session, dry_run::dry_run, refusal::Refusal, requests::default_deadline};
-use crate::{access::Need, clients::security, cluster::Member};
+use crate::{clients::security, cluster::Member};
 
 /// The only kind of client that has quotas here.
 const USER: &str = "user";
@@ -49,7 +49,7 @@ fn find(
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<DescribeClientQuotasResponseEntry>, Refusal> {
     let state = member.metadata.state();
-    session.server.access.check(&state, Need::Cluster(ClusterRight::Admin))?;
+    session.names.check_cluster(&state, ApiKey::DescribeClientQuotas)?;
     // With nothing to look for, this means quotas that belong to nobody.
     if request.strict && request.components.is_empty() {
         return Ok(Vec::new());
@@ -105,7 +105,7 @@ async fn alter_one(
     validate_only: bool,
 ) -> Result<(), Refusal> {
     let state = member.metadata.state();
-    session.server.access.check(&state, Need::Cluster(ClusterRight::Admin))?;
+    session.names.check_cluster(&state, ApiKey::AlterClientQuotas)?;
     let of = whose(&entry.entity)?;
     let numbers = entry.ops.iter().map(number).collect::<Result<Vec<_>, _>>()?;
     let caller = &session.caller();

@@ -22,9 +22,10 @@ pub(crate) fn recognise(member: &Member, from: IpAddr, shown: &ClientCertificate
     identity.into()
 }
 
-/// `None` for a key that the cluster does not know. One that has expired there does not count by its authority either.
+/// `None` for a key that the cluster does not know. One that has expired there or was revoked does not count by its authority either.
 fn by_key(state: &MetadataState, shown: &ClientCertificate, now_ms: i64) -> Option<Identity> {
-    let login = state.login_of_key(&shown.key())?;
+    let key = shown.key();
+    let Some(login) = state.login_of_key(&key) else { return state.knows_key(&key).then_some(Identity::Anonymous) };
     let counts = state.credential(login).is_some_and(|credential| !credential.is_expired(now_ms));
     Some(if counts { Identity::User(login.clone()) } else { Identity::Anonymous })
 }

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use quorate_cluster_config::{
-    Address, ClientKey, InvitationVerifier, LoginName, Name, NodeId, PartitionId, ProducerId, QuotaOf, ReplicaId,
-    TopicConfig, TopicId, TopicName,
+    Address, ClientKey, Grant, InvitationVerifier, LoginName, Name, NodeId, PartitionId, ProducerId, QuotaOf,
+    ReplicaId, TopicConfig, TopicId, TopicName,
 };
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, AuthorityChange, Committer, CoordinatorRequest, CreateTopicRequest,
@@ -174,6 +174,16 @@ fn on_the_cluster(place: &Place) -> Vec<Sample> {
     let another = format!("sha256:{}", "0f".repeat(32)).parse().unwrap();
     let login = LoginName::parse("nobody/laptop").unwrap();
     let certificate = SecurityRequest::SetCertificate { login, key: ClientKey([7; 32]), lifetime: None, only: None };
+    let (nobody, token) = (|| name("nobody"), || LoginName::parse("nobody/ci").unwrap());
+    let monitor = || Grant::parse("monitor").unwrap();
+    let create = SecurityRequest::CreateUser { user: name("newcomer"), grants: Vec::new(), password: None };
+    let credential = SecurityRequest::SetCredential {
+        login: token(),
+        verifiers: Vec::new(),
+        lifetime: None,
+        only: None,
+        replace: false,
+    };
     let admin = [
         Call::Drain { request: DrainRequest { node, drained: false } },
         Call::AddNode { request: AddNodeRequest { peer_address: place.peer.clone() } },
@@ -189,7 +199,13 @@ fn on_the_cluster(place: &Place) -> Vec<Sample> {
         Call::Security { request: SecurityRequest::AnonymousClients },
         Call::Security { request: SecurityRequest::SecurePeers },
         Call::Security { request: SecurityRequest::OpenPeers },
-        Call::Security { request: SecurityRequest::DeleteUser { user: name("nobody") } },
+        Call::Security { request: create },
+        Call::Security { request: SecurityRequest::DeleteUser { user: nobody() } },
+        Call::Security { request: credential },
+        Call::Security { request: SecurityRequest::RevokeCredential { login: token() } },
+        Call::Security { request: SecurityRequest::Grant { user: nobody(), grants: vec![monitor()] } },
+        Call::Security { request: SecurityRequest::Revoke { user: nobody(), grants: vec![monitor()] } },
+        Call::Security { request: SecurityRequest::Check { user: nobody(), token: None, wanted: monitor() } },
         Call::Security { request: SecurityRequest::InviteNode { verifier } },
         Call::Security { request: SecurityRequest::ClientKeys },
         Call::Security { request: certificate },

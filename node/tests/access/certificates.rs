@@ -1,25 +1,34 @@
 //! Clients that log in with certificates.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use quorate::{Client, ClientBuilder, Error, ErrorCode, Login, LoginName, Tls, client_key};
-use quorate_cluster_config::{Address, NodeConfig};
+use quorate::{Client, ClientBuilder, Error, ErrorCode, Login, LoginName, Record, Tls, TopicConfig, client_key};
+use quorate_cluster_config::{Address, ClientKey, NodeConfig};
 use quorate_faulty_vfs::Disk;
-use quorate_node::{MemoryStore, Node, OpenStore, Seams};
+use quorate_kafka_protocol::{ApiKey, RequestHeader, encode_request, messages::MetadataRequest};
+use quorate_node::{MemoryStore, Node, OpenStore, Seams, Stream};
 use quorate_protocol::{
-    MessageTransport, QuorateApiClient, SecurityRequest, SecurityResponse, connect_client_as, connect_tcp,
-    tls::TlsClient,
+    MessageTransport, QuorateApiClient, SecurityRequest, SecurityResponse, connect_client, connect_client_as,
+    connect_tcp, tls::TlsClient,
 };
 use quorate_testing::{Credentials, require_login};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::{sleep, timeout},
+};
 
 use crate::closed::{PATIENCE, grants, name};
+
+/// The headers that ask for a WebSocket.
+const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+                       Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
 /// A closed cluster of one node, which takes the certificates of an authority.
 struct Known {
     address: Address,
+    http: Address,
     credentials: Credentials,
     admin: Client,
     authority: Issuer<'static, KeyPair>,
@@ -47,10 +56,11 @@ impl Known {
         save(&ca, "CERTIFICATE", params.self_signed(&key).unwrap().der());
         let authority = Issuer::new(params, key);
 
-        let ports = quorate_testing::free_ports(2).unwrap();
-        let [address, peer] = [0, 1].map(|at: usize| Address::parse(&format!("127.0.0.1:{}", ports[at])).unwrap());
+        let ports = quorate_testing::free_ports(3).unwrap();
+        let [address, peer, http] =
+            [0, 1, 2].map(|at: usize| Address::parse(&format!("127.0.0.1:{}", ports[at])).unwrap());
         let mut config = NodeConfig::new(directory.path().join("node"));
-        (config.listen, config.peer_listen, config.http_listen) = (address.clone(), peer, None);
+        (config.listen, config.peer_listen, config.http_listen) = (address.clone(), peer, Some(http.clone()));
         config.tls.client_ca = Some(ca);
         let store = Arc::new(MemoryStore::default());
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
@@ -58,7 +68,7 @@ impl Known {
         let credentials = require_login(&address.to_string()).await.unwrap();
         let admin = credentials.servers(&address.to_string()).parse::<ClientBuilder>().unwrap();
         let admin = admin.timeout(PATIENCE).connect().await.unwrap();
-        Self { address, credentials, admin, authority, directory, _node: node }
+        Self { address, http, credentials, admin, authority, directory, _node: node }
     }
 
     /// Makes a certificate with this common name, signed by the authority for clients or by itself.
@@ -72,6 +82,45 @@ impl Known {
 
     fn path(&self, file: &str, extension: &str) -> std::path::PathBuf {
         self.directory.path().join(format!("{file}.{extension}"))
+    }
+
+    fn key(&self, file: &str) -> ClientKey {
+        client_key(&std::fs::read(self.path(file, "pem")).unwrap()).unwrap()
+    }
+
+    /// A connection that shows a certificate, and the bytes to which a login is bound.
+    async fn showing(&self, file: &str, to: &Address) -> (Stream, [u8; 32]) {
+        let tls = TlsClient::new(Tls::pinned(self.credentials.authority));
+        let tls = tls.showing(self.path(file, "pem"), self.path(file, "key"));
+        let (stream, binding) = tls.connect(to, connect_tcp(to, PATIENCE).await.unwrap()).await.unwrap();
+        (Box::new(stream) as Stream, binding)
+    }
+
+    /// Connections that are served by a certificate: one of each protocol, and a WebSocket.
+    async fn served(&self, file: &str) -> Vec<(&'static str, Stream)> {
+        let (mut own, _) = self.showing(file, &self.address).await;
+        connect_client(&mut own, PATIENCE).await.unwrap();
+
+        let (mut kafka, _) = self.showing(file, &self.address).await;
+        let header = RequestHeader { api: ApiKey::Metadata, version: 12, correlation_id: 1, client_id: None };
+        kafka.write_all(&encode_request(&header, &MetadataRequest::default()).unwrap().concat()).await.unwrap();
+        kafka.flush().await.unwrap();
+        timeout(PATIENCE, kafka.read_u32()).await.unwrap().unwrap();
+
+        let follower = self.asked(file, "GET /v1/topics/orders/records?follow", "", b"HTTP/1.1 200").await;
+        let socket = self.asked(file, "GET /v1/topics/orders/records", UPGRADE, b"HTTP/1.1 101").await;
+        vec![("our protocol", own), ("Kafka's protocol", kafka), ("HTTP", follower), ("WebSocket", socket)]
+    }
+
+    /// A connection to the HTTP port whose answer has begun as `expected`.
+    async fn asked(&self, file: &str, line: &str, headers: &str, expected: &[u8]) -> Stream {
+        let (mut stream, _) = self.showing(file, &self.http).await;
+        stream.write_all(format!("{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n").as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        let mut begun = vec![0; expected.len()];
+        timeout(PATIENCE, stream.read_exact(&mut begun)).await.unwrap().unwrap();
+        assert_eq!(begun, expected, "{line}: {}", String::from_utf8_lossy(&begun));
+        stream
     }
 
     async fn connect(&self, login: &Login) -> Result<Client, Error> {
@@ -100,7 +149,7 @@ async fn a_certificate_is_a_login_with_limits_until_it_is_revoked() {
     );
 
     let laptop = LoginName::parse("bob/laptop").unwrap();
-    let key = client_key(&std::fs::read(known.path("laptop", "pem")).unwrap()).unwrap();
+    let key = known.key("laptop");
     known.admin.set_certificate(&laptop, key, None, Some(&grants(&["read shop/*"]))).await.unwrap();
     assert_eq!(known.admin.client_keys().await.unwrap().into_iter().collect::<Vec<_>>(), [(laptop.clone(), key)]);
     assert_eq!(known.who(&login).await, "bob/laptop");
@@ -115,7 +164,7 @@ async fn a_certificate_is_a_login_with_limits_until_it_is_revoked() {
     known.admin.revoke_login(&laptop).await.unwrap();
     let ended = async {
         while bob.topics().await.is_ok() {
-            sleep(std::time::Duration::from_millis(20)).await;
+            sleep(Duration::from_millis(20)).await;
         }
     };
     timeout(PATIENCE, ended).await.unwrap();
@@ -135,7 +184,7 @@ async fn an_authority_for_clients_vouches_for_users_by_their_names() {
     known.admin.delete_user(&name("carla")).await.unwrap();
     let gone = async {
         while carla.topics().await.is_ok() {
-            sleep(std::time::Duration::from_millis(20)).await;
+            sleep(Duration::from_millis(20)).await;
         }
     };
     timeout(PATIENCE, gone).await.unwrap();
@@ -146,14 +195,60 @@ async fn a_login_counts_instead_of_the_certificate_below_it() {
     let known = Known::start().await;
     known.admin.create_user(&name("carla"), &[], None).await.unwrap();
     known.certificate("carla", "carla", true);
-    let tls = TlsClient::new(Tls::pinned(known.credentials.authority));
-    let tls = tls.showing(known.path("carla", "pem"), known.path("carla", "key"));
-    let tcp = connect_tcp(&known.address, PATIENCE).await.unwrap();
-    let (mut stream, binding) = tls.connect(&known.address, tcp).await.unwrap();
+    let (mut stream, binding) = known.showing("carla", &known.address).await;
     let Credentials { login, secret, .. } = &known.credentials;
     connect_client_as(&mut stream, (&login.to_string(), secret), Some(&binding), PATIENCE).await.unwrap();
     let api = QuorateApiClient::new(tarpc::client::Config::default(), MessageTransport::new(stream, 1 << 20)).spawn();
     let answer = api.security(tarpc::context::current(), SecurityRequest::Status).await.unwrap().unwrap();
     let SecurityResponse::Status(info) = answer else { panic!("{answer:?}") };
     assert_eq!(info.logged_in_as.as_ref(), Some(login));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_certificate_does_not_count_by_its_authority() {
+    let known = Known::start().await;
+    known.admin.create_user(&name("carla"), &grants(&["manage shop/*"]), None).await.unwrap();
+    let (login, laptop) = (known.certificate("laptop", "carla", true), LoginName::parse("carla/laptop").unwrap());
+    known.admin.set_certificate(&laptop, known.key("laptop"), None, Some(&grants(&["read shop/*"]))).await.unwrap();
+    assert_eq!(known.who(&login).await, "carla/laptop");
+
+    known.admin.revoke_login(&laptop).await.unwrap();
+    assert_eq!(known.connect(&login).await.err().unwrap().code(), Some(ErrorCode::NotAuthenticated));
+    assert_eq!(known.who(&known.certificate("phone", "carla", true)).await, "carla", "another key has the same name");
+
+    known.admin.set_certificate(&laptop, known.key("laptop"), None, None).await.unwrap();
+    assert_eq!(known.who(&login).await, "carla/laptop");
+}
+
+/// Whether the node closes a connection within this time. A reset is an end as well.
+async fn ends(stream: &mut Stream, within: Duration) -> bool {
+    timeout(within, stream.read_to_end(&mut Vec::new())).await.is_ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_by_the_name_in_a_certificate_end_once_its_key_is_known() {
+    let known = Known::start().await;
+    let orders = "orders".parse().unwrap();
+    let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
+    known.admin.create_topic(&orders, config).await.unwrap();
+    let producer = known.admin.producer(&orders).build().await.unwrap();
+    producer.send(Record::new("cup".to_owned(), 0).into()).await.unwrap().await.unwrap();
+    known.admin.create_user(&name("carla"), &grants(&["manage orders"]), None).await.unwrap();
+    known.certificate("laptop", "carla", true);
+    known.certificate("phone", "carla", true);
+    let (ending, mut staying) = (known.served("laptop").await, known.served("phone").await);
+    let (mut logged_in, binding) = known.showing("laptop", &known.address).await;
+    let Credentials { login, secret, .. } = &known.credentials;
+    connect_client_as(&mut logged_in, (&login.to_string(), secret), Some(&binding), PATIENCE).await.unwrap();
+    staying.push(("a login", logged_in));
+
+    let laptop = LoginName::parse("carla/laptop").unwrap();
+    known.admin.set_certificate(&laptop, known.key("laptop"), None, Some(&grants(&["read orders"]))).await.unwrap();
+    for (kind, mut stream) in ending {
+        assert!(ends(&mut stream, PATIENCE).await, "{kind}");
+    }
+    known.admin.revoke_login(&laptop).await.unwrap();
+    for (kind, mut stream) in staying {
+        assert!(!ends(&mut stream, Duration::from_millis(200)).await, "{kind}");
+    }
 }

@@ -13,3 +13,4 @@ mod quotas;
 mod refused;
 mod revoked;
 mod tenants;
+mod threats;

@@ -8,26 +8,30 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate::{Address, Client, ClientBuilder, Fingerprint, Tls};
-use quorate_cluster_config::NodeConfig;
+use quorate::{Address, Client, ClientBuilder, Fingerprint, Secret, Tls};
+use quorate_cluster_config::{HostName, NodeConfig};
 use quorate_faulty_vfs::Disk;
-use quorate_node::{BoxFuture, ByteStream, Listener, MemoryStore, Net, Node, OpenStore, Seams, Stream, TcpNet};
+use quorate_node::{
+    BoxFuture, Build, ByteStream, Levels, Listener, MemoryStore, Net, Node, OpenStore, Seams, Stream, TcpNet,
+};
 use quorate_protocol::tls::TlsClient;
 use quorate_testing::require_login;
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use crate::closed::{PATIENCE, grants, name};
 
 /// The address of another machine (RFC 5737).
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];
+const LOCALHOST: &str = "Host: localhost\r\n";
 
 /// A network in which clients of the HTTP port come from another machine, if they are to.
 #[derive(Debug)]
@@ -76,22 +80,32 @@ struct Monitored {
 
 impl Monitored {
     async fn start() -> Self {
+        Self::built(Build::default(), |_| {}).await
+    }
+
+    async fn built(build: Build, configure: impl FnOnce(&mut NodeConfig)) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
         let [client, peer, http] =
             quorate_testing::free_ports(3).unwrap().try_into().map(|ports: [u16; 3]| ports.map(address)).unwrap();
         let mut config = NodeConfig::new(directory.path());
         (config.listen, config.peer_listen, config.http_listen) = (client.clone(), peer, Some(http.clone()));
+        configure(&mut config);
         let (store, is_far) = (Arc::new(MemoryStore::default()), Arc::new(AtomicBool::new(true)));
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
         let net = Arc::new(Wide { http: http.clone(), is_far: is_far.clone() });
-        let seams = Seams { vfs: Disk::default().vfs(), store, net, ..Seams::default() };
+        let seams = Seams { vfs: Disk::default().vfs(), store, net, build, ..Seams::default() };
         let node = Node::start(config, seams).await.unwrap();
         Self { client, http, is_far, _node: node, _directory: directory }
     }
 
     /// The whole answer, by TLS if an authority is given.
     async fn get(&self, path: &str, authority: Option<Fingerprint>, authorization: &str) -> String {
+        self.get_by("Host: unknown.example\r\n", path, authority, authorization).await
+    }
+
+    /// The same with this header `Host`, which ends in `\r\n` unless there is none.
+    async fn get_by(&self, host: &str, path: &str, authority: Option<Fingerprint>, authorization: &str) -> String {
         let tcp = TcpStream::connect((self.http.host(), self.http.port())).await.unwrap();
         let mut stream: Box<dyn ByteStream> = match authority {
             None => Box::new(tcp),
@@ -101,13 +115,17 @@ impl Monitored {
         };
         let header =
             if authorization.is_empty() { String::new() } else { format!("Authorization: {authorization}\r\n") };
-        let request = format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n{header}\r\n");
+        let request = format!("GET {path} HTTP/1.1\r\n{host}Connection: close\r\n{header}\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.flush().await.unwrap();
         let mut answer = Vec::new();
         timeout(PATIENCE, stream.read_to_end(&mut answer)).await.unwrap().unwrap();
         String::from_utf8(answer).unwrap()
     }
+}
+
+fn shows(answer: &str) -> bool {
+    answer.starts_with("HTTP/1.1 200") && answer.contains("\nquorate_")
 }
 
 fn basic(name: &str, secret: &str) -> String {
@@ -119,7 +137,6 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     let node = Monitored::start().await;
     // Takes calls once it is registered.
     Client::connect(&node.client.to_string()).await.unwrap();
-    let shows = |answer: &str| answer.starts_with("HTTP/1.1 200") && answer.contains("\nquorate_");
     assert!(shows(&node.get("/metrics", None, "").await), "in an open cluster everybody sees them");
 
     let credentials = require_login(&node.client.to_string()).await.unwrap();
@@ -161,8 +178,61 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     assert!(right.starts_with("HTTP/1.1 429"), "{right}");
 
     node.is_far.store(false, Relaxed);
-    assert!(shows(&node.get("/metrics", None, "").await), "on the same machine nobody has to log in");
+    assert!(shows(&node.get_by(LOCALHOST, "/metrics", None, "").await), "on the same machine nobody has to log in");
     node.is_far.store(true, Relaxed);
     admin.grant(&name("anonymous"), &grants(&["monitor"])).await.unwrap();
     assert!(shows(&node.get("/metrics", None, "").await), "an administrator may give them to everybody");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_machines_get_no_metrics_until_the_node_knows_its_users() {
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(secret.path(), Secret::generate().expose().repeat(2)).unwrap();
+    // Below the level of users, a cluster that forms closed stays as it is in its first moments.
+    let build = Build { levels: Levels { min: 1, max: 3 }, ..Build::default() };
+    let node = Monitored::built(build, |config| {
+        config.seeds = vec![config.peer_listen.clone()];
+        config.cluster_secret_file = Some(secret.path().to_owned());
+    })
+    .await;
+    node.is_far.store(false, Relaxed);
+    let registered = async {
+        while !node.get_by(LOCALHOST, "/metrics", None, "").await.contains("\nquorate_nodes 1") {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(PATIENCE, registered).await.unwrap();
+
+    node.is_far.store(true, Relaxed);
+    let early = node.get("/metrics", None, "").await;
+    assert!(early.starts_with("HTTP/1.1 503") && !early.contains("quorate_"), "{early}");
+    let alive = node.get("/livez", None, "").await;
+    assert!(alive.starts_with("HTTP/1.1 200"), "{alive}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_the_same_machine_a_name_that_the_node_does_not_know_needs_a_login() {
+    let node = Monitored::built(Build::default(), |config| {
+        config.http.hosts = vec![HostName::parse("log.shop.example").unwrap()];
+    })
+    .await;
+    node.is_far.store(false, Relaxed);
+    let credentials = require_login(&node.client.to_string()).await.unwrap();
+    for host in [LOCALHOST, "Host: 127.0.0.1:7301\r\n", "Host: log.shop.example:7301\r\n", ""] {
+        assert!(shows(&node.get_by(host, "/metrics", None, "").await), "{host}");
+    }
+    for made_up in [String::new(), basic("admin", "guess")] {
+        let refused = node.get("/metrics", None, &made_up).await;
+        assert!(refused.starts_with("HTTP/1.1 403") && refused.contains("http.hosts"), "{refused}");
+    }
+    // A browser asks for everything by the same connection, and that is served by other threads.
+    let first = "/v1/nodes HTTP/1.1\r\nHost: unknown.example\r\n\r\nGET /metrics";
+    let second = node.get(first, None, "").await;
+    assert_eq!(second.matches("HTTP/1.1 403").count(), 2, "{second}");
+    assert!(shows(&node.get("/metrics", None, &basic("admin", credentials.secret.expose())).await));
+    for path in ["/livez", "/readyz"] {
+        // The node may still open the replica of the audit.
+        let free = node.get(path, None, "").await;
+        assert!(free.starts_with("HTTP/1.1 200") || free.contains("being opened"), "{free}");
+    }
 }

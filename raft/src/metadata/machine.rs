@@ -16,7 +16,7 @@ use std::{
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
 use parking_lot::{Mutex, RwLock};
-use quorate_cluster_config::{LoginName, Name, PartitionId, QuotaOf};
+use quorate_cluster_config::{ClientKey, LoginName, Name, PartitionId, QuotaOf};
 use quorate_metadata::{Levels, MetadataCommand, MetadataReply, MetadataState, Row};
 use tokio::sync::watch;
 
@@ -209,6 +209,10 @@ fn client_key(login: &LoginName) -> Vec<u8> {
     [&row_key(b'f', 0), login.user.as_str().as_bytes(), b"/", login.credential.as_str().as_bytes()].concat()
 }
 
+fn revoked_key(key: &ClientKey) -> Vec<u8> {
+    [row_key(b'g', 0).as_slice(), key.0.as_slice()].concat()
+}
+
 fn encode_position(applied: LogId, membership: &StoredMembership) -> Vec<u8> {
     let mut position = BytesMut::new();
     codec::put_log_id(&mut position, Some(&applied));
@@ -248,10 +252,28 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::RecordsLost(_) => row_key(b'k', 0),
         Row::ClientKey(row) if row.key.is_none() => return Ok(batch.delete(client_key(&row.login))),
         Row::ClientKey(row) => client_key(&row.login),
+        Row::RevokedKey { key, revoked_at: None } => return Ok(batch.delete(revoked_key(key))),
+        Row::RevokedKey { key, .. } => revoked_key(key),
     };
     Ok(batch.put(key, bincode::serialize(row).map_err(|error| KvError(error.to_string()))?))
 }
 
 fn encode_reply(reply: &MetadataReply) -> io::Result<Bytes> {
     Ok(bincode::serialize(reply).map_err(io::Error::other)?.into())
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_revoked_key_has_a_row_of_its_own_until_it_is_forgotten() {
+        let row = |key: u8, revoked_at| Row::RevokedKey { key: ClientKey([key; 32]), revoked_at };
+        let stored = [row(1, Some(7)), row(2, Some(7))].iter().try_fold(KvBatch::default(), put_row).unwrap();
+        assert_ne!(stored.puts[0].0, stored.puts[1].0);
+        assert_eq!(bincode::deserialize::<Row>(&stored.puts[0].1).unwrap(), row(1, Some(7)));
+        let forgotten = put_row(KvBatch::default(), &row(1, None)).unwrap();
+        assert_eq!((forgotten.puts.len(), forgotten.deletes), (0, vec![stored.puts[0].0.clone()]));
+    }
 }

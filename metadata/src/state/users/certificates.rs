@@ -1,7 +1,10 @@
 //! Certificates with which clients log in. Each is a credential without verifiers and is known by its key. Whatever else a certificate says
 //! counts for nothing, so no authority and no clock is needed.
+//!
+//! Revoked keys are remembered. The authority for clients may have signed the certificate, too, and by its name it would have all rights of
+//! its user.
 
-use quorate_cluster_config::{ClientKey, LoginName, Name, PASSWORD};
+use quorate_cluster_config::{ClientKey, LoginName, Name, PASSWORD, limits};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -12,6 +15,8 @@ use crate::state::{MetadataState, Row};
 
 /// The level at which clients may log in with certificates.
 pub(super) const CERTIFICATES: u32 = 6;
+/// The most revoked keys that are remembered, 45 bytes each. Beyond that the oldest are forgotten: a revocation is never refused.
+pub(super) const REVOKED_KEYS_MAX: usize = limits::CREDENTIALS_MAX;
 
 /// The key of a certificate with which a client logs in. Without a key, there is no such row any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +32,8 @@ pub struct ClientKeyRow {
 pub(super) struct ClientKeys {
     keys: Map<LoginName, ClientKey>,
     logins: Map<ClientKey, LoginName>,
+    /// With the metadata index of the revocation. None of them is among the others.
+    revoked: Map<ClientKey, u64>,
 }
 
 impl ClientKeys {
@@ -41,8 +48,28 @@ impl ClientKeys {
         }
     }
 
+    pub(super) fn load_revoked(&mut self, key: ClientKey, revoked_at: Option<u64>) {
+        match revoked_at {
+            Some(index) => self.revoked.insert_mut(key, index),
+            None => _ = self.revoked.remove_mut(&key),
+        }
+    }
+
     pub(super) fn rows(&self) -> impl Iterator<Item = Row> {
-        self.keys.iter().map(|(login, key)| Row::ClientKey(ClientKeyRow { login: login.clone(), key: Some(*key) }))
+        let keys = self.keys.iter().map(|(login, key)| ClientKeyRow { login: login.clone(), key: Some(*key) });
+        let revoked = self.revoked.iter().map(|(key, index)| Row::RevokedKey { key: *key, revoked_at: Some(*index) });
+        keys.map(Row::ClientKey).chain(revoked)
+    }
+
+    /// The rows that forget the oldest revoked keys, so that `count` further ones have room.
+    fn make_room(&self, count: usize) -> Vec<Row> {
+        let excess = (self.revoked.size() + count).saturating_sub(REVOKED_KEYS_MAX);
+        if excess == 0 {
+            return Vec::new();
+        }
+        let mut by_age: Vec<(u64, ClientKey)> = self.revoked.iter().map(|(key, index)| (*index, *key)).collect();
+        by_age.sort_unstable();
+        by_age.into_iter().take(excess).map(|(_, key)| Row::RevokedKey { key, revoked_at: None }).collect()
     }
 }
 
@@ -69,9 +96,15 @@ impl MetadataState {
     pub fn login_of_key(&self, key: &ClientKey) -> Option<&LoginName> {
         self.users.keys.logins.get(key)
     }
+
+    /// Whether this key is that of a user's certificate, or was revoked. Then the name in its certificate counts for nothing.
+    #[must_use]
+    pub fn knows_key(&self, key: &ClientKey) -> bool {
+        self.users.keys.logins.contains_key(key) || self.users.keys.revoked.contains_key(key)
+    }
 }
 
-/// The rows that give a user a certificate. The same one under the same name gets new limits.
+/// The rows that give a user a certificate. The same one under the same name gets new limits. A revoked one counts again.
 pub(super) fn set(state: &MetadataState, user: &Name, credential: &Credential, key: ClientKey) -> Changed {
     let login = LoginName { user: user.clone(), credential: credential.name.clone() };
     if credential.name.as_str() == PASSWORD || !credential.verifiers.is_empty() {
@@ -89,11 +122,14 @@ pub(super) fn set(state: &MetadataState, user: &Name, credential: &Credential, k
     if !is_known {
         rows.push(Row::ClientKey(ClientKeyRow { login, key: Some(key) }));
     }
+    if state.users.keys.revoked.contains_key(&key) {
+        rows.push(Row::RevokedKey { key, revoked_at: None });
+    }
     Ok(rows)
 }
 
-/// The rows that remove the keys of those certificates that these rows take away.
-pub(super) fn gone(state: &MetadataState, rows: &[Row]) -> Vec<Row> {
+/// The rows that revoke the keys of those certificates that these rows take away at this metadata index.
+pub(super) fn gone(state: &MetadataState, rows: &[Row], index: u64) -> Vec<Row> {
     let is_certificate =
         |user: &UserRow, name: &Name| user.credential(name).is_some_and(|credential| credential.verifiers.is_empty());
     let is_taken = |login: &LoginName| {
@@ -103,6 +139,11 @@ pub(super) fn gone(state: &MetadataState, rows: &[Row]) -> Vec<Row> {
             _ => false,
         })
     };
-    let taken = state.client_keys().filter(|(login, _)| is_taken(login));
-    taken.map(|(login, _)| Row::ClientKey(ClientKeyRow { login: login.clone(), key: None })).collect()
+    let taken: Vec<_> = state.client_keys().filter(|(login, _)| is_taken(login)).collect();
+    let mut gone = state.users.keys.make_room(taken.len());
+    for (login, key) in taken {
+        gone.push(Row::ClientKey(ClientKeyRow { login: login.clone(), key: None }));
+        gone.push(Row::RevokedKey { key: *key, revoked_at: Some(index) });
+    }
+    gone
 }

@@ -19,6 +19,8 @@ pub(super) type Changed = Result<Vec<Row>, MetadataRefusal>;
 
 /// The level at which users may change their own passwords.
 const OWN_PASSWORDS: u32 = 5;
+/// The level at which opening a cluster keeps the other rights of `anonymous`. Builds below it drop them, and all nodes must do alike.
+const OPEN_KEEPS_GRANTS: u32 = 6;
 const NOT_BY_PASSWORD: &str = "only who has logged in with a password can change it: log in with that and not with a token, or ask an administrator";
 
 /// Changes users, their passwords and tokens, or rights. Refused if the one who asks is no administrator, or would not be one any more.
@@ -75,7 +77,7 @@ pub enum UserChange {
     },
     /// Takes the rights on the cluster from clients that have not logged in. What they were given on topics and groups stays.
     Close,
-    /// Makes everybody who reaches the cluster its administrator.
+    /// Makes everybody who reaches the cluster its administrator. Since level 6, the other rights of `anonymous` stay.
     Open,
     /// Sets some numbers of a quota, or removes them. Since level 5.
     SetQuota {
@@ -158,7 +160,11 @@ impl UserChange {
                 let public = state.anonymous_grants().iter().filter(|grant| !matches!(grant, Grant::Cluster(_)));
                 Ok(changed(state, anonymous(public.cloned().collect())?))
             }
-            Self::Open => Ok(changed(state, anonymous(vec![Grant::Cluster(ClusterRight::Admin)])?)),
+            Self::Open => {
+                let kept: &[Grant] = if state.level() >= OPEN_KEEPS_GRANTS { state.anonymous_grants() } else { &[] };
+                let all = kept.iter().cloned().chain([Grant::Cluster(ClusterRight::Admin)]);
+                Ok(changed(state, anonymous(sorted(all))?))
+            }
             Self::SetQuota { of, numbers } => quotas::set(state, of, numbers),
             Self::SetCertificate { user, credential, key } => certificates::set(state, user, credential, *key),
             Self::SetOwnPassword { verifiers, created_at_ms } => {

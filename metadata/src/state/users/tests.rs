@@ -109,6 +109,24 @@ fn further_rights_of_anonymous_do_not_close_the_cluster() {
 }
 
 #[test]
+fn public_rights_outlast_an_open_cluster_once_all_nodes_keep_them() {
+    for (level, open, closed) in
+        [(5, &["admin"][..], &[][..]), (6, &["admin", "read public/*"][..], &["read public/*"][..])]
+    {
+        let mut cluster = Cluster::closed();
+        cluster.state.load(vec![Row::Level(level)]);
+        let public = UserChange::Grant { user: name(ANONYMOUS), grants: grants(&["read public/*"]) };
+        cluster.change("anna", public).unwrap();
+        for _ in 0..2 {
+            cluster.change("anna", UserChange::Open).unwrap();
+            assert_eq!(cluster.state.anonymous_grants(), grants(open), "level {level}");
+        }
+        cluster.change("anna", UserChange::Close).unwrap();
+        assert_eq!(cluster.state.anonymous_grants(), grants(closed), "level {level}");
+    }
+}
+
+#[test]
 fn nobody_locks_out_himself_or_all_others() {
     let mut cluster = Cluster::closed();
     let admin = || UserChange::Revoke { user: name("anna"), grants: grants(&["admin"]) };

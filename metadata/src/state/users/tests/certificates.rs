@@ -3,6 +3,7 @@
 use quorate_cluster_config::ClientKey;
 
 use super::*;
+use crate::state::users::certificates::REVOKED_KEYS_MAX;
 
 fn set(login: &str, key: u8, only: Option<&[&str]>) -> UserChange {
     let LoginName { user, credential: called } = LoginName::parse(login).unwrap();
@@ -12,6 +13,10 @@ fn set(login: &str, key: u8, only: Option<&[&str]>) -> UserChange {
 
 fn login_of(cluster: &Cluster, key: u8) -> Option<String> {
     cluster.state.login_of_key(&ClientKey([key; 32])).map(ToString::to_string)
+}
+
+fn revoked_count(cluster: &Cluster) -> usize {
+    cluster.state.rows().iter().filter(|row| matches!(row, Row::RevokedKey { .. })).count()
 }
 
 #[test]
@@ -53,6 +58,47 @@ fn the_same_certificate_again_gets_new_limits_and_takes_the_place_of_nothing_els
     assert!(cluster.change("anna", token(false)).unwrap_err().contains("exists already"));
     cluster.change("anna", token(true)).unwrap();
     assert_eq!(login_of(&cluster, 1), None, "a secret has taken its place");
+}
+
+#[test]
+fn a_revoked_key_is_remembered_until_it_is_given_to_somebody_again() {
+    let mut cluster = Cluster::closed();
+    cluster.create("anna", "bob", &[]).unwrap();
+    for (login, key) in [("anna/laptop", 1), ("anna/phone", 2), ("bob/laptop", 3)] {
+        cluster.change("anna", set(login, key, None)).unwrap();
+    }
+    let secret = UserChange::SetCredential { user: name("anna"), credential: credential("phone", 1), replace: true };
+    for change in [revoke("anna/laptop"), secret, UserChange::Delete { user: name("bob") }] {
+        cluster.change("anna", change).unwrap();
+    }
+    assert_eq!(cluster.state.client_keys().count(), 0);
+    assert_eq!([1, 2, 3, 4].map(|key| cluster.state.knows_key(&ClientKey([key; 32]))), [true, true, true, false]);
+    assert_eq!(MetadataState::decode(&cluster.state.encode()).unwrap(), cluster.state);
+
+    cluster.change("anna", set("anna/laptop", 4, None)).unwrap();
+    assert!(cluster.state.knows_key(&ClientKey([1; 32])), "another key has its name");
+    cluster.change("anna", set("anna/tablet", 1, None)).unwrap();
+    assert_eq!(login_of(&cluster, 1).as_deref(), Some("anna/tablet"));
+    assert_eq!(revoked_count(&cluster), 2);
+}
+
+#[test]
+fn a_revocation_is_never_refused_and_the_oldest_one_makes_room() {
+    let mut cluster = Cluster::closed();
+    let key = |number: usize| {
+        let mut key = [0; 32];
+        key[..8].copy_from_slice(&(number as u64).to_be_bytes());
+        ClientKey(key)
+    };
+    // The greatest key is the oldest.
+    let row = |number| Row::RevokedKey { key: key(number), revoked_at: Some((REVOKED_KEYS_MAX - number) as u64) };
+    cluster.state.load((0..REVOKED_KEYS_MAX).map(row).collect());
+    cluster.index = REVOKED_KEYS_MAX as u64;
+    cluster.change("anna", set("anna/laptop", 1, None)).unwrap();
+    cluster.change("anna", revoke("anna/laptop")).unwrap();
+    let asked = [ClientKey([1; 32]), key(0), key(REVOKED_KEYS_MAX - 1)];
+    assert_eq!(asked.map(|key| cluster.state.knows_key(&key)), [true, true, false]);
+    assert_eq!(revoked_count(&cluster), REVOKED_KEYS_MAX);
 }
 
 #[test]
