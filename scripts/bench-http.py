@@ -44,12 +44,12 @@ def in_turns(measure, rounds=ROUNDS):
 
 
 def followers(programs):
-    """2,000 idle followers (server-sent events) on one of three nodes; `quorate bench produce --seconds 2` into another topic"""
+    """2,000 idle followers (server-sent events), each with an address of its own, on one of three nodes; `quorate bench produce --seconds 2` into another topic"""
     with started(programs) as cluster, ThreadPoolExecutor(1) as pool:
         path = cluster.create("idle")
 
         def measure(is_followed):
-            with cluster.followers(path, FOLLOWERS if is_followed else 0):
+            with cluster.followers(path, FOLLOWERS if is_followed else 0, apart=True):
                 idle, busy = [cluster.probe_ms() for _ in range(100)], []
                 bench = pool.submit(cluster.run, "bench", "produce", "--seconds", 2, "--output", "json")
                 while not bench.done():

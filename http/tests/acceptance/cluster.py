@@ -66,14 +66,15 @@ class Cluster:
         return self.run("consume", topic, "--from", "first").splitlines()
 
     @contextmanager
-    def followers(self, path, count):
-        """Connections to node 1 that follow a topic as events."""
+    def followers(self, path, count, apart=False):
+        """Connections to node 1 that follow a topic as events. With `apart`, each comes from a loopback address of its own."""
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
         with ExitStack() as stack:
             followers = []
-            for _ in range(count):
-                follower = stack.enter_context(socket.create_connection(("127.0.0.1", self.port()), timeout=30))
+            for number in range(count):
+                source = (f"127.1.{number // 250}.{number % 250 + 1}", 0) if apart else None
+                follower = stack.enter_context(socket.create_connection(("127.0.0.1", self.port()), 30, source))
                 follower.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n".encode())
                 assert receive_until(follower, b"\n\n").startswith(b"HTTP/1.1 200")
                 followers.append(follower)
