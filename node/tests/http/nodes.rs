@@ -38,6 +38,7 @@ impl Nodes {
             (config.http_listen, config.seeds) = (Some(http[at].clone()), peers.clone());
             configure(&mut config);
             let (store, disk) = (Arc::new(MemoryStore::default()), Disk::default());
+            disk.set_capacity(Some(1 << 40));
             let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
             let seams = Seams { vfs: disk.vfs(), store, build: build(at), ..Seams::default() };
             starts.push(Node::start(config, seams));

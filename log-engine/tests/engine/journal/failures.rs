@@ -22,10 +22,9 @@ fn a_failed_background_sync_loses_nothing_and_stops_one_log() {
         acknowledged += 1;
         wait(&node.append(1, "more")).unwrap();
     }
+    until("the journal is stuck", || node.engine.stats().writers.journals_out_of_use == 1);
     (0..20).for_each(|_| wait(&node.append(1, "more")).unwrap());
-    assert!(acknowledged >= 1);
-    let writers = node.engine.stats().writers;
-    assert!(writers.journals_out_of_use == 1 && writers.journal_misses > 0, "{writers:?}");
+    assert!(acknowledged >= 1 && node.engine.stats().writers.journal_misses > 0);
     // A new process puts back what the disk has lost. The same one would not notice that it is lost.
     drop(node.logs.remove(0));
     let refused = node.open(0, false).err().unwrap().to_string();
@@ -105,7 +104,7 @@ fn a_log_that_has_failed_is_forgotten_once_it_is_removed() {
         wait(&node.append(0, "after")).unwrap();
         assert!(begun.elapsed() < Duration::from_secs(60), "the journal is not used again");
     }
-    assert_eq!(node.engine.stats().writers.journals_out_of_use, 0);
+    until("the journal says that it is in use", || node.engine.stats().writers.journals_out_of_use == 0);
 }
 
 #[test]
