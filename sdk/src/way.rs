@@ -16,7 +16,7 @@ use quorate_protocol::{
     tls::TlsClient,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, BufReader},
+    io::{AsyncRead, AsyncWrite},
     net::{TcpStream, UnixStream},
     time::{sleep, timeout, timeout_at},
 };
@@ -32,8 +32,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const SECURITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a refused login, before it is tried once more: a node may learn of a new user a moment after the others.
 const NEWS_WAIT: Duration = Duration::from_millis(300);
-/// What is read at once below TLS. By itself, rustls makes a system call for every 4 KiB.
-const TLS_READ_BYTES: usize = 128 << 10;
 
 /// A stream to a node, encrypted or not.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -179,8 +177,7 @@ impl Way {
         match &self.tls {
             None => Ok((Box::new(tcp), None)),
             Some(tls) => {
-                let (stream, binding) =
-                    tls.connect(address, BufReader::with_capacity(TLS_READ_BYTES, tcp)).await.map_err(way)?;
+                let (stream, binding) = tls.connect(address, tcp).await.map_err(way)?;
                 Ok((Box::new(stream), Some(binding)))
             }
         }
