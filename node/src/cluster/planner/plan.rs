@@ -79,7 +79,12 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
     let gone = gone.filter(|row| members.committed && !members.joint && !is_member(row.id));
     let forgotten = gone.map(|row| MetadataCommand::ForgetNode { node: row.id });
     let level = raise_level(member, state);
-    taken_back.into_iter().chain(forgotten).chain(level).chain(own_topics::due(state, &member.live_nodes())).collect()
+    taken_back
+        .into_iter()
+        .chain(forgotten)
+        .chain(level)
+        .chain(own_topics::due(state, &member.answering_nodes()))
+        .collect()
 }
 
 /// The command that raises the metadata level, if that is due.
