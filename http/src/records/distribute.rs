@@ -69,8 +69,10 @@ pub(super) async fn distribute(
         .into_iter()
         .map(|(index, records)| (index, prepare(client, topic, wishes, Some(index), records)))
         .collect();
-    // Nor must a request with one record that is too large.
-    appends.iter().try_for_each(|(_, append)| append.check())?;
+    // One record that is too large must not let the other partitions have theirs. A single append checks itself.
+    if appends.len() > 1 {
+        appends.iter().try_for_each(|(_, append)| append.check())?;
+    }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
     let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());
     for (index, part) in join_all(sent).await {
