@@ -186,7 +186,16 @@ async fn an_invitation_that_has_expired_lets_nobody_in_nor_does_a_short_secret()
     let nodes = place.seeds(NodeKind::PowerLoss, &[Some(secret.as_path())]);
     let anna = administrator(&nodes).await;
     let invitation = place.save("invitation", &anna.ok(&["node", "invite"], b"").await);
+    let token = anna.ok(&["token", "create", "anna/hour", "--expires", "1h", "--output", "json"], b"").await;
+    let token: Value = serde_json::from_slice(&token).unwrap();
+    let for_an_hour = anna.with_login(&format!("anna/hour:{}", token["secret"].as_str().unwrap()));
     nodes[0].set_faults(NodeFaults { clock_offset_ms: 2 * HOUR_MS, ..NodeFaults::default() }).unwrap();
+    // The node reads its faults a moment later. The token shows when, without using the invitation up.
+    until("the clock of the node is ahead", WITHIN, async || {
+        let ran = for_an_hour.run(&["topic", "list"], b"").await;
+        if ran.code == Some(0) { Err("the token still counts".to_owned()) } else { Ok(()) }
+    })
+    .await;
     let seed = WayIn::Join(nodes[0].peer_address());
     let reason = refusal(&mut place.newcomer("late", seed.clone(), Some(&invitation))).await;
     println!("{reason}");
@@ -227,6 +236,8 @@ metrics | grep '^quorate_open_to_everyone 1' || exit 20
 kill $! && wait $! || exit 15
 grep 'anybody who reaches' open || exit 16
 (node) 2>again & until_up || exit 17
+# A restarted node is healthy before it has registered again, and warns only after that.
+for _ in $(seq 200); do grep -q 'anybody who reaches' again && break; sleep 0.1; done
 kill $! && wait $! || exit 18
 [ "$(grep -c 'anybody who reaches' again)" = 1 ] || exit 19
 "#;

@@ -181,7 +181,8 @@ async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
             false => Err(format!("{partitions:?}")),
         }
     };
-    has_replicas(&client, 3).await.unwrap();
+    // The group has waited for the leader of its own partition only.
+    until("all partitions of the groups have leaders", WITHIN, async || has_replicas(&client, 3).await).await;
 
     // The user's topic needs three nodes. The message names only this topic.
     let refused = cluster.cli().refused(1, &["node", "remove", "3"], b"").await;

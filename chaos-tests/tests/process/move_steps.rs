@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::{Client, MoveState, TopicConfig, TopicName};
+use quorate::{Client, Departure, MoveState, NodeId, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{Cluster, NodeKind, Reader, Writers, alone, connect, until};
 use quorate_metadata::MoveStep;
 
@@ -100,7 +100,8 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     let mut stays = false;
     for attempt in 1.. {
         assert!(attempt <= ATTEMPTS, "each time the move had gone on before the leader was dead");
-        cluster.cli().ok(&["node", "remove", "4", "--wait", "0s"], b"").await;
+        // By this client, so that no node answers it from older metadata: a killed one restarts with those, and has no tasks.
+        client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
         if step == MoveStep::TakingBack {
             until("some moves are under way", WITHIN, async || match client.tasks().await {
                 Ok(tasks) if !tasks.moves.is_empty() => Ok(()),
