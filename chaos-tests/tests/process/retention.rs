@@ -86,6 +86,8 @@ async fn a_topic_keeps_so_many_bytes_and_a_node_that_was_down_follows() {
     cluster.nodes.iter_mut().for_each(quorate_chaos_tests::harness::Node::kill_9);
     cluster.nodes.iter_mut().for_each(quorate_chaos_tests::harness::Node::start);
     cluster.wait_until_up().await;
+    // Only the end offset waits until the leader has applied all that was committed. Before, it may not know of the last trim.
+    assert_eq!(client.offset(&topic, 0, quorate::OffsetQuery::Last).await.unwrap(), 10_000);
     assert!(log_start(&client, &topic).await >= start);
     cluster.cli().ok(&["produce", "orders"], &lines(10_000, 10)).await;
     assert_eq!(numbers(&client, &topic, ServeFrom::Leader, 10_010).await.last(), Some(&10_009));

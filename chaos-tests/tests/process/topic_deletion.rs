@@ -23,6 +23,8 @@ async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
     let mut consumer = client.consumer(&topic).from(Position::First).build().await.unwrap();
     assert_eq!(consumer.poll(Duration::from_secs(5)).await.unwrap().len(), 1);
     let idle_producer = cluster.client().await.producer(&topic).build().await.unwrap();
+    // So far only a majority must have made its replicas.
+    cluster.wait_until_replicas_agree(&client, &topic).await;
     let of_topic: Vec<Vec<_>> = (cluster.nodes.iter().zip(&before))
         .map(|(node, before)| node.replica_directories().into_iter().filter(|path| !before.contains(path)).collect())
         .collect();
@@ -74,6 +76,8 @@ async fn a_node_that_was_down_during_a_deletion_deletes_its_replicas_when_it_ret
     let client = cluster.client().await;
     let before = cluster.nodes[1].replica_directories();
     let topic = cluster.create_topic(&client, "orders", 2).await;
+    // The partitions can have leaders before this node has made its replicas.
+    cluster.wait_until_replicas_agree(&client, &topic).await;
     let count = cluster.nodes[1].replica_directories().len();
     assert_eq!(count, before.len() + 2);
     cluster.nodes[1].kill_9();

@@ -5,6 +5,8 @@ use std::time::Duration;
 use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, until};
 use serde_json::Value;
 
+const WITHIN: Duration = Duration::from_secs(20);
+
 async fn json(cli: &Cli, arguments: &[&str]) -> Value {
     serde_json::from_slice(&cli.ok(&[arguments, &["--output", "json"]].concat(), b"").await).unwrap()
 }
@@ -22,7 +24,7 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     assert!(status.contains("read, write and delete all") && status.contains("user create"), "{status}");
     // A new cluster begins at an older level of the metadata.
     let create = ["user", "create", "anna", "--admin", "--output", "json"];
-    let created = until("there can be users", Duration::from_secs(20), async || {
+    let created = until("there can be users", WITHIN, async || {
         let ran = stranger.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
     });
@@ -31,9 +33,19 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     assert_eq!(rights.lines().last().unwrap().split_whitespace().collect::<Vec<_>>(), ["anonymous", "admin"]);
     let refused = stranger.refused(1, &["security", "require"], b"").await;
     assert!(refused.contains("log in as an administrator first"), "{refused}");
-    let anna = stranger.with_login(&format!("anna:{}", text(&created["password"])));
+    let login = format!("anna:{}", text(&created["password"]));
+    let anna = stranger.with_login(&login);
     anna.ok(&["security", "require"], b"").await;
     assert_eq!(anna.ok(&["grant", "list", "anonymous"], b"").await, b"anonymous has no rights\n");
+    // A client that is refused tries the other nodes, which may hear of the change a moment later.
+    for node in &cluster.nodes[1..] {
+        let there = Cli::new(&node.client_address()).with_login(&login);
+        until("the node knows that the cluster is closed", WITHIN, async || {
+            let ran = there.run(&["grant", "list", "anonymous"], b"").await;
+            if ran.stdout == b"anonymous has no rights\n" { Ok(()) } else { Err(format!("{ran:?}")) }
+        })
+        .await;
+    }
     let refused = stranger.refused(1, &["topic", "list"], b"").await;
     assert!(refused.contains("login"), "{refused}");
 
@@ -81,8 +93,14 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let users = json(&anna, &["user", "list"]).await;
     let names: Vec<&str> = users.as_array().unwrap().iter().map(|user| text(&user["name"])).collect();
     assert_eq!(names, ["anna", "anonymous"]);
-    let audit = String::from_utf8(anna.ok(&["consume", "_quorate/audit"], b"").await).unwrap();
-    assert!(audit.contains(r#""user":"anna","credential":"password","action":"security.require""#), "{audit}");
+    // The metadata leader creates the topic and moves the records there in the background.
+    let required = r#""user":"anna","credential":"password","action":"security.require""#;
+    until("the audit tells who has closed the cluster", WITHIN, async || {
+        let ran = anna.run(&["consume", "_quorate/audit"], b"").await;
+        let audit = String::from_utf8_lossy(&ran.stdout).into_owned();
+        if ran.code == Some(0) && audit.contains(required) { Ok(()) } else { Err(format!("{audit}{}", ran.stderr)) }
+    })
+    .await;
     anna.ok(&["security", "open", "--yes"], b"").await;
     stranger.ok(&["topic", "list"], b"").await;
 }
