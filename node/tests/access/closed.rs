@@ -13,6 +13,7 @@ pub(crate) struct Closed {
     pub(crate) addresses: Vec<Address>,
     /// The administrator anna.
     pub(crate) admin: Client,
+    password: Secret,
     _cluster: Cluster,
 }
 
@@ -33,7 +34,25 @@ impl Closed {
         let secret = first_user(&client).await;
         let admin = log_in(&addresses, "anna", &secret).await.unwrap();
         admin.require_login().await.unwrap();
-        Self { addresses, admin, _cluster: cluster }
+        Self { addresses, admin, password: secret, _cluster: cluster }
+    }
+
+    /// Waits until all nodes know what the node of this client knows. The others hear of a change a moment later.
+    pub(crate) async fn until_all_know(&self, client: &Client) {
+        let wanted = client.cluster_info().await.unwrap().metadata_index;
+        for address in &self.addresses {
+            let known = async {
+                loop {
+                    if let Ok(there) = log_in(std::slice::from_ref(address), "anna", &self.password).await
+                        && there.cluster_info().await.unwrap().metadata_index >= wanted
+                    {
+                        return;
+                    }
+                    sleep(Duration::from_millis(20)).await;
+                }
+            };
+            timeout(PATIENCE, known).await.unwrap();
+        }
     }
 
     /// Creates a user with these rights.

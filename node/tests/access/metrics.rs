@@ -24,7 +24,7 @@ use tempfile::TempDir;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::closed::{PATIENCE, grants, name};
@@ -146,7 +146,12 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     let plain = node.get("/metrics", None, &basic("admin", credentials.secret.expose())).await;
     assert!(plain.starts_with("HTTP/1.1 403") && plain.contains("https://"), "{plain}");
     for path in ["/livez", "/readyz"] {
-        let free = node.get(path, None, "").await;
+        let (began, mut free) = (Instant::now(), node.get(path, None, "").await);
+        // The first user brings the audit, whose replica the node may still open.
+        while free.contains("being opened") && began.elapsed() < PATIENCE {
+            sleep(Duration::from_millis(20)).await;
+            free = node.get(path, None, "").await;
+        }
         assert!(free.starts_with("HTTP/1.1 200"), "{free}");
     }
     let stranger = node.get("/metrics", authority, "").await;

@@ -37,6 +37,7 @@ async fn revoked_means_disconnected_on_all_nodes() {
         closed.token("bob/web", None).await,
         closed.token("bob/brief", Some(Duration::from_secs(3))).await,
     ];
+    closed.until_all_know(&closed.admin).await;
     let mut connections = Vec::new();
     for (login, secret) in [&ci, &web, &brief] {
         for address in &closed.addresses {

@@ -1,11 +1,13 @@
 //! A cluster that serves only users: by HTTP they may do what they may do elsewhere.
 
+use std::time::Duration;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate::{Address, Client, Grant, LoginName, Name, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::exchange::{Exchange, ask, status};
+use crate::exchange::{Exchange, PATIENCE, ask, status};
 
 struct Closed {
     cluster: Cluster,
@@ -36,16 +38,21 @@ impl Closed {
         Address::parse(&self.cluster.http_address(node).unwrap().to_string()).unwrap()
     }
 
-    /// A token, and the header with its login.
+    /// A token that all nodes know, and the header with its login.
     async fn token(&self, user: &str, rights: &[&str]) -> (LoginName, String) {
         let rights: Vec<Grant> = rights.iter().map(|right| right.parse().unwrap()).collect();
         self.admin.create_user(&Name::parse(user).unwrap(), &rights, None).await.unwrap();
         let token = LoginName::parse(&format!("{user}/ci")).unwrap();
         let secret = self.admin.create_token(&token, None, None).await.unwrap();
-        (
-            token.clone(),
-            format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode(format!("{token}:{}", secret.expose()))),
-        )
+        let login = BASE64_STANDARD.encode(format!("{token}:{}", secret.expose()));
+        let (header, began) = (format!("Authorization: Basic {login}\r\n"), Instant::now());
+        for node in 1..=3 {
+            while status(&ask(&self.http(node), "GET /v1/cluster", &header, "").await) == 401 {
+                assert!(began.elapsed() < PATIENCE, "node {node} does not know {token}");
+                sleep(Duration::from_millis(20)).await;
+            }
+        }
+        (token, header)
     }
 }
 

@@ -2,9 +2,23 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::time::{Duration, Instant};
+
 use futures::StreamExt;
-use quorate::{Client, ErrorCode, Name, Position, Record, TopicConfig, TopicName};
+use quorate::{Address, Client, ClientBuilder, ErrorCode, Name, Position, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
+
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// Waits until a node takes the login that `servers` has.
+async fn until_known(servers: &str, node: Address) {
+    let builder = servers.parse::<ClientBuilder>().unwrap().servers(vec![node]);
+    let began = Instant::now();
+    while let Err(error) = builder.clone().connect().await {
+        assert!(began.elapsed() < WITHIN, "{error}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_secure_cluster_stays_closed_when_all_nodes_lose_power() {
@@ -17,6 +31,10 @@ async fn a_secure_cluster_stays_closed_when_all_nodes_lose_power() {
     let bob = cluster.add_user(&Name::parse("bob").unwrap(), &["write orders".parse().unwrap()]).await.unwrap();
 
     for value in ["before", "after"] {
+        // The leader of the partition may hear of the user later than the node that has created it.
+        for node in administrator.cluster_info().await.unwrap().nodes {
+            until_known(&bob, node.client_address).await;
+        }
         let client = Client::connect(&bob).await.unwrap();
         let producer = client.producer(&orders).build().await.unwrap();
         producer.send(Record::new(value, 1).into()).await.unwrap().await.unwrap();
