@@ -1,12 +1,12 @@
 //! A node of a sealed cluster that does not know the key of another one, because it was down when that one joined.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use quorate::{NodeId, TopicConfig, TopicName};
 use quorate_metadata::{PeersRow, Row};
 use quorate_node::Build;
 use quorate_raft::KvBatch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::nodes::{Nodes, PATIENCE, metadata_leader};
 
@@ -21,8 +21,16 @@ async fn a_node_learns_the_key_of_the_leader_from_the_others() {
     nodes.seal().await;
     let leader = metadata_leader(&nodes.client(1).await).await;
     let (behind, other) = if leader == 3 { (2, 1) } else { (3, 3 - leader) };
-    nodes.stop(behind).await;
     let store = nodes.store(behind);
+    let is_sealed = |saved: &[u8]| bincode::deserialize::<PeersRow>(saved).unwrap().is_sealed();
+    // A node saves what it goes by a moment after its metadata have changed.
+    let adopted = async {
+        while !store.get(TRUSTED).unwrap().is_some_and(|saved| is_sealed(&saved)) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(PATIENCE, adopted).await.unwrap();
+    nodes.stop(behind).await;
     let mut row: PeersRow = bincode::deserialize(&store.get(TRUSTED).unwrap().unwrap()).unwrap();
     assert!(row.is_sealed() && row.keys.remove(&NodeId(leader)).is_some());
     row.revision -= 1;

@@ -99,7 +99,7 @@ impl Nodes {
         &self.all[node as usize - 1].running.as_ref().unwrap().0
     }
 
-    /// The keyed store of a node that is stopped.
+    /// The keyed store of a node. Write to it only while the node is stopped.
     pub(crate) fn store(&self, node: u64) -> Arc<dyn KvStore> {
         self.all[node as usize - 1].store.mount()
     }

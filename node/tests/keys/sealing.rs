@@ -22,7 +22,12 @@ const RECORDS: u64 = 200;
 async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_opened_again() {
     let mut nodes = Nodes::start(|_| Build::default()).await;
     nodes.append_marker("before").await;
-    assert!(nodes.net.count() >= 20, "each record goes to two followers: {}", nodes.net.count());
+    let began = Instant::now();
+    // An append waits for one of the followers only.
+    while nodes.net.count() < 20 {
+        assert!(began.elapsed() < PATIENCE, "each record goes to two followers: {}", nodes.net.count());
+        sleep(Duration::from_millis(20)).await;
+    }
 
     let (client, topic) = (nodes.client(2).await, TopicName::parse("load").unwrap());
     let config = TopicConfig { partitions: 6, replication_factor: 3, ..TopicConfig::default() };
