@@ -75,12 +75,18 @@ fn a_follower_that_was_stopped_for_longer_than_every_timeout_goes_on() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");
     local.ok(&["produce", "orders"], b"before\n");
-    let with = |arguments: &[&str]| Reader::start(&local, &[arguments, &["--timeout", "1s"]].concat());
-    let mut readers = [with(&["--follow"]), with(&["--follow", "--group", "billing"]), with(&["--count", "2"])];
-    for reader in &mut readers {
+    let stopped = |arguments: &[&str]| {
+        let mut reader = Reader::start(&local, arguments);
         assert_eq!(reader.line(), "before");
         reader.signal(Signal::STOP);
-    }
+        reader
+    };
+    let mut readers = [
+        stopped(&["--follow", "--timeout", "1s"]),
+        stopped(&["--follow", "--group", "billing", "--timeout", "1s"]),
+        // Its timeout runs whenever it is not stopped, so it must last until the next record is written.
+        stopped(&["--count", "2", "--timeout", "3s"]),
+    ];
     // Longer than the timeout of a call, a fetch with its wait, and a command without --follow.
     thread::sleep(Duration::from_secs(4));
     for reader in &mut readers {
@@ -114,10 +120,16 @@ fn a_group_that_is_not_told_to_follow_ends_while_somebody_writes() {
             thread::sleep(Duration::from_millis(2))
         }
     });
-    let Reader { child, mut lines } = Reader::start(&local, &["--group", "billing"]);
-    let reading = thread::spawn(move || std::io::copy(&mut lines, &mut std::io::sink()));
+    let Reader { child, lines } = Reader::start(&local, &["--group", "billing"]);
+    let reading = thread::spawn(move || read_to_string(lines));
     let (status, said) = ended(child);
-    reading.join().unwrap().unwrap();
+    let printed = reading.join().unwrap().unwrap().lines().count();
+    // The writer may have begun late, or written nothing since the reader saw the end.
+    let until = Instant::now() + SOON;
+    while String::from_utf8(local.ok(&["consume", "orders"], b"")).unwrap().lines().count() <= printed {
+        assert!(Instant::now() < until, "nothing more is written");
+        thread::sleep(Duration::from_millis(10));
+    }
     writer.kill().unwrap();
     writer.wait().unwrap();
     writing.join().unwrap();

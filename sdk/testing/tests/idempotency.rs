@@ -9,7 +9,7 @@ use quorate::{Appended, Client, ClientBuilder, ErrorCode, Position, Record, Topi
 use quorate_testing::Cluster;
 use tokio::{
     sync::watch,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// How long the test waits for a few appends.
@@ -22,7 +22,14 @@ fn orders() -> TopicName {
 /// A client that gives up soon, so that its program has to repeat many appends.
 async fn impatient(cluster: &Cluster) -> Client {
     let builder: ClientBuilder = cluster.servers().parse().unwrap();
-    builder.timeout(Duration::from_millis(400)).connect().await.unwrap()
+    let began = Instant::now();
+    // It gives up connecting as soon.
+    loop {
+        match builder.clone().timeout(Duration::from_millis(400)).connect().await {
+            Ok(client) => return client,
+            Err(error) => assert!(error.is_retryable() && began.elapsed() < PATIENCE, "{error}"),
+        }
+    }
 }
 
 /// Repeats the append until it succeeds.
