@@ -4,7 +4,7 @@
     packaging/image.py TREE VERSION ARCHIVE
 
 The archive is one of OCI that `docker load` reads as well. Image builders write random names of containers into it, so that no two were
-equal; and OCI's own format has no health check, but Docker reads one in the place of its own format.
+equal. The image in it has Docker's media types: OCI's own have no health check, and with them Podman ignores it.
 """
 
 import gzip
@@ -23,6 +23,7 @@ from typing import Any
 USER = 65532
 DATA_DIR = "var/lib/quorate"
 SECOND = 10**9
+MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
 ACCOUNTS = {
     "etc/passwd": f"root:x:0:0::/:/\nquorate:x:{USER}:{USER}::/{DATA_DIR}:/\n",
     "etc/group": f"root:x:0:\nquorate:x:{USER}:\n",
@@ -99,15 +100,15 @@ def image(tree: Path, version: str, time: int) -> dict[str, bytes]:
     def blob(kind: str, content: bytes) -> dict[str, str | int]:
         digest = hashlib.sha256(content).hexdigest()
         blobs[f"blobs/sha256/{digest}"] = content
-        return {"mediaType": f"application/vnd.oci.image.{kind}", "digest": f"sha256:{digest}", "size": len(content)}
+        return {"mediaType": kind, "digest": f"sha256:{digest}", "size": len(content)}
 
     def text(value: Any) -> bytes:
         return json.dumps(value, sort_keys=True).encode()
 
-    of_layer = blob("layer.v1.tar+gzip", gzip.compress(layer, mtime=0))
-    of_config = blob("config.v1+json", text(config))
-    manifest = {"schemaVersion": 2, "config": of_config, "layers": [of_layer]}
-    of_manifest = blob("manifest.v1+json", text(manifest | {"mediaType": "application/vnd.oci.image.manifest.v1+json"}))
+    of_layer = blob("application/vnd.docker.image.rootfs.diff.tar.gzip", gzip.compress(layer, mtime=0))
+    of_config = blob("application/vnd.docker.container.image.v1+json", text(config))
+    manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "config": of_config, "layers": [of_layer]}
+    of_manifest = blob(MANIFEST, text(manifest))
     name = {"org.opencontainers.image.ref.name": version, "io.containerd.image.name": f"docker.io/library/quorate:{version}"}
     path = {key: f"blobs/sha256/{str(of['digest'])[7:]}" for key, of in (("config", of_config), ("layer", of_layer))}
     return blobs | {

@@ -4,6 +4,7 @@
     packaging/image_check.py IMAGE_ARCHIVE
 """
 
+import json
 import sys
 
 from containers import Container, Host, curl, said, until
@@ -14,6 +15,8 @@ DATA_DIR = "/var/lib/quorate"
 def main() -> None:
     """Runs the check."""
     host = Host(sys.argv[1])
+    # Podman ignores the health check of an image that has the media types of OCI.
+    assert "vnd.docker." in json.loads((host.work / "index.json").read_bytes())["manifests"][0]["mediaType"]
     node = Container(host, ["quorate"], {}, {DATA_DIR: host.volume("quorate", DATA_DIR)})
     node.publish("127.0.0.1:7101:7101")
     node.publish("127.0.0.1:7301:7301")
