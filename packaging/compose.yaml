@@ -12,8 +12,6 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   # A node hands over what it leads, and stops within 25 seconds.
   stop_grace_period: 60s
-  ulimits:
-    nofile: 262144
 
 x-settings: &settings
   QUORATE_OPEN: "true"
