@@ -7,6 +7,7 @@ All objects must fit the schemas of several versions of Kubernetes. With the pat
 each pod. Needs `helm`, and kubernetes-validate of PyPI.
 """
 
+import json
 import os
 import re
 import shutil
@@ -90,14 +91,30 @@ def changed(name: str, change: Callable[[str], str], values: list[str]) -> subpr
         return template("quorate", values, chart)
 
 
+def with_set(text: str) -> str:
+    """The template where a StatefulSet has five pods."""
+    return text.replace('lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name', 'dict "spec" (dict "replicas" 5)')
+
+
+def without_set(text: str) -> str:
+    """The template after `kubectl delete statefulset --cascade=orphan`: five pods are left, an invitation, and pods of others."""
+    labels = {"app.kubernetes.io/instance": "quorate"}
+    pods = [{"name": f"quorate-{index}", "labels": labels} for index in range(5)]
+    pods += [{"name": "quorate-8"}, {"name": "quorate-client-9", "labels": labels}]
+    found = json.dumps({"items": [{"metadata": pod} for pod in pods]})
+    text = text.replace(".Release.IsUpgrade", "true").replace('lookup "v1" "Pod" .Release.Namespace ""', f"fromJson `{found}`")
+    return text.replace('lookup "v1" "Secret" .Release.Namespace', "print")
+
+
 def check_scaling() -> None:
     """Fewer pods need a confirmation, which holds for one change."""
-    lookup = 'lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name'
-    for values, reason in SCALED.items():
-        ran = changed("statefulset.yaml", lambda text: text.replace(lookup, 'dict "spec" (dict "replicas" 5)'), [values])
-        if (ran.returncode == 0) != (reason is None) or (reason or "") not in ran.stderr:
-            sys.exit(f"with five pods, {values} should be {f'refused with {reason!r}' if reason else 'accepted'}: {ran.stderr}")
-    print(f"scaling: {len(SCALED)} changes")
+    for state in (with_set, without_set):
+        for values, reason in SCALED.items():
+            ran = changed("statefulset.yaml", state, [values])
+            if (ran.returncode == 0) != (reason is None) or (reason or "") not in ran.stderr:
+                wanted = f"refused with {reason!r}" if reason else "accepted"
+                sys.exit(f"with five pods ({state.__name__}), {values} should be {wanted}: {ran.stderr}")
+    print(f"scaling: {len(SCALED)} changes, with the StatefulSet and without")
 
 
 def check_notes() -> None:

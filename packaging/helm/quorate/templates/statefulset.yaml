@@ -1,17 +1,31 @@
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- if and (not $present) (gt (int .Values.seeds) (int .Values.replicas)) }}
+{{- $pods := 0 }}
+{{- if $present }}
+{{- $pods = int $present.spec.replicas }}
+{{- else if .Release.IsUpgrade }}
+{{- /* For larger volumes the StatefulSet is deleted, and its pods go on. */}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $.Release.Name)) .metadata.name }}
+{{- if eq (dig "labels" "app.kubernetes.io/instance" "" .metadata) $.Release.Name }}
+{{- $pods = max $pods (.metadata.name | splitList "-" | last | add1) | int }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $new := not (or $present $pods) }}
+{{- if and $new (gt (int .Values.seeds) (int .Values.replicas)) }}
 {{- fail (printf "seeds is %d, but there are only %d replicas: the cluster would wait for the others for ever" (int .Values.seeds) (int .Values.replicas)) }}
 {{- end }}
 {{- if and (eq (int .Values.seeds) 1) (gt (int .Values.replicas) 1) }}
 {{- fail (printf "seeds is 1, so the first pod would form a second cluster if it lost its volume: set seeds=%d" (min 3 (int .Values.replicas))) }}
 {{- end }}
-{{- if and $present (lt (int .Values.replicas) (int $present.spec.replicas)) (ne (int .Values.confirmScaleDown) (int .Values.replicas)) }}
-{{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=%d" (int $present.spec.replicas) (int .Values.replicas) (int .Values.replicas)) }}
+{{- if and (lt (int .Values.replicas) $pods) (ne (int .Values.confirmScaleDown) (int .Values.replicas)) }}
+{{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=%d" $pods (int .Values.replicas) (int .Values.replicas)) }}
 {{- end }}
 {{- if not (has (int .Values.confirmScaleDown) (list 0 (int .Values.replicas))) }}
 {{- fail (printf "confirmScaleDown is still %d, and would let a later change to that many replicas pass unasked: set confirmScaleDown=0" (int .Values.confirmScaleDown)) }}
 {{- end }}
-{{- if and (not $present) (eq .Values.access "closed") (lookup "v1" "Secret" .Release.Namespace (printf "%s-invitation" .Release.Name)) }}
+{{- if and $new (eq .Values.access "closed") (lookup "v1" "Secret" .Release.Namespace (printf "%s-invitation" .Release.Name)) }}
 {{- fail (printf "the secret %s-invitation is left from an earlier installation, and with it the pods would wait to join that cluster: delete it first" .Release.Name) }}
 {{- end }}
 apiVersion: apps/v1
