@@ -1,6 +1,6 @@
 //! Whatever keeps clients from writing to a node or reading from it is reported in every place where people look.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use quorate::{Client, Condition};
 use quorate_chaos_tests::{
@@ -31,14 +31,16 @@ pub(crate) async fn get(port: u16, path: &str) -> Result<(u16, String), String> 
     Ok((status, body.to_owned()))
 }
 
+/// A condition of the node that is as `wanted`, or else all conditions of the cluster.
+async fn told(client: &Client, node: u64, wanted: impl Fn(&Condition) -> bool) -> Result<Condition, String> {
+    let conditions = client.conditions().await.map_err(|error| error.to_string())?;
+    let found = conditions.iter().find(|condition| condition.node.0 == node && wanted(condition));
+    found.cloned().ok_or_else(|| format!("{conditions:?}"))
+}
+
 async fn until_told(client: &Client, node: u64, kind: &str) -> Condition {
     let what = format!("node {node} says {kind}");
-    let told = until(&what, TOLD_WITHIN, async || {
-        let conditions = client.conditions().await.map_err(|error| error.to_string())?;
-        let found = conditions.iter().find(|condition| condition.node.0 == node && condition.kind == kind);
-        found.cloned().ok_or_else(|| format!("{conditions:?}"))
-    });
-    told.await.0
+    until(&what, TOLD_WITHIN, async || told(client, node, |found| found.kind == kind).await).await.0
 }
 
 async fn until_healthy(cli: &Cli) {
@@ -109,18 +111,25 @@ async fn a_node_that_cannot_serve_clients_says_so_wherever_it_is_asked() {
     until_healthy(&cli).await;
 
     cluster.nodes[1].set_faults(NodeFaults { writes_fail: true, ..NodeFaults::default() }).unwrap();
-    cluster.create_topic(&client, "payments", 1).await;
-    let mut kinds = BTreeSet::new();
-    until("the node tells of its metadata and its replicas", TOLD_WITHIN, async || {
-        let conditions = client.conditions().await.map_err(|error| error.to_string())?;
-        kinds.extend(
-            conditions.into_iter().filter(|found| found.node.0 == 2 && found.unhealthy).map(|found| found.kind),
-        );
-        let replicas = kinds.iter().any(|kind| kind.ends_with("replicas_failed"));
-        if replicas && kinds.contains("metadata_stopped") { Ok(()) } else { Err(format!("{kinds:?}")) }
+    // A replica notices only when it writes, and the fault may begin after the first try. So each look brings something to write.
+    until("the node tells of its replicas", TOLD_WITHIN, async || {
+        cli.run(&["--timeout", "2s", "produce", "orders"], b"one\n").await;
+        told(&client, 2, |found| found.unhealthy && found.kind.ends_with("replicas_failed")).await
+    })
+    .await;
+    let mut topics = 0;
+    until("the node tells of its metadata", TOLD_WITHIN, async || {
+        topics += 1;
+        cli.run(&["--timeout", "2s", "topic", "create", &format!("payments-{topics}")], b"").await;
+        told(&client, 2, |found| found.unhealthy && found.kind == "metadata_stopped").await
     })
     .await;
     let (status, why) = get(http[1], "/readyz").await.unwrap();
     assert!(status == 503 && why.contains("restart the node"), "{status} {why}");
-    assert_eq!(get(http[2], "/readyz").await.unwrap().0, 200, "the others are well");
+    // They may still be opening the replicas of the last topic.
+    until("the others are well", TOLD_WITHIN, async || {
+        let (status, why) = get(http[2], "/readyz").await?;
+        if status == 200 { Ok(()) } else { Err(why) }
+    })
+    .await;
 }
