@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use quorate::{Client, LoginName, PartitionIndex, TopicInfo};
 use tokio::{
     sync::broadcast::error::RecvError,
@@ -104,13 +105,16 @@ impl Follower {
     /// The next records. Waits for them, and for what passes, such as a change of leaders. An error is the end.
     pub(super) async fn next(&mut self) -> Result<Step, Problem> {
         loop {
+            // The backlog of the others may never end.
+            if let Some(partition) = self.awaited.next().now_or_never().flatten() {
+                self.take_back(partition);
+            }
             let problem = match &mut self.feed {
                 Some(feed) if self.behind.is_empty() => {
                     let received = tokio::select! {
                         received = feed.recv() => received,
                         Some(partition) = self.awaited.next() => {
-                            self.behind.push_back(partition);
-                            self.back = Some(partition);
+                            self.take_back(partition);
                             continue;
                         }
                     };
@@ -149,9 +153,17 @@ impl Follower {
         }
     }
 
+    /// Reads next a partition that has answered again.
+    fn take_back(&mut self, partition: PartitionIndex) {
+        self.behind.push_front(partition);
+        self.back = Some(partition);
+    }
+
     /// A client in the name of who follows, as long as the secret that was shown still counts.
     fn client(&self) -> Result<Client, Problem> {
         if let Some((login, mark)) = &self.login
+            // A certificate that names its user does not depend on the user's password.
+            && !(self.visitor.certified.as_ref() == Some(login) && *login == LoginName::of_password(login.user.clone()))
             && self.shared.host.login_mark(login) != *mark
         {
             return Err(Problem::not_logged_in(format!(

@@ -16,7 +16,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 /// Returns the partition once it answers, also with a refusal that does not pass: the next read tells of that.
 ///
 /// It asks for the end, since a read would hold memory for all that time.
-pub(super) async fn until_answered(client: Client, topic: TopicName, partition: PartitionIndex) -> PartitionIndex {
+async fn until_answered(client: Client, topic: TopicName, partition: PartitionIndex) -> PartitionIndex {
     while client.offset(&topic, partition, OffsetQuery::Last).await.is_err_and(|error| error.is_retryable()) {
         sleep(PATIENCE).await;
     }
@@ -32,6 +32,31 @@ pub(super) async fn silent(client: &Client, topic: &TopicName, partitions: &[Par
             .then_some(*partition)
     });
     join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// The partitions that a reader of a whole topic has left out.
+#[derive(Debug)]
+pub(super) struct LeftOut {
+    pub(super) silent: Vec<PartitionIndex>,
+    /// How many partitions the topic had. Such a reader names its partitions, so it also leaves out all later ones.
+    pub(super) of: u32,
+}
+
+impl LeftOut {
+    /// Returns once one of them can be read.
+    pub(super) async fn until_missed(self, client: Client, topic: TopicName) {
+        let answered = |partition| until_answered(client.clone(), topic.clone(), partition);
+        let mut back: FuturesUnordered<_> = self.silent.into_iter().map(answered).collect();
+        let grown = async {
+            while !client.topic(&topic).await.is_ok_and(|now| now.config.partitions > self.of) {
+                sleep(PATIENCE).await;
+            }
+        };
+        tokio::select! {
+            _ = back.next() => {}
+            () = grown => {}
+        }
+    }
 }
 
 /// The partitions that a follower has put aside until they answer.

@@ -48,21 +48,32 @@ pub(super) async fn gather(
     partitions.rotate_left((next.sum() % next.len().max(1) as u64) as usize);
     // Those that have not answered in time: they come once more, behind the others.
     let mut late = Vec::new();
+    // Reads that took too long. After two, the cause is not a partition, and nothing is gained by trying each.
+    let mut timeouts = 0;
     let mut expected = 0;
     let impatient = shared.read_bytes.impatient();
     while records > 0
         && text > 0
         && let Some(partition) = partitions.pop_front()
     {
+        if !parts.is_empty() && late.contains(&partition) {
+            continue;
+        }
         let from = next.get(partition).unwrap_or_default();
         let wanted = share.min(records);
         let read_bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { read_bytes, text_bytes: text.min(PART_BYTES_MAX), records: wanted };
         let budget = if parts.is_empty() { &shared.read_bytes } else { &impatient };
         let reading = read(budget, client, topic, partition, from, size, &mut expected);
-        let is_patient = parts.is_empty() && (partitions.is_empty() || late.contains(&partition));
+        let is_patient = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
         let Ok(found) = (if is_patient { Ok(reading.await) } else { timeout(outage::PATIENCE, reading).await }) else {
-            if !parts.is_empty() {
+            timeouts += 1;
+            if timeouts == 1 {
+                // All at once, because many may have lost the same nodes.
+                late = outage::silent(client, &topic.name, partitions.make_contiguous()).await;
+                partitions.retain(|other| !late.contains(other));
+                partitions.extend(&late);
+            } else if !parts.is_empty() {
                 break;
             }
             late.push(partition);

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use quorate::{Client, Consumer, LoginName, PartitionIndex, Position, RawBatches, TopicId, TopicName};
 use tokio::{
@@ -21,7 +21,11 @@ use tokio::{
     time::timeout,
 };
 
-use super::{encode::Lines, outage, read::decoded};
+use super::{
+    encode::Lines,
+    outage::{self, LeftOut},
+    read::decoded,
+};
 use crate::{asker::Asker, budget::ReadersBudget, problem::Problem};
 
 /// How many parts a follower may be behind before it reads by itself. They stay in memory until all have taken them.
@@ -105,13 +109,12 @@ async fn start(
     let sender = broadcast::Sender::new(PARTS_BEHIND_MAX);
     let weak = sender.downgrade();
     let handing_out = hand_out(consumer, topic.to_string(), bytes.clone(), sender);
-    let answered = |partition| outage::until_answered(client.clone(), topic.clone(), partition);
-    let mut back: FuturesUnordered<_> = left_out.into_iter().map(answered).collect();
+    let missed = OptionFuture::from(left_out.map(|left_out| left_out.until_missed(client.clone(), topic.clone())));
     tokio::spawn(async move {
         tokio::select! {
             () = handing_out => {}
             // The followers begin another reader, and read what they have missed.
-            Some(_) = back.next() => {}
+            Some(()) = missed => {}
         }
     });
     Ok(weak)
@@ -122,21 +125,22 @@ async fn consumer(
     client: &Client,
     topic: &TopicName,
     only: Option<PartitionIndex>,
-) -> Result<(Consumer, Vec<PartitionIndex>), Problem> {
+) -> Result<(Consumer, Option<LeftOut>), Problem> {
     let builder = || client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES);
     if let Some(partition) = only {
-        return Ok((builder().partitions(vec![partition]).build().await?, Vec::new()));
+        return Ok((builder().partitions(vec![partition]).build().await?, None));
     }
     if let Ok(consumer) = timeout(outage::PATIENCE, builder().build()).await {
-        return Ok((consumer?, Vec::new()));
+        return Ok((consumer?, None));
     }
-    let mut partitions: Vec<_> = (0..client.topic(topic).await?.config.partitions).collect();
+    let of = client.topic(topic).await?.config.partitions;
+    let mut partitions: Vec<_> = (0..of).collect();
     let silent = outage::silent(client, topic, &partitions).await;
     partitions.retain(|partition| !silent.contains(partition));
     match (partitions.is_empty(), silent.is_empty()) {
         (true, _) => Err(Problem::not_ready(format!("no partition of topic {topic} has a leader"))),
-        (_, true) => Ok((builder().build().await?, silent)),
-        _ => Ok((builder().partitions(partitions).build().await?, silent)),
+        (_, true) => Ok((builder().build().await?, None)),
+        _ => Ok((builder().partitions(partitions).build().await?, Some(LeftOut { silent, of }))),
     }
 }
 
