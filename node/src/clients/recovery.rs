@@ -52,7 +52,6 @@ pub(super) async fn recover(
     if let Some(row) = state.recoveries().find(is_decided) {
         return Ok(row.index);
     }
-    let decided = cluster::recover(member, partition, survivor, log_end_offset).await;
-    let command = decided.map_err(|reason| ApiError::new(ErrorCode::InvalidRequest, reason))?;
+    let command = cluster::recover(member, partition, survivor, log_end_offset).await?;
     Ok(execute(member, access, command, deadline).await?.1)
 }

@@ -11,6 +11,7 @@ use std::{
 use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, ReplicaId, TopicId};
 use quorate_metadata::{Assignment, MetadataCommand, RecoverPartition};
+use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::{
     cluster::Member,
@@ -165,20 +166,23 @@ fn silent(node: NodeId, error: &dyn std::fmt::Display) -> String {
 /// The command that recovers a partition from the replica `survivor`, whose log must end at `log_end_offset`.
 ///
 /// # Errors
-/// In words, if the partition needs no recovery, or the replica is not as described.
+/// If the partition needs no recovery, or the replica is not as described. One that may be tried again if it is not clear yet which
+/// replicas there are.
 pub(crate) async fn recover(
     member: &Arc<Member>,
     partition: PartitionId,
     survivor: ReplicaId,
     log_end_offset: u64,
-) -> Result<MetadataCommand, String> {
+) -> Result<MetadataCommand, ApiError> {
     let index = partition.index;
-    let outlooks = outlook_of(member, partition.topic, Some(index)).await?;
+    let refused = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+    let outlooks = outlook_of(member, partition.topic, Some(index)).await;
+    let outlooks = outlooks.map_err(|reason| ApiError::new(ErrorCode::Unavailable, reason))?;
     let Some(outlook) = outlooks.into_iter().find(|outlook| outlook.partition == partition) else {
-        return Err(format!("the topic has no partition {index}"));
+        return refused(format!("the topic has no partition {index}"));
     };
     if outlook.has_majority {
-        return Err(format!("a majority of the replicas of partition {index} is there: it needs no recovery"));
+        return refused(format!("a majority of the replicas of partition {index} is there: it needs no recovery"));
     }
     let named = outlook.survivors.iter().find(|survey| survey.replica == survivor);
     match named.filter(|named| named.log_end_offset == log_end_offset) {
@@ -187,7 +191,7 @@ pub(crate) async fn recover(
             let decided = RecoverPartition { partition, survivor, log_end_offset, high_watermark, decided_at_ms };
             Ok(MetadataCommand::RecoverPartition(decided))
         }
-        _ => Err(format!("the replicas of partition {index} have changed since they were listed; list them again")),
+        _ => refused(format!("the replicas of partition {index} have changed since they were listed; list them again")),
     }
 }
 
