@@ -17,6 +17,7 @@ use std::{
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{Leaving, MetadataState};
 use quorate_protocol::ReplicaRole;
+use quorate_raft::GroupMembers;
 
 use crate::{
     cluster::Member,
@@ -36,6 +37,10 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     }
     if let Some(why) = predecessor_remains(&member.metadata.state(), member.identity.node) {
         return Some(why);
+    }
+    let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
+    if stays && lacks_a_vote(&member.metadata.raft().members(), member.identity.node) {
+        return Some("the voters of the metadata are still being changed".to_owned());
     }
     let own = member.replicas.statuses();
     match lagging(&own, &member.board.up(), member.began.elapsed() < LEADERS_WAIT) {
@@ -58,6 +63,12 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
         format!("run `quorate node remove {old} --dead`")
     };
     Some(format!("node {old} had this address before, and its replicas are not rebuilt yet: {next}"))
+}
+
+/// Whether the metadata would lose their majority with the next restart, only because `node` does not vote yet. A dead voter is
+/// removed before its successor is added.
+fn lacks_a_vote(members: &GroupMembers, node: NodeId) -> bool {
+    members.joint || (members.voters.len() == 2 && !members.voters.values().any(|voter| *voter == node))
 }
 
 /// Whether a query has `caught-up`, or `caught-up=true`.
@@ -139,6 +150,16 @@ mod tests {
         let others = [node(2, vec![replica(1, Leader, 3, 10)])];
         let own = [replica(1, Follower, 3, 9), replica(2, Candidate, 1, 0), replica(3, Failed, 1, 0)];
         assert_eq!([true, false].map(|need_leaders| lagging(&own, &others, need_leaders)), [3, 2]);
+    }
+
+    #[test]
+    fn the_third_node_has_not_caught_up_before_it_votes_on_the_metadata() {
+        let lacks = |voters: &[u64], joint| {
+            let voters = voters.iter().map(|id| (ReplicaId(*id), NodeId(*id))).collect();
+            lacks_a_vote(&GroupMembers { voters, joint, ..GroupMembers::default() }, NodeId(4))
+        };
+        assert!(lacks(&[1, 2], false) && lacks(&[1, 2, 4], true));
+        assert!(!lacks(&[1, 2, 4], false) && !lacks(&[1, 2, 3], false) && !lacks(&[1, 4], false));
     }
 
     #[test]
