@@ -137,14 +137,25 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, is_hopeful: bool)
         changes.truncate(room);
         let is_complete = paused.is_empty() || !is_hopeful;
         let settled = even && changes.is_empty() && is_complete && state.moves().next().is_none();
-        (changes, settled)
+        (changes, settled.then(|| state.nodes().map(|row| row.id).collect()))
     };
     let Ok((changes, settled)) = tokio::task::spawn_blocking(plan).await else { return false };
     match (settled, changes.is_empty()) {
-        (true, _) => change(member, &MetadataCommand::SetEvening { evening: false }).await,
-        (false, true) => true,
-        (false, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
+        (Some(nodes), _) => end_evening(member, &nodes).await,
+        (None, true) => true,
+        (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
     }
+}
+
+/// Ends the balancing, which is done for the nodes `planned`. A node that has joined since the plan was made still gets its share.
+async fn end_evening(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
+    let one_has_joined = || member.metadata.state().nodes().any(|row| !planned.contains(&row.id));
+    if one_has_joined() {
+        return true;
+    }
+    let has_ended = change(member, &MetadataCommand::SetEvening { evening: false }).await;
+    // Its entry may have come just before this one.
+    if one_has_joined() { change(member, &MetadataCommand::SetEvening { evening: true }).await } else { has_ended }
 }
 
 impl Member {
