@@ -60,7 +60,7 @@ pub(crate) async fn create_topic(
     if request.name.is_system() {
         return Err(errors::system_topic(&request.name));
     }
-    let live = member.answering_nodes();
+    let live = member.nodes_for_new_partitions().await;
     let command = MetadataCommand::CreateTopic { name: request.name, config: request.config, live };
     let (reply, min_metadata_index) = execute(member, access, command, deadline).await?;
     let MetadataReply::TopicCreated { topic } = reply else {
@@ -205,7 +205,8 @@ pub(crate) async fn alter_topic(
     check_alteration(member, access, &request)?;
     let AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes } = request;
     let alteration = TopicAlteration { partitions, replication_factor, retention_time, retention_bytes };
-    let command = MetadataCommand::AlterTopic { topic: id, name, alteration, live: member.answering_nodes() };
+    let live = member.nodes_for_new_partitions().await;
+    let command = MetadataCommand::AlterTopic { topic: id, name, alteration, live };
     Ok(execute(member, access, command, deadline).await?.1)
 }
 

@@ -415,7 +415,7 @@ impl QuorateApi for ClientServer {
     }
 
     async fn tasks(self, _: Context, min_metadata_index: u64) -> Result<TasksResponse, ApiError> {
-        self.member()?.tasks(min_metadata_index, self.seen()).await
+        self.member()?.current_tasks(min_metadata_index, self.seen()).await
     }
 
     async fn allocate_producer_id(self, context: Context) -> Result<ProducerId, ApiError> {

@@ -40,8 +40,11 @@ const REGISTER_PAUSE: Duration = Duration::from_millis(200);
 /// After a refused registration: only an operator or another build can change that.
 const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 const REGISTER_PATIENCE: Duration = Duration::from_secs(2);
-/// How long a restarted node waits for news of users and rights.
-const OLD_USERS_AFTER: Duration = Duration::from_secs(10);
+/// How long new partitions wait for a node that is up but has not answered lately: more than two pings.
+const MISSED_WAIT: Duration = Duration::from_millis(400);
+const MISSED_LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a restarted node waits for news before it goes by the users, rights and tasks that it knew.
+const OLD_METADATA_AFTER: Duration = Duration::from_secs(10);
 
 /// Everything a running member has.
 #[derive(Debug)]
@@ -209,6 +212,19 @@ impl Member {
         nodes
     }
 
+    /// [`Member::answering_nodes`], once those that are missed have had the time to answer. A node that has just started is missed until
+    /// the next ping, and would lack its share of a new topic for good.
+    pub(crate) async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
+        let deadline = Instant::now() + MISSED_WAIT;
+        loop {
+            let answering = self.answering_nodes();
+            if answering.len() >= self.live_nodes().len() || Instant::now() >= deadline {
+                return answering;
+            }
+            tokio::time::sleep(MISSED_LOOK_INTERVAL).await;
+        }
+    }
+
     /// Stops this node if it was removed, as far as the others can be believed.
     pub(crate) fn heed_removal(&self) {
         let (us, state) = (self.identity.node, self.metadata.state());
@@ -241,10 +257,12 @@ impl Member {
     /// Whether this node knows who may do what. After a restart it has the users and rights of the time when it stopped, and asks the
     /// others first. Without an answer it serves all the same after a while: reading needs no majority.
     pub(crate) fn knows_users(&self) -> bool {
-        !self.is_closing()
-            && (self.is_current.load(Relaxed)
-                || self.metadata.state().users_revision() == 0
-                || self.began.elapsed() >= OLD_USERS_AFTER)
+        !self.is_closing() && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
+    }
+
+    /// Whether this node has just started and still asks the others what it has missed.
+    pub(crate) fn awaits_metadata(&self) -> bool {
+        !self.is_current.load(Relaxed) && self.began.elapsed() < OLD_METADATA_AFTER
     }
 }
 

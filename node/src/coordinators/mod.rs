@@ -231,7 +231,7 @@ pub(crate) async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<Top
     if let Some(topic) = known() {
         return Ok(topic);
     }
-    let live = member.answering_nodes();
+    let live = member.nodes_for_new_partitions().await;
     let config = TopicConfig {
         partitions: limits::COORDINATOR_GROUPS,
         replication_factor: own_replication_factor(member.metadata.state().staying()),

@@ -154,3 +154,20 @@ async fn while_the_new_replica_is_taken_back_and_the_source_is_back_first() {
 async fn while_the_new_replica_is_taken_back_and_the_target_is_back_first() {
     both_lose_power(MoveState::TakingBack, First::Target).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_just_started_does_not_say_that_nothing_moves() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    for node in 1..=3 {
+        cluster.kill(node).unwrap();
+    }
+    let began = Instant::now();
+    cluster.restart(1).await.unwrap();
+    until("the node answers", async || client.topics().await.map_err(|error| error.to_string())).await;
+    let told = tokio::time::timeout(Duration::from_secs(1), client.tasks()).await.is_ok_and(|tasks| tasks.is_ok());
+    // After ten seconds without the others it says what it knows.
+    assert!(!told || began.elapsed() >= Duration::from_secs(10));
+    cluster.restart(2).await.unwrap();
+    until("it tells its tasks", async || client.tasks().await.map_err(|error| error.to_string())).await;
+}

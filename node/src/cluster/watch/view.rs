@@ -242,6 +242,20 @@ impl Member {
         }
     }
 
+    /// [`Member::tasks`] for a client that may wait for their end. Old metadata could tell it that there are none.
+    pub(crate) async fn current_tasks(
+        &self,
+        min_metadata_index: u64,
+        is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
+    ) -> Result<TasksResponse, ApiError> {
+        if self.awaits_metadata() {
+            let message =
+                format!("node {} has not heard of its cluster since its start; try another", self.identity.node);
+            return Err(ApiError::new(ErrorCode::Unavailable, message));
+        }
+        self.tasks(min_metadata_index, is_seen).await
+    }
+
     /// What the cluster is changing by itself: moves of topics that a client sees, leaving nodes, balancing.
     pub(crate) async fn tasks(
         &self,
