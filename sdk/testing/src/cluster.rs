@@ -15,7 +15,7 @@ use crate::{
     net::Links,
     node::TestNode,
     ports::free_ports,
-    secure::{connect, require_login},
+    secure::{connect, require_login, until_known},
 };
 
 /// How long the cluster may take to form, and a node to come back.
@@ -134,7 +134,8 @@ impl Cluster {
         Ok(connect(&self.servers(), self.timeout).await?)
     }
 
-    /// Creates a user with these rights, such as `read orders`. Returns what [`Client::connect`] takes to log in as this user.
+    /// Creates a user with these rights, such as `read orders`. Returns what [`Client::connect`] takes to log in as this user,
+    /// once the running nodes take it.
     ///
     /// # Errors
     /// [`TestingError::Client`] if there is a user of this name, or no node answers in time.
@@ -143,6 +144,10 @@ impl Cluster {
         let authority = administrator.certificate_authority().await?.fingerprint;
         let secret = administrator.create_user(user, rights, None).await?;
         let credentials = Credentials { login: LoginName::of_password(user.clone()), secret, authority };
+        // A node that is cut off may not hear of the user at all.
+        for node in self.nodes.iter().filter(|node| node.is_running() && !self.links.is_cut()) {
+            until_known(&credentials.servers(&node.client_address().to_string())).await?;
+        }
         Ok(credentials.servers(&self.addresses()))
     }
 

@@ -80,7 +80,7 @@ pub async fn require_login(addresses: &str) -> Result<Credentials, TestingError>
 }
 
 /// Waits until a node has its certificate, and has heard of a new user.
-async fn until_known(servers: &str) -> Result<(), Error> {
+pub(crate) async fn until_known(servers: &str) -> Result<(), Error> {
     let began = Instant::now();
     loop {
         match connect(servers, STEP_MAX).await {
