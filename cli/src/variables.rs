@@ -3,7 +3,7 @@
 use std::env;
 use std::ffi::OsString;
 
-use quorate_cluster_config::is_service_link;
+use quorate_cluster_config::{is_service_link, is_variable_of_node};
 
 use crate::error::{Failure, warn};
 
@@ -35,7 +35,7 @@ pub(crate) fn warn_of_misspelt() {
 }
 
 fn meant(name: &str, value: &str) -> Option<&'static str> {
-    if !name.starts_with("QUORATE_") || is_service_link(name, value) {
+    if !name.starts_with("QUORATE_") || is_service_link(name, value) || is_variable_of_node(name) {
         return None;
     }
     [SERVER, CONTEXT, TOKEN].into_iter().find(|ours| (1..=MISTAKES_MAX).contains(&strsim::osa_distance(name, ours)))
@@ -55,6 +55,7 @@ mod tests {
             ("QUORATE_CONTEX", Some(CONTEXT)),
             ("QUORATE_TOKENS", Some(TOKEN)),
             ("QUORATE_SEEDS", None),
+            ("QUORATE_OPEN", None),
             ("QUORATE_SERVICE_HOST", None),
             ("QUORATE_PORT", None),
             ("KUORATE_SERVER", None),

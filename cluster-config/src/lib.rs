@@ -46,7 +46,8 @@ pub use encoding::{Encoding, EncodingError, Foreign, Utf16Decoder, decode_text};
 pub use host_name::{HostName, HostNameError};
 pub use ids::{ClusterId, GroupId, GroupKind, NodeId, PartitionId, PartitionIndex, ProducerId, ReplicaId, TopicId};
 pub use load::{
-    ConfigError, FOREIGN_VARIABLES, Loaded, Origin, Setting, Sources, flag_name, is_service_link, variable_name,
+    ConfigError, FOREIGN_VARIABLES, Loaded, Origin, Setting, Sources, flag_name, is_service_link, is_variable_of_node,
+    variable_name,
 };
 pub use name::{Name, NameError};
 pub use node::{

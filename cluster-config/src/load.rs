@@ -17,7 +17,7 @@ use crate::NodeConfig;
 use layers::Layers;
 
 pub use error::ConfigError;
-pub use origin::{Origin, flag_name, variable_name};
+pub use origin::{Origin, flag_name, is_variable_of_node, variable_name};
 pub use service_links::is_service_link;
 pub use sources::{FOREIGN_VARIABLES, Sources};
 

@@ -34,6 +34,12 @@ pub fn variable_name(key: &str) -> String {
     format!("QUORATE_{}", key.to_ascii_uppercase().replace('.', "__"))
 }
 
+/// Whether a node reads a setting from the environment variable of this name.
+#[must_use]
+pub fn is_variable_of_node(name: &str) -> bool {
+    crate::NodeConfig::new("data").settings().into_iter().any(|(key, _)| variable_name(key) == name)
+}
+
 /// The flag of a setting: `--log-writer-threads` for `log.writer_threads`.
 #[must_use]
 pub fn flag_name(key: &str) -> String {
