@@ -159,9 +159,10 @@ async fn while_the_new_replica_is_taken_back_and_the_target_is_back_first() {
 async fn a_node_that_has_just_started_does_not_say_that_nothing_moves() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let client = cluster.client().await.unwrap();
-    for node in 1..=3 {
-        cluster.kill(node).unwrap();
-    }
+    // After a power cut it might not even know that it is registered.
+    cluster.stop(1).await.unwrap();
+    cluster.kill(2).unwrap();
+    cluster.kill(3).unwrap();
     let began = Instant::now();
     cluster.restart(1).await.unwrap();
     until("the node answers", async || client.topics().await.map_err(|error| error.to_string())).await;
