@@ -59,21 +59,13 @@ async fn wait_until_whole(cluster: &Cluster) {
     show("all replicas are there and in sync", took);
 }
 
-/// Recovers the topic. Retries while the remaining nodes are still opening their replicas. Returns what all tries said.
+/// Recovers the topic. Retries while the remaining nodes are still opening their replicas.
 async fn recover(cluster: &Cluster) -> String {
-    let mut earlier = String::new();
     let recovered = async || {
         let ran = cluster.cli().run(&["topic", "recover", "orders", "--accept-data-loss"], b"").await;
-        if ran.stderr.contains("try again when that is over") {
-            // It may have recovered some partitions, which the next try finds healthy.
-            earlier.push_str(&String::from_utf8_lossy(&ran.stdout));
-            Err(ran.stderr)
-        } else {
-            Ok(ok(ran))
-        }
+        if ran.stderr.contains("try again when that is over") { Err(ran.stderr) } else { Ok(ok(ran)) }
     };
-    let (last, _) = until("the topic is recovered", WITHIN, recovered).await;
-    format!("{earlier}{last}")
+    until("the topic is recovered", WITHIN, recovered).await.0
 }
 
 fn ok(ran: Ran) -> String {

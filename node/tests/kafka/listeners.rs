@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Client, PATIENCE, batch, fetch, produce},
-    nodes::{Nodes, create_spread},
+    nodes::Nodes,
 };
 
 const NODES: u16 = 3;
@@ -127,7 +127,7 @@ async fn a_node_without_the_listener_is_left_out_and_may_run_an_older_build() {
     let (listener, older) = (nodes.config(0).listeners[0].listen.clone(), nodes.config(OLDER).listen.clone());
     let sdk = nodes.sdk(&listener).await;
     let config = TopicConfig { partitions: 12, replication_factor: 1, ..TopicConfig::default() };
-    create_spread(&sdk, "spread", config, NODES.into()).await;
+    sdk.create_topic(&TopicName::parse("spread").unwrap(), config).await.unwrap();
     let told = sdk.cluster_info().await.unwrap().nodes;
     assert!(told.iter().any(|node| node.client_address == older), "the SDK takes the first address: {told:?}");
 
@@ -184,7 +184,7 @@ async fn a_client_that_asks_the_wrong_node_hears_where_the_leader_is() {
     let nodes = Nodes::start(2, |_, config, _| add_listener(config)).await;
     let outside = nodes.config(0).listeners[0].listen.clone();
     let config = TopicConfig { partitions: 4, replication_factor: 2, ..TopicConfig::default() };
-    create_spread(&nodes.sdk(&outside).await, "led", config, 2).await;
+    nodes.sdk(&outside).await.create_topic(&TopicName::parse("led").unwrap(), config).await.unwrap();
     let mut client = Client::connect(&outside).await;
     client.wait_for_leaders("led").await;
     client.wait_for_level("led").await;

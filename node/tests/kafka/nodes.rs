@@ -1,8 +1,8 @@
 //! A cluster of several nodes in this process, each with its own configuration and build.
 
-use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
-use quorate::{Address, Client, TopicConfig, TopicInfo, TopicName};
+use quorate::{Address, Client};
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::Disk;
 use quorate_node::{BoxFuture, Build, Listener, MemoryStore, Net, Node, OpenStore, Seams, Stream, TcpNet};
@@ -132,19 +132,5 @@ impl Nodes {
     pub(crate) async fn stop(mut self) {
         let running = self.0.iter_mut().filter_map(|one| one.running.take());
         futures::future::join_all(running.map(Running::stop)).await;
-    }
-}
-
-/// Creates a topic whose partitions are led by so many nodes. A node that has just been silent is passed over: then it begins anew.
-pub(crate) async fn create_spread(sdk: &Client, name: &str, config: TopicConfig, nodes: usize) -> TopicInfo {
-    let (name, began) = (TopicName::parse(name).unwrap(), Instant::now());
-    loop {
-        let topic = sdk.create_topic(&name, config.clone()).await.unwrap();
-        let leaders: BTreeSet<_> = topic.partitions.iter().filter_map(|partition| partition.leader).collect();
-        if leaders.len() == nodes {
-            return topic;
-        }
-        assert!(began.elapsed() < PATIENCE, "{topic:?}");
-        sdk.delete_topic(&name).await.unwrap();
     }
 }

@@ -22,7 +22,6 @@ use tokio::io::AsyncWriteExt;
 
 use crate::{
     client::{Client, PATIENCE, PRODUCE, batch, fetch, produce, records},
-    nodes::create_spread,
     server::Server,
 };
 
@@ -245,9 +244,9 @@ async fn batches_keep_their_order_when_there_are_more_than_the_node_has_memory_f
 async fn a_partition_that_takes_nothing_holds_up_no_other_one_of_its_connection() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let sdk = cluster.client().await.unwrap();
-    let stuck = sdk.create_topic(&TopicName::parse("stuck").unwrap(), TopicConfig::default()).await.unwrap();
-    let config = TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() };
-    let alone = create_spread(&sdk, "alone", config, 3).await;
+    let create = async |name, config| sdk.create_topic(&TopicName::parse(name).unwrap(), config).await.unwrap();
+    let stuck = create("stuck", TopicConfig::default()).await;
+    let alone = create("alone", TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() }).await;
     let leader = stuck.partitions[0].leader.unwrap();
     let here = alone.partitions.iter().find(|partition| partition.leader == Some(leader)).unwrap().index as i32;
     let nodes = sdk.cluster_info().await.unwrap().nodes;
