@@ -1,22 +1,25 @@
-//! Refuses a RocksDB that was compiled for other bindings: `scripts/build-rocksdb.sh` keeps one beside the checkout, and an
-//! update may have left it behind. The C interface of two versions may differ in values that no linker compares.
+//! Links the RocksDB library of `rocksdb/compile.sh`, if `rocksdb/configure.sh` has replaced the build script of `librocksdb-sys`.
 
-use std::{env, ffi::OsString, path::Path};
+use std::{env, error::Error, path::Path, process::Command};
 
-fn main() {
-    println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
-    let version =
-        |variable: &str| -> Option<OsString> { Some(Path::new(&env::var_os(variable)?).file_name()?.to_owned()) };
-    let ours = |library: &OsString| library.to_string_lossy().starts_with("librocksdb-sys-");
-    if let (Some(bindings), Some(library)) = (version("DEP_ROCKSDB_CARGO_MANIFEST_DIR"), version("ROCKSDB_LIB_DIR"))
-        && ours(&library)
-        && library != bindings
-    {
-        println!("cargo::error=the compiled RocksDB is that of {}: run `make rocksdb`", library.display());
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed=rocksdb");
+    let (Some(sources), Some(libraries)) = (env::var_os("DEP_ROCKSDB_CRATE"), env::var_os("DEP_ROCKSDB_LIBRARIES"))
+    else {
+        return Ok(());
+    };
+    let compiled = Command::new("rocksdb/compile.sh").arg(env::var("PROFILE")?).arg(sources).arg(libraries).output()?;
+    if !compiled.status.success() {
+        eprint!("{}", String::from_utf8_lossy(&compiled.stderr));
+        return Err("RocksDB could not be compiled: see the compiler's messages above".into());
     }
-    if env::var_os("TARGET") != env::var_os("HOST") && version("ROCKSDB_LIB_DIR").as_ref().is_some_and(ours) {
-        println!(
-            "cargo::error=the compiled RocksDB is for this machine only: delete .cargo/config.toml to build for another one"
-        );
-    }
+    let printed = String::from_utf8(compiled.stdout)?;
+    let library = Path::new(printed.trim_end());
+    let directory = library.parent().ok_or("rocksdb/compile.sh printed no path")?;
+    println!("cargo::rerun-if-changed={}", library.display());
+    println!("cargo::rustc-link-search=native={}", directory.display());
+    // Not bundled: the library would be copied into this crate's archive at every change.
+    println!("cargo::rustc-link-lib=static:-bundle=rocksdb");
+    println!("cargo::rustc-link-lib=stdc++");
+    Ok(())
 }
