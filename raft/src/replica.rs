@@ -150,7 +150,17 @@ impl std::fmt::Debug for RaftReplica {
 }
 
 impl RaftReplica {
-    pub(crate) async fn start(
+    /// Boxed, so that openraft is compiled and optimized in this crate, and not again in each crate that awaits this.
+    pub(crate) fn start<'a>(
+        environment: &'a Environment,
+        record: &'a ReplicaRecord,
+        store: LogStore,
+        machine: StateMachine,
+    ) -> crate::BoxFuture<'a, Result<Self, ReplicaOpenError>> {
+        Box::pin(Self::new(environment, record, store, machine))
+    }
+
+    async fn new(
         environment: &Environment,
         record: &ReplicaRecord,
         store: LogStore,
