@@ -6,7 +6,6 @@
 mod support;
 
 use std::fs;
-use std::net::TcpListener;
 use std::process::{Command, Output};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -52,9 +51,7 @@ impl Drop for Home {
 #[test]
 fn the_context_in_use_gets_the_new_fingerprint_and_no_other_one_does() {
     let home = Home(tempfile::tempdir().unwrap());
-    let has_http_port =
-        |port: &u16| port.checked_add(200).is_some_and(|http| TcpListener::bind(("127.0.0.1", http)).is_ok());
-    let port = (0..100).map(|_| free_port()).find(has_http_port).unwrap();
+    let port = free_port();
     home.ok(&format!("local start --secure --nodes 1 --base-port {port} --detach"));
     let context = format!("local-{port}");
     let former = home.trusted(&context);

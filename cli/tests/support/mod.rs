@@ -2,8 +2,10 @@
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
+#[path = "../../../sdk/testing/src/ports.rs"]
+mod ports;
+
 use std::io::Write;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -22,15 +24,9 @@ pub(crate) fn fake_node() -> PathBuf {
     program().parent().unwrap().join("examples/fake-node")
 }
 
-/// A free port whose peer port, 100 above, is free, too.
+/// A base port for a local cluster. Its peer ports are 100 above the client ports, its HTTP ports 200.
 pub(crate) fn free_port() -> u16 {
-    (0..100)
-        .find_map(|_| {
-            let client = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-            let port = client.local_addr().unwrap().port();
-            TcpListener::bind(("127.0.0.1", port.checked_add(100)?)).ok().map(|_| port)
-        })
-        .expect("two free ports")
+    ports::reserve_ports(210).expect("free ports")
 }
 
 impl Local {

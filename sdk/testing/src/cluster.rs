@@ -11,10 +11,9 @@ use quorate::{Client, Grant, LoginName, Name, NodeState};
 use quorate_faulty_vfs::{PowerCut, SplitMix64};
 
 use crate::{
-    Credentials, TestingError,
+    Credentials, TestingError, free_ports,
     net::Links,
     node::TestNode,
-    ports::free_ports,
     secure::{connect, require_login, until_known},
 };
 

@@ -53,5 +53,14 @@ mod secure;
 
 pub use cluster::{Cluster, ClusterBuilder};
 pub use error::TestingError;
-pub use ports::free_ports;
 pub use secure::{Credentials, require_login};
+
+/// Finds this many consecutive free ports of the loopback interface, for other servers of a test. The operating system does not assign
+/// them, and the last 6,000 ports that a process has got are not given to another process that calls this function.
+///
+/// # Errors
+/// [`TestingError::NoPorts`].
+pub fn free_ports(count: u16) -> Result<Vec<u16>, TestingError> {
+    let first = ports::reserve_ports(count).ok_or(TestingError::NoPorts(count))?;
+    Ok((first..first + count).collect())
+}
