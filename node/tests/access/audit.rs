@@ -88,6 +88,7 @@ async fn no_change_is_without_its_record_although_the_metadata_leader_dies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
+    let started = Instant::now();
     let closed = Closed::start(3).await;
     let bob = closed.client("bob", &["manage shop/*", "manage group:shop-*"]).await;
     let orders = TopicName::parse("shop/orders").unwrap();
@@ -131,7 +132,9 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     let fields = ["detail", "credential", "address"].map(|field| text(reset, field));
     assert_eq!(fields, ["shop/orders[0]=1", "password", "127.0.0.1"]);
     let guesses = audit.find(["", "login", "cluster", "refused"]).count();
-    assert!(guesses <= 2 * closed.addresses.len(), "{guesses} records");
+    // Each node writes two records per minute: one at the first attempt, and one with the count at the end of the minute.
+    let minutes = started.elapsed().as_secs() as usize / 60 + 1;
+    assert!(guesses <= 2 * minutes * closed.addresses.len(), "{guesses} records in {minutes} minutes");
 }
 
 #[tokio::test(flavor = "multi_thread")]

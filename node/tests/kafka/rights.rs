@@ -1,5 +1,7 @@
 //! Kafka's clients log in, and do what their user may do.
 
+use std::time::Duration;
+
 use quorate::{Grant, Login, Name, Secret};
 use quorate_kafka_protocol::{
     ErrorCode,
@@ -8,9 +10,10 @@ use quorate_kafka_protocol::{
         FindCoordinatorRequest, ListGroupsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
     },
 };
+use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, NO_BATCH, fetch},
+    client::{Client, NO_BATCH, PATIENCE, fetch},
     server::Server,
 };
 
@@ -60,14 +63,20 @@ async fn a_missing_right_has_its_own_error_and_what_one_may_not_see_does_not_exi
         assert_eq!(client.call(5, &delete).await.responses[0].error_code, code, "{topic}");
     }
     let fetched = async |client: &mut Client, topic| {
-        client.fetch(&fetch(topic, [(0, 0)], std::time::Duration::ZERO)).await.remove(0).error_code
+        client.fetch(&fetch(topic, [(0, 0)], Duration::ZERO)).await.remove(0).error_code
     };
     assert_eq!(fetched(&mut client, "shop/orders").await, ErrorCode::NONE);
     assert_eq!(fetched(&mut client, "bank/loans").await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     // Whoever sees all topics and may read none is told so, and does not look for another leader for ever.
     let secret = admin.create_user(&carl, &grants(&["monitor"]), None).await.unwrap();
     let mut watching = log_in(&server, "carl", &secret).await;
-    assert_eq!(topics(&mut watching).await, ["bank/loans", "shop/orders"]);
+    // The node creates the audit topic some time after the first user.
+    let deadline = Instant::now() + PATIENCE;
+    while let Err(error) = admin.topic(&quorate::TopicName::audit()).await {
+        assert!(Instant::now() < deadline, "{error}");
+        sleep(Duration::from_millis(20)).await;
+    }
+    assert_eq!(topics(&mut watching).await, ["_quorate/audit", "bank/loans", "shop/orders"]);
     assert_eq!(fetched(&mut watching, "shop/orders").await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     for (group, code) in [("billing", ErrorCode::NONE), ("audit", ErrorCode::GROUP_AUTHORIZATION_FAILED)] {
         let request = FindCoordinatorRequest { key: group.to_owned(), ..FindCoordinatorRequest::default() };
