@@ -13,4 +13,4 @@ as_user local start --detach --base-port "$port" >/dev/null
 as_user topic create greetings >/dev/null
 echo hello | as_user produce greetings >/dev/null
 [ "$(as_user consume greetings)" = hello ]
-echo "$(as_user --version) has started three nodes, which have returned a record"
+echo "$(as_user --version | sed -n 1p) has started three nodes, which have returned a record"

@@ -6,13 +6,13 @@ use clap::{
     Parser,
     builder::styling::{Style, Styles},
 };
-use quorate_cluster_config::{built_from, version_text};
+use quorate_cluster_config::{built_from, version_output};
 
 use crate::{args::GlobalArgs, commands::Command};
 
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let commit = built_from(option_env!("QUORATE_COMMIT"), env!("CARGO_MANIFEST_DIR"));
-    version_text(env!("CARGO_PKG_VERSION"), commit)
+    version_output(env!("CARGO_PKG_VERSION"), commit)
 });
 
 /// Plain text with bold headings. clap drops the bold if stdout is no terminal.

@@ -62,6 +62,18 @@ fn bench_measures_and_leaves_no_topic_behind() {
 }
 
 #[test]
+fn bench_and_version_say_whether_the_build_is_optimized() {
+    let local = Local::start();
+    let version = String::from_utf8(local.ok(&["--version"], b"")).unwrap();
+    let bench = local.run(&["bench", "produce", "--messages", "10"], b"");
+    assert!(bench.status.success(), "{bench:?}");
+    assert!(version.starts_with(concat!("quorate ", env!("CARGO_PKG_VERSION"))), "{version}");
+    for said in [version, String::from_utf8(bench.stderr).unwrap()] {
+        assert_eq!(said.contains("not fully optimized; run `make install`"), cfg!(debug_assertions), "{said}");
+    }
+}
+
+#[test]
 fn bench_latency_keeps_a_rate_or_one_record_on_its_way() {
     let local = Local::start();
     let measure = |workload: &str, arguments: &[&str]| {

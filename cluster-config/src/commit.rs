@@ -1,4 +1,13 @@
-//! The commit that a program was built from.
+//! How a program was built: from which commit, and whether it is optimized.
+
+/// A notice for users if this is the `dev` build of `make demo` and `make test`; `None` in the optimized build.
+pub const UNOPTIMIZED_NOTICE: Option<&str> = if cfg!(development_build) {
+    Some(
+        "development build, not fully optimized; run `make install` or `cargo build --release` for the optimized build",
+    )
+} else {
+    None
+};
 
 /// The commit that a program was built from: `given` by whoever built it, or else that of the directory into which cargo has checked it
 /// out, as it does for `cargo install --git`. `None` for a build in a checkout of one's own, which may have other changes. Whoever
@@ -13,6 +22,13 @@ pub fn built_from(given: Option<&'static str>, manifest_directory: &'static str)
 #[must_use]
 pub fn version_text(version: &str, commit: Option<&str>) -> String {
     commit.map_or_else(|| version.to_owned(), |commit| format!("{version} (commit {commit})"))
+}
+
+/// The output of `--version` after the program's name: [`version_text`], and [`UNOPTIMIZED_NOTICE`] on a second line.
+#[must_use]
+pub fn version_output(version: &str, commit: Option<&str>) -> String {
+    let version = version_text(version, commit);
+    UNOPTIMIZED_NOTICE.map_or_else(|| version.clone(), |notice| format!("{version}\n{notice}"))
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub use access::{
 pub use address::{Address, AddressError, AddressProblem};
 pub use bounds::OutOfBounds;
 pub use client_key::ClientKey;
-pub use commit::{built_from, version_text};
+pub use commit::{UNOPTIMIZED_NOTICE, built_from, version_output, version_text};
 pub use encoding::{Encoding, EncodingError, Foreign, Utf16Decoder, decode_text};
 pub use host_name::{HostName, HostNameError};
 pub use ids::{ClusterId, GroupId, GroupKind, NodeId, PartitionId, PartitionIndex, ProducerId, ReplicaId, TopicId};

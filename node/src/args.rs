@@ -3,9 +3,9 @@
 use std::{path::PathBuf, sync::LazyLock};
 
 use clap::{Parser, Subcommand};
-use quorate_cluster_config::{ConfigError, Loaded, NodeConfig, Sources, built_from, version_text};
+use quorate_cluster_config::{ConfigError, Loaded, NodeConfig, Sources, built_from, version_output};
 
-static VERSION: LazyLock<String> = LazyLock::new(|| version_text(env!("CARGO_PKG_VERSION"), commit()));
+static VERSION: LazyLock<String> = LazyLock::new(|| version_output(env!("CARGO_PKG_VERSION"), commit()));
 
 /// The commit that this program was built from.
 pub(crate) fn commit() -> Option<&'static str> {

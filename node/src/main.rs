@@ -109,6 +109,9 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     }
     let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(|_| EnvFilter::new(FILTER_DEFAULT));
     log(filter, io::stderr).init();
+    if let Some(notice) = quorate_cluster_config::UNOPTIMIZED_NOTICE {
+        tracing::info!("{notice}");
+    }
     raise_open_files_limit();
     tell_service_manager();
     let workers = loaded.config.worker_threads.map_or_else(workers_default, |threads| threads as usize);

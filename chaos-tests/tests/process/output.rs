@@ -1,12 +1,20 @@
 //! The output for programs: every command with `--output json`.
 
-use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone};
+use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, binary};
 use serde_json::Value;
 
 async fn json(cli: &Cli, arguments: &[&str], input: &[u8]) -> Value {
     let printed = cli.ok(&[arguments, &["--output", "json"]].concat(), input).await;
     serde_json::from_slice(&printed)
         .unwrap_or_else(|error| panic!("{arguments:?}: {error}: {}", String::from_utf8_lossy(&printed)))
+}
+
+#[test]
+fn a_node_says_whether_its_build_is_optimized() {
+    let output = std::process::Command::new(binary("quorate-node")).arg("--version").output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert!(said.starts_with("quorate-node 0."), "{said}");
+    assert_eq!(said.lines().nth(1), quorate_cluster_config::UNOPTIMIZED_NOTICE);
 }
 
 #[tokio::test(flavor = "multi_thread")]

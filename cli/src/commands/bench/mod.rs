@@ -20,9 +20,10 @@ mod topic;
 use std::time::Duration;
 
 use clap::Subcommand;
+use quorate_cluster_config::UNOPTIMIZED_NOTICE;
 
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 
 /// A disk under load answers late. A benchmark should report that as latency, not fail with a timeout.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
@@ -48,6 +49,12 @@ pub(crate) async fn run(context: &Context, command: BenchCommand) -> Result<(), 
         BenchCommand::Consume(args) => consume::run(&context, args).await,
         BenchCommand::Latency(args) => latency::run(&context, args).await,
         BenchCommand::Follow(args) => follow::run(&context, args).await,
-        BenchCommand::Disk(args) => disk::run(&context, args).await,
+        // The disk's figures do not depend on the build.
+        BenchCommand::Disk(args) => return disk::run(&context, args).await,
+    }?;
+    // Printed last, so that it is seen beside the figures and a failure remains one line.
+    if let Some(notice) = UNOPTIMIZED_NOTICE {
+        warn(&format!("these figures are from a {notice}"));
     }
+    Ok(())
 }
