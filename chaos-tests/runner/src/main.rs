@@ -1,0 +1,105 @@
+//! The test runner behind `make test`. It builds the test programs, and runs each test in a process of its own.
+
+mod modes;
+mod pool;
+mod process;
+mod report;
+mod suites;
+
+use std::{error::Error, num::NonZero, path::PathBuf, process::ExitCode, thread};
+
+use clap::Parser;
+
+use crate::{
+    modes::Mode,
+    process::{Job, Schedule},
+    report::Report,
+};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+/// Runs the tests of the workspace in the current directory. Exit code 0: all passed; 1: a test failed; 2: they could not be run.
+#[derive(Debug, Parser)]
+#[command(version)]
+struct Args {
+    /// Run only this suite, such as node/tests/kafka, node/src for the unit tests of a crate, or doc
+    #[arg(long)]
+    suite: Option<String>,
+    /// Run only the tests with this text in their name
+    #[arg(long, default_value = "")]
+    test: String,
+    /// The seeds for tests in virtual time; each test runs once with each seed
+    #[arg(long, num_args = 1.., default_value = "1")]
+    seed: Vec<u64>,
+    /// Run only the tests in virtual time, and delay one wake-up in a hundred by up to half a second
+    #[arg(long, conflicts_with = "real_time")]
+    late: bool,
+    /// Run only the tests in virtual time, each twice, and fail if the two schedules differ
+    #[arg(long, conflicts_with = "real_time")]
+    check_replay: bool,
+    /// Run all tests in real time
+    #[arg(long)]
+    real_time: bool,
+    /// Write a line for each test to this file: wall time, CPU time, kind of time, package, suite and name
+    #[arg(long)]
+    times: Option<PathBuf>,
+}
+
+fn main() -> ExitCode {
+    match run(&Args::parse()) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("quorate-test-runner: {error}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns whether all tests passed.
+fn run(args: &Args) -> Result<bool> {
+    let suites = suites::build(args.suite.as_deref())?;
+    let needs_scheduler = args.late || args.check_replay;
+    let library = match process::find_scheduler() {
+        _ if args.real_time => None,
+        Ok(library) => Some(library),
+        Err(why) if needs_scheduler => return Err(format!("the scheduler is unavailable: {why}").into()),
+        Err(why) => {
+            println!("all tests run in real time, because the scheduler is unavailable: {why}");
+            None
+        }
+    };
+
+    let (mut jobs, mut names, mut ignored_count) = (Vec::new(), Vec::new(), 0);
+    for suite in &suites {
+        let (tests, ignored) = suite.list()?;
+        ignored_count += ignored.iter().filter(|name| name.contains(&args.test)).count();
+        for name in tests.into_iter().filter(|name| name.contains(&args.test)) {
+            let full_name = format!("{} {name}", suite.name);
+            let mode = modes::of(&full_name);
+            let job = |schedule| Job { suite, name: name.clone(), mode, schedule };
+            match (&library, mode) {
+                (Some(_), Mode::Punctual) if args.late => {}
+                (Some(library), Mode::Virtual | Mode::Punctual) => jobs.extend(args.seed.iter().map(|&seed| {
+                    job(Some(Schedule { library, seed, late: args.late, check_replay: args.check_replay }))
+                })),
+                _ if needs_scheduler => {}
+                _ => jobs.push(job(None)),
+            }
+            names.push(full_name);
+        }
+    }
+    if jobs.is_empty() {
+        return Err(
+            format!("no test that these options run has {:?} in its name; check SUITE and TEST", args.test).into()
+        );
+    }
+    if let (None, "", Some(rule)) = (&args.suite, args.test.as_str(), modes::unused_rule(&names)) {
+        return Err(format!("{rule:?} in chaos-tests/runner/src/modes.rs matches no test; update or remove it").into());
+    }
+
+    let mut report = Report::new(&jobs, ignored_count);
+    let cores = thread::available_parallelism().map_or(1, NonZero::get);
+    pool::run(&jobs, cores, |job, outcome| report.add(job, &outcome));
+    report.finish(args.times.as_deref())
+}

@@ -1,0 +1,58 @@
+//! The table that says how each test runs.
+
+/// How a test runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// In virtual time, under the deterministic scheduler.
+    Virtual,
+    /// Like `Virtual`, but never with late wake-ups: the test depends on something happening within a time limit.
+    Punctual,
+    /// In real time, without waiting for anything, so it may run at a lower priority.
+    Compute,
+    /// In real time.
+    Real,
+    /// In real time, with no other test running.
+    Alone,
+}
+
+use Mode::{Alone, Compute, Punctual, Real, Virtual};
+
+/// Prefixes of "SUITE TEST". The first match counts, and a test without a match is `Real`.
+const RULES: &[(&str, Mode)] = &[
+    ("chaos-tests/src checker::", Compute),
+    // The clients of a chaos run send at a fixed rate, which takes most of two cores.
+    ("chaos-tests/tests/faults ", Alone),
+    ("chaos-tests/tests/process chaos::the_command_line", Alone),
+    ("log-engine/record/", Compute),
+    ("metadata/src ", Compute),
+    ("node/coordinator/src ", Compute),
+    ("node/kafka-protocol/src ", Compute),
+    // RocksDB blocks in calls that the scheduler does not support.
+    ("node/src store_format::", Real),
+    // Under the scheduler, ports are private to a process.
+    ("sdk/testing/tests/ports ", Real),
+    // Whole nodes and their clients.
+    ("http/tests/api ", Virtual),
+    ("node/tests/", Virtual),
+    ("sdk/cookbook/tests/jobs ", Virtual),
+    ("sdk/testing/", Virtual),
+    // These set or test timeouts that are shorter than a late wake-up.
+    ("node/src ", Punctual),
+    ("raft/tests/groups ", Punctual),
+    ("sdk/released/", Punctual),
+    ("sdk/src ", Punctual),
+    ("sdk/tests/", Punctual),
+];
+
+/// The suite that only runs by name, and so is missing from a run of all tests.
+const OPTIONAL: &str = "chaos-tests/tests/faults ";
+
+pub(crate) fn of(test: &str) -> Mode {
+    RULES.iter().find(|(prefix, _)| test.starts_with(prefix)).map_or(Real, |(_, mode)| *mode)
+}
+
+/// Returns a rule that matches none of all the tests, as after a test was renamed.
+pub(crate) fn unused_rule(tests: &[String]) -> Option<&'static str> {
+    let mut prefixes = RULES.iter().map(|(prefix, _)| *prefix).filter(|prefix| !prefix.starts_with(OPTIONAL));
+    prefixes.find(|prefix| !tests.iter().any(|test| test.starts_with(prefix)))
+}

@@ -1,0 +1,41 @@
+//! Ends a run in which the holder of the turn blocks in a call that the scheduler does not replace. No other thread could wake it.
+
+use std::{fs, sync::atomic::Ordering, thread, time::Duration};
+
+use crate::{
+    fail,
+    turn::{HOLDER, PASSED_COUNT},
+};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The consecutive checks at which the holder must be found asleep in the same turn.
+const CHECK_COUNT: u32 = 50;
+
+/// Starts the watchdog's thread, which runs in real time. Call this before scheduling starts.
+pub(crate) fn start() {
+    if let Err(error) = thread::Builder::new().name("watchdog".to_owned()).spawn(watch) {
+        fail(&format!("cannot start the watchdog: {error}"));
+    }
+}
+
+fn watch() {
+    let (mut last_turn, mut asleep_count) = (u64::MAX, 0);
+    loop {
+        thread::sleep(INTERVAL);
+        let turn = PASSED_COUNT.load(Ordering::Relaxed);
+        let asleep = if turn == last_turn { sleeping_holder() } else { None };
+        (last_turn, asleep_count) = (turn, if asleep.is_some() { asleep_count + 1 } else { 0 });
+        if let Some(name) = asleep.filter(|_| asleep_count >= CHECK_COUNT) {
+            fail(&format!(
+                "thread {name} is blocked in a call that the scheduler does not support; run this test in real time"
+            ));
+        }
+    }
+}
+
+/// Returns the name of the holder if it sleeps. One that computes, or waits for a CPU or the disk, is in another state.
+fn sleeping_holder() -> Option<String> {
+    let status = fs::read_to_string(format!("/proc/self/task/{}/stat", HOLDER.load(Ordering::Relaxed))).ok()?;
+    let (name, rest) = status.split_once('(')?.1.rsplit_once(") ")?;
+    rest.starts_with('S').then(|| format!("{name:?}"))
+}
