@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -12,9 +12,12 @@ use std::{
 use serde_json::Value;
 
 const FILE_LINES_MAX: usize = 500;
+const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
-const MAY_USE: [(&str, &[&str]); 21] = [
+const MAY_USE: [(&str, &[&str]); 23] = [
+    ("quorate-scheduler", &[]),
+    ("quorate-test-runner", &[]),
     ("base2histogram", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-cluster-config", &[]),
@@ -98,12 +101,15 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-fn packages() -> Vec<Package> {
+fn cargo(arguments: &str) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let arguments = ["metadata", "--no-deps", "--offline", "--format-version", "1"];
-    let output = Command::new(cargo).args(arguments).current_dir(root()).output().unwrap();
+    let output = Command::new(cargo).args(arguments.split(' ')).current_dir(root()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn packages() -> Vec<Package> {
+    let metadata: Value = serde_json::from_str(&cargo("metadata --no-deps --offline --format-version 1")).unwrap();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let is_planted =
         |dependency: &Value| dependency["name"] == "quorate-planted-bugs" && dependency["optional"] == true;
@@ -148,6 +154,22 @@ fn dependencies_point_down() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// An additional feature on a crate would make cargo compile that crate again, and all that depend on it.
+#[test]
+fn the_tests_reuse_the_build_of_the_demo() {
+    let crates = |selection: &str| -> BTreeSet<String> {
+        let tree = cargo(&format!("tree --locked --prefix none --format {{p}}:{{f}} {selection}"));
+        tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    };
+    let demo = crates("--edges no-dev --package quorate-cli --package quorate-node");
+    assert!(demo.len() > 100, "{demo:?}");
+    for tests in ["--workspace --no-default-features", "--workspace"] {
+        let tests = crates(tests);
+        let rebuilt: Vec<_> = demo.difference(&tests).collect();
+        assert!(rebuilt.is_empty(), "the tests add features to these; add them to the demo, too: {rebuilt:#?}");
+    }
+}
+
 /// All Rust files of the workspace.
 fn sources() -> Vec<(PathBuf, String)> {
     let mut directories = vec![root()];
@@ -159,7 +181,7 @@ fn sources() -> Vec<(PathBuf, String)> {
                 if name != "target" && !name.starts_with('.') {
                     directories.push(path);
                 }
-            } else if name.ends_with(".rs") {
+            } else if name.ends_with(".rs") && !path.ends_with(GENERATED) {
                 let text = fs::read_to_string(&path).unwrap();
                 sources.push((path, text));
             }

@@ -59,6 +59,7 @@ pub struct Shape {
 
 /// How Kafka's clients get to the cluster.
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(not(feature = "librdkafka"), expect(dead_code, reason = "only librdkafka uses it"))]
 pub(super) struct KafkaServers {
     /// The client addresses of the nodes, separated by commas.
     pub(super) addresses: String,

@@ -170,7 +170,7 @@ impl RunOptions {
         };
         let secure = if self.secure { " --secure" } else { "" };
         format!(
-            "cargo run -p quorate-chaos-tests --release -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}",
+            "cargo run -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}",
             self.seed,
             self.faults_for.as_secs()
         )

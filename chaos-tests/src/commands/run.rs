@@ -9,7 +9,7 @@ use quorate_chaos_tests::{
         nemesis::{NemesisKind, Pace, Role},
     },
     harness::NodeKind,
-    history::ClientKind,
+    history::{ClientKind, WITHOUT_LIBRDKAFKA},
     netns,
 };
 use serde_json::json;
@@ -122,7 +122,7 @@ impl Arguments {
         nemeses.sort_unstable();
         nemeses.dedup();
         let mut clients = if self.clients.is_empty() { ClientKind::ALL.to_vec() } else { self.clients.clone() };
-        if self.clients.is_empty() && self.is_without_kafka() {
+        if self.clients.is_empty() && (self.is_without_kafka() || !ClientKind::Kafka.is_built()) {
             clients.retain(|kind| *kind != ClientKind::Kafka);
         }
         clients.sort_unstable();
@@ -175,6 +175,13 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
             "quorate-chaos: with --netns, the Kafka clients of this program cannot log in; leave --secure or them out"
         );
         return ExitCode::from(2);
+    }
+    if !arguments.clients.iter().all(|kind| kind.is_built()) {
+        eprintln!("quorate-chaos: {WITHOUT_LIBRDKAFKA}");
+        return ExitCode::from(2);
+    }
+    if arguments.clients.is_empty() && !ClientKind::Kafka.is_built() {
+        eprintln!("quorate-chaos: running with SDK clients only: {WITHOUT_LIBRDKAFKA}");
     }
     run_all(arguments.runs(), output)
 }

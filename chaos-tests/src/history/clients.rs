@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// Kafka's clients have process numbers from here on.
 pub const KAFKA_FROM: u32 = 10_000_000;
 
+/// The error for Kafka clients in a build that has none.
+pub const WITHOUT_LIBRDKAFKA: &str = "this build has no Kafka clients, because the librdkafka feature is disabled; use `cargo run -p quorate-chaos-tests`";
+
 /// A kind of client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -20,6 +23,12 @@ pub enum ClientKind {
 impl ClientKind {
     /// All kinds.
     pub const ALL: [Self; 2] = [Self::Quorate, Self::Kafka];
+
+    /// Whether this build has clients of this kind.
+    #[must_use]
+    pub fn is_built(self) -> bool {
+        self != Self::Kafka || cfg!(feature = "librdkafka")
+    }
 
     /// The kind of a process.
     #[must_use]

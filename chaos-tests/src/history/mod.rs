@@ -9,7 +9,7 @@ mod operation;
 mod recorder;
 mod value;
 
-pub use clients::{ClientKind, KAFKA_FROM};
+pub use clients::{ClientKind, KAFKA_FROM, WITHOUT_LIBRDKAFKA};
 pub use file::{HistoryError, read, write};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};

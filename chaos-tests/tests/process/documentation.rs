@@ -23,9 +23,9 @@ type Change = (&'static str, &'static str, &'static str);
 
 const CHANGES: &[Change] = &[
     ("make ", ": make ", "builds, tests or measures everything, this test included"),
-    ("cargo run -p quorate-chaos-tests --release -- list", "quorate-chaos list", "it is built already"),
-    ("cargo run -p quorate-chaos-tests --release --", "spelled quorate-chaos", "takes minutes: the flags are checked"),
-    ("cargo run --release -p quorate-cookbook --example ", "example ", "its own tests run it: here it has to exist"),
+    ("cargo run -p quorate-chaos-tests -- list", "quorate-chaos list", "it is built already"),
+    ("cargo run -p quorate-chaos-tests --", "spelled quorate-chaos", "takes minutes: the flags are checked"),
+    ("cargo run -p quorate-cookbook --example ", "example ", "its own tests run it: here it has to exist"),
     ("quorate local stop --dir .demo/cluster", "true", "the demo has not run"),
     (
         "quorate local start --detach",
@@ -116,9 +116,9 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     fs::create_dir(at("target")).unwrap();
-    symlink(binary("quorate").parent().unwrap(), at("target/release")).unwrap();
+    symlink(binary("quorate").parent().unwrap(), at("target/debug")).unwrap();
     // The README itself shows how to find the programs. The other pages assume that they are in the path.
-    let path = if page.ends_with("README.md") { "" } else { "export PATH=$PWD/target/release:$PATH\n" };
+    let path = if page.ends_with("README.md") { "" } else { "export PATH=$PWD/target/debug:$PATH\n" };
     fs::write(at("page.sh"), [PRELUDE, path, commands].concat()).unwrap();
     let _nodes = Nodes(at("state/quorate/local"));
     // Peer ports are 100 above the client ports, HTTP ports 200.

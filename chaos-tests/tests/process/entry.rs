@@ -245,7 +245,7 @@ kill $! && wait $! || exit 18
 #[test]
 fn a_cluster_that_others_can_reach_forms_open_only_if_told_to_and_then_starts_as_ever() {
     if let Err(why) = netns::possible() {
-        println!("not run, since there can be no network for it: {why}");
+        println!("skipped: a test needs a network namespace, which cannot be created here: {why}");
         return;
     }
     let place = Place::new();

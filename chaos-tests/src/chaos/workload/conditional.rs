@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::{
-    Process, TIMEOUT,
+    Process, TIMEOUT, paced,
     producers::{self, TIMESTAMP_MS},
 };
 use crate::{
@@ -29,7 +29,7 @@ pub(super) async fn start(process: Process) -> Result<JoinHandle<()>, String> {
 
 async fn append(mut process: Process, client: Client, producers: Vec<Producer>) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-    let mut pace = interval(PACE);
+    let mut pace = interval(paced(PACE));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
     for number in 0.. {

@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use super::{Process, TIMEOUT};
+use super::{Process, TIMEOUT, paced};
 use crate::{
     chaos::cluster::{connect, partitions, topic_name},
     history::{Call, Outcome, PartitionKey},
@@ -24,7 +24,7 @@ pub(super) async fn start(process: Process) -> Result<JoinHandle<()>, String> {
 
 async fn read(mut process: Process, client: Client) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-    let mut pace = interval(PACE);
+    let mut pace = interval(paced(PACE));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
     loop {

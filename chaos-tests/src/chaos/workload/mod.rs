@@ -73,6 +73,12 @@ pub(super) fn is_lasting_producer(process: u32) -> bool {
     (process as usize) < producers::DELIVERY_TIMEOUTS.len()
 }
 
+/// Returns the interval between a client's operations in this build. A node of the development build needs about four times the CPU
+/// time for a small batch. At the full rate it would be overloaded, and the run would test nothing but timeouts.
+fn paced(interval: Duration) -> Duration {
+    if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { 4 * interval } else { interval }
+}
+
 /// What every client process needs.
 #[derive(Clone, Debug)]
 struct Process {
@@ -80,6 +86,7 @@ struct Process {
     seed: u64,
     /// As [`connect`](super::cluster::connect) takes them.
     servers: String,
+    #[cfg_attr(not(feature = "librdkafka"), expect(dead_code, reason = "only librdkafka uses it"))]
     kafka: KafkaServers,
     recorder: Arc<Recorder>,
     defects: Arc<Defects>,
@@ -88,6 +95,7 @@ struct Process {
 
 impl Process {
     /// Whether the client is to stop, because it was told so or because the run has ended early.
+    #[cfg(feature = "librdkafka")]
     fn is_stopped(&self) -> bool {
         *self.stopped.borrow() || self.stopped.has_changed().is_err()
     }

@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{Process, TIMEOUT, mortal::Mortal};
+use super::{Process, TIMEOUT, mortal::Mortal, paced};
 use crate::{
     chaos::{
         cluster::{connect, partitions, topic_name},
@@ -94,7 +94,7 @@ pub(super) async fn build(
 
 async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeout: Duration, pace: Duration) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-    let mut pace = interval(pace);
+    let mut pace = interval(paced(pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
     let mut deliveries = JoinSet::new();

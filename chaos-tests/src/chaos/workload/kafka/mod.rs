@@ -1,36 +1,30 @@
 //! Kafka's clients: producers, consumers that read partitions by assignment, and members of a group. They are librdkafka as it is
 //! released, in this process, so that the same history has what they see.
 //!
-//! The calls of its consumers block, so each of them has a thread of its own.
+//! Without the feature `librdkafka` they cannot be started.
 
-mod consumers;
-mod members;
-mod producers;
-mod reader;
+#[cfg(feature = "librdkafka")]
+mod librdkafka;
 
-use quorate_testing::Credentials;
-use rdkafka::ClientConfig;
-use tokio::task::JoinHandle;
+#[cfg(feature = "librdkafka")]
+pub(super) use librdkafka::{start_producers, start_readers};
+#[cfg(not(feature = "librdkafka"))]
+pub(super) use {unavailable as start_producers, unavailable as start_readers};
 
-use super::{Process, TIMEOUT, groups::Group};
-use crate::{
-    chaos::{cluster::KafkaServers, options::TOPICS},
-    history::KAFKA_FROM,
-};
+use super::groups::Group;
+use crate::history::KAFKA_FROM;
 
-/// The process numbers, by what the clients do. Crashing producers and members take a new number for each life.
+/// The first process number of the consumers.
 const CONSUMERS_FROM: u32 = KAFKA_FROM + 100;
-const CRASHING_FROM: u32 = KAFKA_FROM + 1_000_000;
-const MEMBERS_FROM: u32 = KAFKA_FROM + 2_000_000;
-const NUMBERS_EACH: u32 = 100_000;
-const MEMBERS: u32 = 3;
+/// How each producer that lives as long as the run compresses its batches.
+const COMPRESSIONS: [&str; 2] = ["none", "lz4"];
 
 /// The group of the members.
 pub(in crate::chaos) const GROUP: Group = Group { name: "kafka-auditors", number: 1 };
 
 /// The idempotent producers that live as long as the run.
 pub(super) fn lasting_producers() -> impl Iterator<Item = u32> {
-    (KAFKA_FROM..).take(producers::COMPRESSIONS.len())
+    (KAFKA_FROM..).take(COMPRESSIONS.len())
 }
 
 /// The process number of a topic's consumer.
@@ -38,48 +32,9 @@ pub(super) fn consumer(topic: u32) -> u32 {
     CONSUMERS_FROM + topic
 }
 
-/// Starts all producers. `process` makes a process of a number.
-///
-/// # Errors
-/// If librdkafka refuses the configuration.
-pub(super) fn start_producers(process: impl Fn(u32) -> Process) -> Result<Vec<JoinHandle<()>>, String> {
-    let mut started = vec![producers::start_crashing(process(CRASHING_FROM))];
-    for (number, compression) in lasting_producers().zip(producers::COMPRESSIONS) {
-        started.push(producers::start(process(number), compression)?);
-    }
-    Ok(started)
-}
-
-/// Starts all consumers and members.
-///
-/// # Errors
-/// If librdkafka refuses the configuration.
-pub(super) fn start_readers(process: impl Fn(u32) -> Process) -> Result<Vec<JoinHandle<()>>, String> {
-    let mut started = Vec::new();
-    for topic in 0..TOPICS.len() as u32 {
-        started.push(consumers::start(process(consumer(topic)), topic)?);
-    }
-    for member in 0..MEMBERS {
-        started.push(members::start(process(MEMBERS_FROM + NUMBERS_EACH * member), member));
-    }
-    Ok(started)
-}
-
-/// What all clients have in common. They wait as long as Quorate's own clients: by default, an answer that a fault has swallowed
-/// would hold up a connection for a minute, long after all faults have ended.
-fn config(process: &Process) -> ClientConfig {
-    let timeout = TIMEOUT.as_millis().to_string();
-    let mut config = ClientConfig::new();
-    let KafkaServers { addresses, login } = &process.kafka;
-    config.set("bootstrap.servers", addresses).set("client.id", format!("chaos-{}", process.number));
-    if let Some(Credentials { login, secret, .. }) = login {
-        // As it is built here, librdkafka has neither TLS nor SCRAM. Nodes take this login over loopback addresses only.
-        config.set("security.protocol", "sasl_plaintext").set("sasl.mechanism", "PLAIN");
-        config.set("sasl.username", login.to_string()).set("sasl.password", secret.expose());
-    }
-    for name in ["socket.timeout.ms", "socket.connection.setup.timeout.ms", "api.version.request.timeout.ms"] {
-        config.set(name, &timeout);
-    }
-    config.set("reconnect.backoff.max.ms", "1000");
-    config
+#[cfg(not(feature = "librdkafka"))]
+pub(super) fn unavailable(
+    _process: impl Fn(u32) -> super::Process,
+) -> Result<Vec<tokio::task::JoinHandle<()>>, String> {
+    Err(crate::history::WITHOUT_LIBRDKAFKA.to_owned())
 }

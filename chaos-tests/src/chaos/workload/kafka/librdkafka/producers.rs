@@ -15,14 +15,13 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{super::producers::TIMESTAMP_MS, Process, config};
+use super::{Process, config};
+use crate::chaos::workload::paced;
 use crate::{
-    chaos::{cluster::partitions, options::TOPICS},
+    chaos::{cluster::partitions, options::TOPICS, workload::producers::TIMESTAMP_MS},
     history::{Begun, Call, Outcome, PartitionKey, Recorder, Value},
 };
 
-/// How each producer that lives as long as the run compresses its batches.
-pub(super) const COMPRESSIONS: [&str; 2] = ["none", "lz4"];
 /// How often each producer sends a burst to a partition.
 const PACE: Duration = Duration::from_millis(25);
 /// The most records of a burst.
@@ -105,7 +104,7 @@ pub(super) fn start_crashing(process: Process) -> JoinHandle<()> {
 /// Sends records until the process is told to stop.
 async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-    let mut pace = interval(PACE);
+    let mut pace = interval(paced(PACE));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
     let mut number = 0;
