@@ -27,7 +27,7 @@ done
 QUORATE_COMMIT=$(packaging/commit.sh)
 export RUSTFLAGS CFLAGS QUORATE_COMMIT CARGO_INCREMENTAL=0
 # mimalloc notes when it was compiled, and is not compiled anew for each commit.
-SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --profile speed --locked --package quorate-cli --package quorate-node
+SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --release --locked --package quorate-cli --package quorate-node
 
 # Fails for a program that would not start on the oldest of these systems.
 check() {
@@ -45,7 +45,7 @@ check() {
 }
 mkdir -p "$out/bin" "$out/debug"
 for program in quorate quorate-node; do
-    built=$target/speed/$program
+    built=$target/release/$program
     check "$built"
     objcopy --only-keep-debug --compress-debug-sections "$built" "$out/debug/$program.debug"
     objcopy --strip-all --add-gnu-debuglink="$out/debug/$program.debug" "$built" "$out/bin/$program"

@@ -1,14 +1,12 @@
-#!/bin/sh
-# A wrapper of rustc that optimises test programs less than the libraries and programs that they test. Cargo's profiles cannot say that.
+#!/usr/bin/env bash
+# A wrapper of rustc that leaves the tests and examples of optimized crates unoptimized. Cargo's profiles cannot express that.
 #
-# Optimising the eighty test programs fully takes longer than running them.
-case " $* " in
-*" opt-level="*" --test "*)
-    case ${CARGO_PKG_NAME:-} in
-    # The tests of these mostly wait. Those of the others run nodes in their own process, or thousands of random cases.
-    quorate | quorate-cli | quorate-cluster-config | quorate-views) exec "$@" -C opt-level=0 ;;
-    *) exec "$@" -C opt-level=1 -C lto=off ;;
-    esac
+# Not sh: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_quorate-node.
+case "${CARGO_PKG_NAME:-} $* " in
+# It runs thousands of random cases.
+*" log-engine/tests/engine/main.rs "*) ;;
+quorate*" --test "* | quorate*" sdk/examples/"* | quorate*" cli/examples/"* | quorate*" log-engine/benches/"*)
+    set -- "$@" -C opt-level=0
     ;;
 esac
-exec "$@"
+exec ${NEXT_RUSTC_WRAPPER:+"$NEXT_RUSTC_WRAPPER"} "$@"
