@@ -2,30 +2,23 @@
 # Uses the last commit as people do who have no checkout: `cargo install --git`, and a program with git dependencies that tests itself
 # against a cluster.
 #
-#   packaging/git_check.sh TARGET_DIR [--if-changed]
+#   packaging/git_check.sh TARGET_DIR
 #
-# All of it is built in TARGET_DIR, and without optimisation, which takes a fraction of the time. The build of the tests is of no use here:
+# All of it is built in TARGET_DIR, with the dev profile, which takes a fraction of the time. The build of the tests is of no use here:
 # cargo compiles the crates of a git checkout anew, and alone the command line has other features of its dependencies.
-#
-# With --if-changed nothing is done if this has passed in TARGET_DIR with the same compiler, manifests, lock file and build scripts. These
-# decide how a build from git differs from that of the tests, unless code begins to use a feature that only another crate turns on.
 set -eu
 cd "$(dirname "$0")/.."
-case ${2:-} in "" | --if-changed) ;; *) echo "$2 is no option: there is only --if-changed" >&2 && exit 2 ;; esac
 CARGO_TARGET_DIR=$(realpath -m "$1")
-export CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
+export CARGO_TARGET_DIR CARGO_INCREMENTAL=0
 cargo=${CARGO:-cargo}
 kept=$CARGO_TARGET_DIR/from-git
 mkdir -p "$kept"
-inputs=$(rustc --version && git ls-tree -r HEAD | grep -E '[[:space:]/](Cargo\.toml|Cargo\.lock|build\.rs|git_check\.sh|first_use\.sh)$')
-if [ -n "${2:-}" ] && [ "$inputs" = "$(cat "$kept/passed" 2>/dev/null)" ]; then
-    echo "skipped: installing from git has passed with these manifests before"
-    exit 0
-fi
-rm -f "$kept/passed"
 
-# Compiled once, for this checkout: scripts/build-rocksdb.sh.
-library=$(find "$PWD/.cargo/rocksdb" -name librocksdb.a 2>/dev/null | head -n 1)
+# A build from git generates the bindings of RocksDB. A build in a checkout must use the same ones.
+raft/rocksdb/bindings.sh "$CARGO_TARGET_DIR" >"$kept/bindings.rs"
+cmp "$kept/bindings.rs" raft/rocksdb/bindings.rs || { echo "the bindings are outdated: run make rocksdb-bindings" >&2 && exit 1; }
+# The library is the one of this checkout, which saves a quarter of an hour.
+library=$(raft/rocksdb/configure.sh "$CARGO_TARGET_DIR" debug)
 if [ -n "$library" ]; then
     export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
 fi
@@ -61,13 +54,10 @@ tokio = { version = "1", features = ["macros", "rt"] }
 [dev-dependencies]
 quorate-testing = { git = "$url" }
 
-# As in this project, so that the bindings of RocksDB need not be made again.
-[profile.dev.package.librocksdb-sys]
-opt-level = 1
-debug = false
 TOML
-# The versions of this project, so that the dependencies need not be compiled again.
-cp Cargo.lock "$work/program/"
+# No lock file: like any other program, this one gets the newest versions that the manifests allow. It has the profile of this project,
+# so that dependencies whose version is the same are not compiled again.
+sed -n '/^\[profile.dev\]/,/^\[profile.release\]/p' Cargo.toml | grep -v '^quorate' >>"$work/program/Cargo.toml"
 cat >"$work/program/tests/cluster.rs" <<'RUST'
 #[tokio::test]
 async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
@@ -81,4 +71,3 @@ async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
 RUST
 (cd "$work/program" && $cargo test --quiet)
 echo "a program with git dependencies has tested itself against a cluster"
-echo "$inputs" >"$kept/passed"
