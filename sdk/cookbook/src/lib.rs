@@ -2,7 +2,7 @@
 //!
 //! | job | file | run it |
 //! |---|---|---|
-//! | event sourcing: an aggregate rebuilt by replay, with optimistic concurrency | [`event_sourcing`] | `cargo run --release -p quorate-cookbook --example event_sourcing` |
+//! | event sourcing: an aggregate rebuilt by replay, with optimistic concurrency | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
 //! | audit trail: append-only, with a hash chain that shows tampering | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | fan-out to live subscribers over WebSocket | [`fan_out`] | `… --example fan_out` |
