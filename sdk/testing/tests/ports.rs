@@ -1,5 +1,7 @@
 //! Ports for tests.
 
+#![expect(clippy::unwrap_used, reason = "tests")]
+
 use std::net::{Ipv4Addr, UdpSocket};
 
 use quorate_testing::free_ports;
