@@ -15,7 +15,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{Process, config};
+use super::{COMPRESSIONS, Process, config};
 use crate::chaos::workload::paced;
 use crate::{
     chaos::{cluster::partitions, options::TOPICS, workload::producers::TIMESTAMP_MS},
