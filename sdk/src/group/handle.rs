@@ -180,9 +180,10 @@ impl GroupConsumer {
     }
 
     /// The epoch of the assignment that it follows. No partition is ever assigned to two members at the same epoch.
+    /// `None` before the first assignment, and from the loss of the membership until a poll has followed the next assignment.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
-        self.followed.map(|(_, epoch)| epoch)
+        self.followed.filter(|(member, _)| self.member() == Some(*member)).map(|(_, epoch)| epoch)
     }
 
     /// The offset of the next record that will be polled from a partition; `None` if it is not read.

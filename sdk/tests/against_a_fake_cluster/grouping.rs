@@ -180,6 +180,26 @@ async fn a_member_that_was_given_up_before_it_commits_what_it_polled_goes_on_wit
 }
 
 #[tokio::test]
+async fn a_member_that_has_joined_again_does_not_report_the_epoch_of_its_former_id() {
+    let cluster = FakeCluster::start(1, 1).await;
+    let client = cluster.client().await;
+    fill(&client, 1, 1).await;
+    let mut member = member(&client, CommitMode::Manual).await;
+    poll_until(&mut member, 1).await;
+    let (former, epoch) = (member.member().unwrap(), member.epoch().unwrap());
+    cluster.expel(&billing(), former);
+    // The heartbeat task joins again without a poll.
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+    while member.member().is_none_or(|id| id == former) {
+        assert!(tokio::time::Instant::now() < deadline, "it has not joined again");
+        tokio::time::sleep(WAIT).await;
+    }
+    assert_eq!(member.epoch(), None);
+    poll_until(&mut member, 1).await;
+    assert!(member.epoch() > Some(epoch));
+}
+
+#[tokio::test]
 async fn a_commit_of_who_is_no_member_yet_or_not_any_more_is_refused() {
     let cluster = FakeCluster::start(1, 1).await;
     let client = cluster.client().await;
