@@ -1,15 +1,17 @@
 //! Decides which tests run at the same time.
 //!
-//! Tests in real time mostly wait, but need the CPU promptly. The others only compute, and their result does not depend on how fast.
-//! So both kinds run at once, the second at a lower priority.
+//! Tests in real time need the CPU promptly, so there is at most one for each core. The others only compute, and their result does not
+//! depend on how fast. One of them at a time uses the idle CPU time at a low priority, and the rest run at the end.
 
 use std::{
     sync::{
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, Ordering},
         mpsc,
     },
     thread,
 };
+
+use parking_lot::Mutex;
 
 use crate::{
     modes::Mode,
@@ -18,38 +20,39 @@ use crate::{
 
 /// The most tests in real time that run at once. They share the disk and a range of ports.
 const REAL_TIME_WORKERS_MAX: usize = 8;
-/// A third of the normal share of the CPU. With less, these tests would starve on a machine that has other work.
+/// A tenth of the normal share of the CPU. With less, a test would time out on a machine that has other work.
 #[cfg(target_os = "linux")]
-const BACKGROUND_NICENESS: i32 = 5;
+const BACKGROUND_NICENESS: i32 = 10;
 
 /// Runs all jobs, and calls `report` as each one ends.
 pub(crate) fn run(jobs: &[Job<'_>], cores: usize, mut report: impl FnMut(&Job<'_>, Outcome)) {
     let (background, real_time): (Vec<_>, Vec<_>) =
         jobs.iter().partition(|job| job.schedule.is_some() || job.mode == Mode::Compute);
     let (alone, real_time): (Vec<_>, Vec<_>) = real_time.into_iter().partition(|job| job.mode == Mode::Alone);
+    let [alone, real_time, background] = [alone, real_time, background].map(|jobs| Mutex::new(jobs.into_iter()));
     let (sender, outcomes) = mpsc::sync_channel(cores);
-    let run_all = |jobs: &[_], worker_count, sender: &mpsc::SyncSender<_>| {
-        let next = AtomicUsize::new(0);
-        let work = || {
-            while let Some(&job) = jobs.get(next.fetch_add(1, Ordering::Relaxed)) {
-                let job: &Job<'_> = job;
-                if sender.send((job, job.run())).is_err() {
-                    break;
-                }
-            }
-        };
-        thread::scope(|scope| (0..worker_count).for_each(|_| drop(scope.spawn(work))));
-    };
+
     let run_stages = move || {
-        run_all(&alone, 1, &sender);
+        // Returns false if the queue is empty.
+        let run_next = |queue: &Mutex<std::vec::IntoIter<_>>| {
+            let job: Option<&Job<'_>> = queue.lock().next();
+            job.is_some_and(|job| sender.send((job, job.run())).is_ok())
+        };
+        let run_all = |queue, worker_count| {
+            thread::scope(|scope| (0..worker_count).for_each(|_| drop(scope.spawn(|| while run_next(queue) {}))));
+        };
+        run_all(&alone, 1);
+        let is_real_time_done = AtomicBool::new(false);
         thread::scope(|scope| {
             scope.spawn(|| {
-                // On Linux the priority belongs to a thread, and its threads and child processes inherit it.
+                // On Linux the priority belongs to a thread, and its child processes inherit it.
                 #[cfg(target_os = "linux")]
                 let _ = rustix::process::nice(BACKGROUND_NICENESS);
-                run_all(&background, cores, &sender);
+                while !is_real_time_done.load(Ordering::Relaxed) && run_next(&background) {}
             });
-            run_all(&real_time, (cores + 1).min(REAL_TIME_WORKERS_MAX), &sender);
+            run_all(&real_time, cores.min(REAL_TIME_WORKERS_MAX));
+            is_real_time_done.store(true, Ordering::Relaxed);
+            run_all(&background, cores);
         });
     };
     thread::scope(|scope| {

@@ -98,12 +98,13 @@ async fn a_node_that_was_down_during_a_deletion_deletes_its_replicas_when_it_ret
 async fn a_topic_that_is_deleted_while_its_replicas_are_made_leaves_nothing() {
     let _alone = alone().await;
     let cluster = Cluster::start(NodeKind::Shipped, 3).await;
-    let client = connect(&cluster.servers(), Duration::from_secs(2)).await;
+    let client = cluster.client().await;
     let before: Vec<_> = cluster.nodes.iter().map(|node| node.replica_directories()).collect();
     let topic: TopicName = "many".parse().unwrap();
     let config = TopicConfig { partitions: 300, replication_factor: 3, ..TopicConfig::default() };
     let creating = tokio::spawn({
-        let (client, topic) = (client.clone(), topic.clone());
+        // A short timeout, because this call may wait for leaders of a topic that is gone.
+        let (client, topic) = (connect(&cluster.servers(), Duration::from_secs(2)).await, topic.clone());
         async move { client.create_topic(&topic, config).await }
     });
     until("the topic is there", GONE_MAX, async || client.topic(&topic).await.map_err(|error| error.to_string())).await;
