@@ -23,6 +23,8 @@ const RULES: &[(&str, Mode)] = &[
     // The clients of a chaos run send at a fixed rate, which takes most of two cores.
     ("chaos-tests/tests/faults ", Alone),
     ("chaos-tests/tests/process chaos::the_command_line", Alone),
+    // Its writers saturate the nodes, and it counts how often a group could be observed meanwhile.
+    ("chaos-tests/tests/process groups::nothing_is_lost_or_taken_back", Alone),
     ("log-engine/record/", Compute),
     ("metadata/src ", Compute),
     ("node/coordinator/src ", Compute),
