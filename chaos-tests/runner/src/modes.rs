@@ -33,6 +33,10 @@ const RULES: &[(&str, Mode)] = &[
     ("node/src store_format::", Real),
     // Under the scheduler, ports are private to a process.
     ("sdk/testing/tests/ports ", Real),
+    // It polls for the steps of a move, and a late poll misses the short ones.
+    ("sdk/testing/tests/moves ", Punctual),
+    // It assumes that all its consumers learn of a recovery before their next poll.
+    ("sdk/testing/tests/recovered ", Punctual),
     // Whole nodes and their clients.
     ("http/tests/api ", Virtual),
     ("node/tests/", Virtual),
