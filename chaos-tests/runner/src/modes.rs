@@ -35,7 +35,7 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
-    // It assumes that all its consumers learn of a recovery before their next poll.
+    // It expects an error within one short poll.
     ("sdk/testing/tests/recovered ", Punctual),
     // Whole nodes and their clients.
     ("http/tests/api ", Virtual),
