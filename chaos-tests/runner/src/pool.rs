@@ -48,7 +48,11 @@ pub(crate) fn run(jobs: &[Job<'_>], cores: usize, mut report: impl FnMut(&Job<'_
                 // On Linux the priority belongs to a thread, and its child processes inherit it.
                 #[cfg(target_os = "linux")]
                 let _ = rustix::process::nice(BACKGROUND_NICENESS);
-                while !is_real_time_done.load(Ordering::Relaxed) && run_next(&background) {}
+                while run_next(&background) {
+                    if is_real_time_done.load(Ordering::Relaxed) {
+                        break;
+                    }
+                }
             });
             run_all(&real_time, cores.min(REAL_TIME_WORKERS_MAX));
             is_real_time_done.store(true, Ordering::Relaxed);
