@@ -2,26 +2,22 @@
 # Uses the last commit as people do who have no checkout: `cargo install --git`, and a program with git dependencies that tests itself
 # against a cluster.
 #
-#   packaging/git_check.sh TARGET_DIR
+#   packaging/git_check.sh TARGET_DIR [--quick]
 #
 # All of it is built in TARGET_DIR, with the dev profile, which takes a fraction of the time. The build of the tests is of no use here:
 # cargo compiles the crates of a git checkout anew, and alone the command line has other features of its dependencies.
+#
+# --quick compiles none of it, and checks only what differs from a build in a checkout: the bindings and the versions of dependencies.
 set -eu
 cd "$(dirname "$0")/.."
-CARGO_TARGET_DIR=$(realpath -m "$1")
-export CARGO_TARGET_DIR CARGO_INCREMENTAL=0
-cargo=${CARGO:-cargo}
-kept=$CARGO_TARGET_DIR/from-git
+case ${2:-} in "" | --quick) ;; *) echo "usage: $0 TARGET_DIR [--quick]" >&2 && exit 2 ;; esac
+target=$(realpath -m "$1") cargo=${CARGO:-cargo}
+kept=$target/from-git
 mkdir -p "$kept"
 
 # A build from git generates the bindings of RocksDB. A build in a checkout must use the same ones.
-raft/rocksdb/bindings.sh "$CARGO_TARGET_DIR" >"$kept/bindings.rs"
+raft/rocksdb/bindings.sh "$target" >"$kept/bindings.rs"
 cmp "$kept/bindings.rs" raft/rocksdb/bindings.rs || { echo "the bindings are outdated: run make rocksdb-bindings" >&2 && exit 1; }
-# The library is the one of this checkout, which saves a quarter of an hour.
-library=$(raft/rocksdb/configure.sh "$CARGO_TARGET_DIR" debug)
-if [ -n "$library" ]; then
-    export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
-fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -33,12 +29,6 @@ git archive HEAD | tar -x -C "$repository"
 git -C "$repository" add --all --force
 git -C "$repository" -c user.name=check -c user.email=check@quorate.example commit --quiet --no-gpg-sign --message "the last commit"
 url=file://$repository commit=$(git -C "$repository" rev-parse HEAD)
-
-for package in quorate-cli quorate-node; do
-    (cd "$work" && $cargo install --quiet --debug --git "$url" --locked --root "$work" $package)
-done
-"$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
-packaging/first_use.sh "$work/bin"
 
 mkdir -p "$work/program/src" "$work/program/tests"
 touch "$work/program/src/lib.rs"
@@ -54,10 +44,9 @@ tokio = { version = "1", features = ["macros", "rt"] }
 [dev-dependencies]
 quorate-testing = { git = "$url" }
 
+[profile.dev]
+debug = false
 TOML
-# No lock file: like any other program, this one gets the newest versions that the manifests allow. It has the profile of this project,
-# so that dependencies whose version is the same are not compiled again.
-sed -n '/^\[profile.dev\]/,/^\[profile.release\]/p' Cargo.toml | grep -v '^quorate' >>"$work/program/Cargo.toml"
 cat >"$work/program/tests/cluster.rs" <<'RUST'
 #[tokio::test]
 async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
@@ -69,5 +58,29 @@ async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 RUST
+# No lock file: like any other program, this one gets the newest versions that the manifests allow.
+(cd "$work/program" && $cargo generate-lockfile --quiet)
+openraft_versions() {
+    grep -A1 '^name = "openraft' "$1"
+}
+if [ "$(openraft_versions "$work/program/Cargo.lock")" != "$(openraft_versions Cargo.lock)" ]; then
+    openraft_versions "$work/program/Cargo.lock" >&2
+    echo "a program with git dependencies gets these versions, not those of Cargo.lock: pin them in Cargo.toml" >&2 && exit 1
+fi
+echo "the bindings are current, and a program with git dependencies gets the tested versions of openraft's crates"
+if [ -n "${2:-}" ]; then exit 0; fi
+
+# The library is the one of this checkout, which saves a quarter of an hour.
+library=$(raft/rocksdb/configure.sh "$target" debug)
+if [ -n "$library" ]; then
+    export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
+fi
+# Only intermediate files are shared: cargo install would move the programs of the checkout out of its target directory.
+export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
+for package in quorate-cli quorate-node; do
+    (cd "$work" && $cargo install --quiet --debug --git "$url" --locked --root "$work" $package)
+done
+"$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
+packaging/first_use.sh "$work/bin"
 (cd "$work/program" && $cargo test --quiet)
 echo "a program with git dependencies has tested itself against a cluster"
