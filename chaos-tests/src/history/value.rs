@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 const VALUE_BYTES: usize = 100;
 const LONG_VALUE_BYTES: usize = 4_000;
 const LONG_ONCE_IN: u64 = 8;
+const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz";
 
 /// The identity of a record: its producer and number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -34,9 +35,9 @@ impl Value {
     pub fn encode(self) -> Bytes {
         let mut text = format!("{} {} ", self.process, self.number);
         let size = if self.number.is_multiple_of(LONG_ONCE_IN) { LONG_VALUE_BYTES } else { VALUE_BYTES };
-        while text.len() < size {
-            text.push(char::from(b'a' + ((self.number % 26 + text.len() as u64) % 26) as u8));
-        }
+        // In slices: byte by byte, this would be a tenth of a chaos run's CPU time in the development build.
+        let first = ((self.number % 26) as usize + text.len()) % 26;
+        text.push_str(&ALPHABET.repeat(size / 26 + 2)[first..][..size - text.len()]);
         text.into()
     }
 

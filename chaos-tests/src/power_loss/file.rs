@@ -114,7 +114,7 @@ impl Cached {
 
 impl VfsFile for Cached {
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let bytes: Vec<u8> = slices.iter().flat_map(|slice| slice.iter().copied()).collect();
+        let bytes = slices.iter().map(|slice| &**slice).collect::<Vec<_>>().concat();
         let mut state = self.lock();
         let size = bytes.len() as u64;
         if let Some((from, to)) = self.disk.torn(position, size).filter(|(from, to)| from < to) {
