@@ -26,6 +26,7 @@ const RULES: &[(&str, Mode)] = &[
     // Its writers saturate the nodes, and it counts how often a group could be observed meanwhile.
     ("chaos-tests/tests/process groups::nothing_is_lost_or_taken_back", Alone),
     ("log-engine/record/", Compute),
+    ("log-engine/tests/engine model::", Compute),
     ("metadata/src ", Compute),
     ("node/coordinator/src ", Compute),
     ("node/kafka-protocol/src ", Compute),
@@ -35,8 +36,6 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
-    // It expects an error within one short poll.
-    ("sdk/testing/tests/recovered ", Punctual),
     // Whole nodes and their clients.
     ("http/tests/api ", Virtual),
     ("node/tests/", Virtual),

@@ -105,6 +105,14 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
     read_as_member(&mut member, 15).await;
     member.commit().await.unwrap();
     member.close().await.unwrap();
+    // The commit may so far be only on the two nodes that are about to be lost.
+    until("a node that stays has the commit", async || {
+        let groups = client.topic(&TopicName::consumer_groups()).await.ok()?;
+        let logs = &groups.partitions[quorate::coordinator_of(&billing()) as usize].replicas;
+        let end = logs.iter().map(|log| log.log_end_offset).max().filter(|end| *end > 0)?;
+        logs.iter().any(|log| !replicas.contains(&log.node.0) && log.log_end_offset == end).then_some(())
+    })
+    .await;
     for node in replicas.into_iter().filter(|node| *node != survivor) {
         cluster.kill(node as u16).unwrap();
     }
@@ -126,7 +134,10 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
     let told =
         until("the late one is told", async || late.poll(WAIT).await.err().filter(|error| !error.is_retryable()));
     assert!(told.await.to_string().contains("from offset 5 on its records may differ"));
-    assert!(late.poll(WAIT).await.is_err(), "until it goes on elsewhere, nothing is handed out");
+    until("it is told again", async || {
+        late.poll(WAIT).await.inspect(|records| assert_eq!(records.len(), 0, "records before a seek")).err()
+    })
+    .await;
     late.seek(0, quorate::Position::Offset(5)).await.unwrap();
     assert_eq!(read(&mut late, 23).await[0], "new 0");
     assert_eq!(read(&mut first, 20).await[0], "more 0", "an election or a recovery that was seen to is no further one");
