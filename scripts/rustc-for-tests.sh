@@ -3,8 +3,9 @@
 #
 # Not sh: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_quorate-node.
 case "${CARGO_PKG_NAME:-} $* " in
-# It runs thousands of random cases.
+# These run thousands of random cases.
 *" log-engine/tests/engine/main.rs "*) ;;
+"quorate-coordinator "*" --test "*) set -- "$@" -C opt-level=1 ;;
 quorate*" --test "* | quorate*" sdk/examples/"* | quorate*" cli/examples/"* | quorate*" log-engine/benches/"*)
     set -- "$@" -C opt-level=0
     ;;

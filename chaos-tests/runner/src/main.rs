@@ -28,7 +28,7 @@ struct Args {
     /// Run only the tests with this text in their name
     #[arg(long, default_value = "")]
     test: String,
-    /// The seeds for tests in virtual time; each test runs once with each seed
+    /// The seeds of schedules and of random cases; a test in virtual time runs once with each seed, any other with the first
     #[arg(long, num_args = 1.., default_value = "1")]
     seed: Vec<u64>,
     /// Run only the tests in virtual time, and delay one wake-up in a hundred by up to half a second
@@ -77,14 +77,14 @@ fn run(args: &Args) -> Result<bool> {
         for name in tests.into_iter().filter(|name| name.contains(&args.test)) {
             let full_name = format!("{} {name}", suite.name);
             let mode = modes::of(&full_name);
-            let job = |schedule| Job { suite, name: name.clone(), mode, schedule };
+            let job = |seed, schedule| Job { suite, name: name.clone(), mode, seed, schedule };
             match (&library, mode) {
                 (Some(_), Mode::Punctual) if args.late => {}
                 (Some(library), Mode::Virtual | Mode::Punctual) => jobs.extend(args.seed.iter().map(|&seed| {
-                    job(Some(Schedule { library, seed, late: args.late, check_replay: args.check_replay }))
+                    job(seed, Some(Schedule { library, late: args.late, check_replay: args.check_replay }))
                 })),
                 _ if needs_scheduler => {}
-                _ => jobs.push(job(None)),
+                _ => jobs.push(job(args.seed[0], None)),
             }
             names.push(full_name);
         }

@@ -1,7 +1,8 @@
 //! Decides which tests run at the same time.
 //!
-//! Tests in real time need the CPU promptly, so there is at most one for each core. The others only compute, and their result does not
-//! depend on how fast. One of them at a time uses the idle CPU time at a low priority, and the rest run at the end.
+//! Tests in real time wait for two thirds of their time but need the CPU promptly, so there are at most two for each core. The others
+//! only compute, and their result does not depend on how fast. One of them at a time uses the idle CPU time at a low priority, and the
+//! rest run at the end.
 
 use std::{
     sync::{
@@ -54,7 +55,7 @@ pub(crate) fn run(jobs: &[Job<'_>], cores: usize, mut report: impl FnMut(&Job<'_
                     }
                 }
             });
-            run_all(&real_time, cores.min(REAL_TIME_WORKERS_MAX));
+            run_all(&real_time, (2 * cores).min(REAL_TIME_WORKERS_MAX));
             is_real_time_done.store(true, Ordering::Relaxed);
             run_all(&background, cores);
         });

@@ -28,6 +28,8 @@ pub(crate) struct Job<'a> {
     pub(crate) suite: &'a Suite,
     pub(crate) name: String,
     pub(crate) mode: Mode,
+    /// For the scheduler and for proptest.
+    pub(crate) seed: u64,
     /// `None` in real time.
     pub(crate) schedule: Option<Schedule<'a>>,
 }
@@ -36,7 +38,6 @@ pub(crate) struct Job<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Schedule<'a> {
     pub(crate) library: &'a Path,
-    pub(crate) seed: u64,
     pub(crate) late: bool,
     pub(crate) check_replay: bool,
 }
@@ -88,14 +89,14 @@ impl Job<'_> {
     /// Returns the command that repeats this run.
     pub(crate) fn command_line(&self) -> String {
         let options = match self.schedule {
-            Some(Schedule { seed, late, check_replay, .. }) => {
+            Some(Schedule { late, check_replay, .. }) => {
                 let flag = |is_set, text| if is_set { text } else { "" };
-                format!(" SEED={seed}{}{}", flag(late, " LATE=1"), flag(check_replay, " CHECK_REPLAY=1"))
+                format!("{}{}", flag(late, " LATE=1"), flag(check_replay, " CHECK_REPLAY=1"))
             }
             None if matches!(self.mode, Mode::Virtual | Mode::Punctual) => " REAL_TIME=1".to_owned(),
             None => String::new(),
         };
-        format!("make test SUITE={} TEST={}{options}", self.suite.name, self.name)
+        format!("make test SUITE={} TEST={} SEED={}{options}", self.suite.name, self.name, self.seed)
     }
 
     pub(crate) fn run(&self) -> Outcome {
@@ -118,12 +119,12 @@ impl Job<'_> {
             Some(arguments) => command.args(arguments.split_whitespace()),
             None => command.args(["--exact", &self.name, "--nocapture", "--quiet"]),
         };
-        command.current_dir(&self.suite.directory);
+        command.current_dir(&self.suite.directory).env("PROPTEST_RNG_SEED", self.seed.to_string());
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
         // With one seed, all tests would choose the same names for their temporary files.
         let temporary = tempfile::tempdir()?;
-        if let Some(Schedule { library, seed, late, .. }) = self.schedule {
-            preload(command.env("TMPDIR", temporary.path()), library, seed);
+        if let Some(Schedule { library, late, .. }) = self.schedule {
+            preload(command.env("TMPDIR", temporary.path()), library, self.seed);
             command.envs(late.then_some(("SCHEDULER_LATE", "1")));
         }
 
