@@ -136,8 +136,9 @@ async fn kafka_clients_alone_lose_nothing_when_a_node_is_killed_and_go_on() {
     let _alone = alone().await;
     let directory = tempfile::tempdir().unwrap();
     let results = directory.path().to_str().unwrap();
+    let faults = "kill,reset";
     let run =
-        ["run", "--clients", "kafka", "--seed", "11", "--nemesis", "kill", "--seconds", "2", "--results", results];
+        ["run", "--clients", "kafka", "--seed", "11", "--nemesis", faults, "--seconds", "4", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;
     let table = String::from_utf8_lossy(&ran.stdout);
     assert_eq!(ran.code, Some(0), "{table}\n{}", ran.stderr);

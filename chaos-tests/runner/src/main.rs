@@ -90,9 +90,7 @@ fn run(args: &Args) -> Result<bool> {
         }
     }
     if jobs.is_empty() {
-        return Err(
-            format!("no test that these options run has {:?} in its name; check SUITE and TEST", args.test).into()
-        );
+        return Err(format!("no selected test has {:?} in its name; check SUITE and TEST", args.test).into());
     }
     if let (None, "", Some(rule)) = (&args.suite, args.test.as_str(), modes::unused_rule(&names)) {
         return Err(format!("{rule:?} in chaos-tests/runner/src/modes.rs matches no test; update or remove it").into());

@@ -56,7 +56,7 @@ pub(crate) fn of(test: &str) -> Mode {
     RULES.iter().find(|(prefix, _)| test.starts_with(prefix)).map_or(Real, |(_, mode)| *mode)
 }
 
-/// Returns a rule that matches none of all the tests, as after a test was renamed.
+/// Returns a rule that matches no test, as after a test was renamed.
 pub(crate) fn unused_rule(tests: &[String]) -> Option<&'static str> {
     let mut prefixes = RULES.iter().map(|(prefix, _)| *prefix).filter(|prefix| !prefix.starts_with(OPTIONAL));
     prefixes.find(|prefix| !tests.iter().any(|test| test.starts_with(prefix)))

@@ -169,8 +169,10 @@ impl RunOptions {
             clients => format!(" --clients {}", clients.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")),
         };
         let secure = if self.secure { " --secure" } else { "" };
+        // The rate of the clients depends on the build.
+        let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}",
             self.seed,
             self.faults_for.as_secs()
         )

@@ -9,7 +9,8 @@ const POLL: Duration = Duration::from_millis(25);
 
 static ALONE: Mutex<()> = Mutex::const_new(());
 
-/// Lets only one test of this process run at a time, because each runs three nodes on few cores.
+/// Under `cargo test`, lets only one test run at a time, because each runs three nodes on few cores. `make test` gives each test its
+/// own process, and its runner decides how many run at once.
 pub async fn alone() -> MutexGuard<'static, ()> {
     ALONE.lock().await
 }
