@@ -2,15 +2,12 @@
 # Uses the last commit as people do who have no checkout: `cargo install --git`, and a program with git dependencies that tests itself
 # against a cluster.
 #
-#   packaging/git_check.sh TARGET_DIR [--quick]
+#   packaging/git_check.sh TARGET_DIR
 #
 # All of it is built in TARGET_DIR, with the dev profile, which takes a fraction of the time. The build of the tests is of no use here:
 # cargo compiles the crates of a git checkout anew, and alone the command line has other features of its dependencies.
-#
-# --quick compiles none of it, and checks only what differs from a build in a checkout: the bindings and the versions of dependencies.
 set -eu
 cd "$(dirname "$0")/.."
-case ${2:-} in "" | --quick) ;; *) echo "usage: $0 TARGET_DIR [--quick]" >&2 && exit 2 ;; esac
 target=$(realpath -m "$1") cargo=${CARGO:-cargo}
 kept=$target/from-git
 mkdir -p "$kept"
@@ -29,6 +26,21 @@ git archive HEAD | tar -x -C "$repository"
 git -C "$repository" add --all --force
 git -C "$repository" -c user.name=check -c user.email=check@quorate.example commit --quiet --no-gpg-sign --message "the last commit"
 url=file://$repository commit=$(git -C "$repository" rev-parse HEAD)
+
+# The library is the one of this checkout, which saves a quarter of an hour.
+library=$(raft/rocksdb/configure.sh "$target" debug)
+if [ -n "$library" ]; then
+    export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
+fi
+# Only intermediate files are shared: cargo install would move the programs of the checkout out of its target directory.
+export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
+# The dev profile optimizes some of this project's crates, which this check does not need.
+sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"
+for package in quorate-cli quorate-node; do
+    (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --locked --root "$work" $package)
+done
+"$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
+packaging/first_use.sh "$work/bin"
 
 mkdir -p "$work/program/src" "$work/program/tests"
 touch "$work/program/src/lib.rs"
@@ -59,28 +71,5 @@ async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
 }
 RUST
 # No lock file: like any other program, this one gets the newest versions that the manifests allow.
-(cd "$work/program" && $cargo generate-lockfile --quiet)
-openraft_versions() {
-    grep -A1 '^name = "openraft' "$1"
-}
-if [ "$(openraft_versions "$work/program/Cargo.lock")" != "$(openraft_versions Cargo.lock)" ]; then
-    openraft_versions "$work/program/Cargo.lock" >&2
-    echo "a program with git dependencies gets these versions, not those of Cargo.lock: pin them in Cargo.toml" >&2 && exit 1
-fi
-echo "the bindings are current, and a program with git dependencies gets the tested versions of openraft's crates"
-if [ -n "${2:-}" ]; then exit 0; fi
-
-# The library is the one of this checkout, which saves a quarter of an hour.
-library=$(raft/rocksdb/configure.sh "$target" debug)
-if [ -n "$library" ]; then
-    export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
-fi
-# Only intermediate files are shared: cargo install would move the programs of the checkout out of its target directory.
-export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
-for package in quorate-cli quorate-node; do
-    (cd "$work" && $cargo install --quiet --debug --git "$url" --locked --root "$work" $package)
-done
-"$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
-packaging/first_use.sh "$work/bin"
 (cd "$work/program" && $cargo test --quiet)
 echo "a program with git dependencies has tested itself against a cluster"

@@ -10,7 +10,9 @@ export LC_ALL=C
 if [ -n "${BUILD_TIMES_LOG:-}" ] && [ $# -gt 0 ]; then
     # Only RocksDB is compiled outside of cargo.
     TIMEFORMAT="%U %S ${CARGO_PKG_NAME:-RocksDB}"
-    { time "$@" 2>&3; } 3>&2 2>>"$BUILD_TIMES_LOG"
+    # A fixed descriptor could be one of cargo's job server.
+    exec {errors}>&2
+    { time "$@" 2>&"$errors"; } 2>>"$BUILD_TIMES_LOG"
     exit
 fi
 
