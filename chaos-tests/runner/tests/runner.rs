@@ -40,7 +40,7 @@ fn failures_are_counted_and_print_the_command_that_repeats_them() {
 
     check(runner, "--test case_passes", 0, &["1 passed, 0 failed, 0 skipped"]);
     check(runner, "--test case_", 1, &["1 passed, 2 failed, 1 skipped", "the reason", "exited before the test ended"]);
-    check(runner, "--test misspelled", 2, &["no test"]);
+    check(runner, "--test misspelled", 2, &["no selected test"]);
     check(runner, "--suite node/tests/misspelled", 2, &["is not a test suite"]);
     check(runner, "--seed 1", 2, &["modes.rs matches no test"]);
     if cfg!(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64")) {
