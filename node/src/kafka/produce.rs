@@ -108,7 +108,7 @@ pub(super) async fn begin(
                     let place = order.places.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
                     Ok(Begun { place, sequenced })
                 }
-                Err(refusal) => Err(noted(refusal, sequenced.as_ref())),
+                Err(refusal) => Err(noted(refusal, sequenced.as_ref(), None)),
             };
             partitions.push((index, begun));
         }
@@ -156,22 +156,25 @@ fn alone(batch: Bytes, request_size: usize) -> Bytes {
 }
 
 /// Appends a batch when it is its turn. A refusal is noted before the next batch has its turn, unless it comes from Raft's core. Then the
-/// core refuses the next ones, too, since they are for the same term.
+/// next ones are refused, too: they are for the same term, or the partition sees the gap.
 async fn append(checked: Checked, sequenced: Option<Sequenced>) -> Admission {
     let mut unsettled = None;
     let admitted = async {
         if let Some(sequenced) = &sequenced {
             let next = checked.next_sequence();
+            unsettled = Some(sequenced.bind(next.is_some(), || checked.current_term()));
             sequenced.check(|| next)?;
-            unsettled = sequenced.bind(next.is_some(), || checked.current_term());
         }
-        Ok::<_, Refusal>(checked.within(unsettled.as_ref().map(Unsettled::term)).append().await?)
+        Ok::<_, Refusal>(checked.within(unsettled.as_ref().and_then(Unsettled::term)).append().await?)
     };
-    let admitted = admitted.await.map_err(|refusal| noted(refusal, sequenced.as_ref()))?;
+    let admitted = admitted.await.map_err(|refusal| noted(refusal, sequenced.as_ref(), unsettled.as_ref()))?;
     Ok((admitted, unsettled))
 }
 
-fn noted(refusal: Refusal, sequenced: Option<&Sequenced>) -> Refusal {
+fn noted(mut refusal: Refusal, sequenced: Option<&Sequenced>, unsettled: Option<&Unsettled>) -> Refusal {
+    if let Some(unsettled) = unsettled {
+        refusal = unsettled.for_client(refusal);
+    }
     if let Some(sequenced) = sequenced {
         sequenced.note(&refusal);
     }
@@ -183,7 +186,8 @@ async fn finish(index: i32, begun: Result<Begun, Refusal>) -> ProduceResponsePar
         let Begun { place, sequenced } = begun?;
         let (admitted, unsettled) = place.taken().await?;
         // Its outcome may be unknown. Then it comes again, and is recognised if it is there.
-        let outcome = admitted.finish().await.map_err(|error| noted(error.into(), sequenced.as_ref()));
+        let outcome =
+            admitted.finish().await.map_err(|error| noted(error.into(), sequenced.as_ref(), unsettled.as_ref()));
         drop(unsettled);
         outcome
     };

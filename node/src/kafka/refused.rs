@@ -3,7 +3,8 @@
 //! A partition takes any sequence as the first one of a producer that it does not know. Clients send up to five batches without
 //! waiting for answers. So if the first one is refused, the second one would get ahead of it, and the first one could never be written.
 //!
-//! Not here: the sequences of producers that the partition knows. Its own state refuses those that come too early.
+//! If the partition knows the producer, it refuses the second one as out of order. The client must not see that error: librdkafka would
+//! start a new epoch in all partitions, and append once more the batches whose outcome it does not know.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -34,33 +35,50 @@ struct Position {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refused {
     first: Arc<Mutex<HashMap<Key, Position>>>,
-    /// For batches that were handed over and have no outcome yet: their term and their number.
-    unsettled: Arc<Mutex<HashMap<Key, (u64, usize)>>>,
+    unsettled: Arc<Mutex<HashMap<Key, InFlight>>>,
 }
 
-/// A batch whose outcome is not known, from the first one of a producer in a partition on. Drop it once a refusal is noted.
+/// The batches of a producer that were handed to a partition and have no outcome yet.
+#[derive(Debug, Default)]
+struct InFlight {
+    term: Option<u64>,
+    count: usize,
+}
+
+/// A batch whose outcome is not known. Drop it once a refusal is noted.
 ///
 /// The leader may lose the lead and win it again between two batches. The first one is then refused, and the second one must not be
-/// taken before that is noted. So all of them are for one term.
+/// taken before that is noted. So from the first batch of a producer in a partition on, all of them are for one term.
 #[derive(Debug)]
 pub(super) struct Unsettled {
     of: Refused,
     key: Key,
-    term: u64,
+    term: Option<u64>,
+    /// Whether an earlier batch had no outcome when it was the turn of this one.
+    follows_another: bool,
 }
 
 impl Unsettled {
-    /// The only term in which the batch may be appended.
-    pub(super) fn term(&self) -> u64 {
+    /// The only term in which the batch may be appended, if there is such a limit.
+    pub(super) fn term(&self) -> Option<u64> {
         self.term
+    }
+
+    /// Makes a gap in the sequences retriable if an earlier batch may have caused it. If there is a real gap, the client learns of it
+    /// once this batch is its oldest.
+    pub(super) fn for_client(&self, refusal: Refusal) -> Refusal {
+        if self.follows_another && refusal.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+            return Refusal { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..refusal };
+        }
+        refusal
     }
 }
 
 impl Drop for Unsettled {
     fn drop(&mut self) {
         if let Entry::Occupied(mut entry) = self.of.unsettled.lock().entry(self.key) {
-            entry.get_mut().1 -= 1;
-            if entry.get().1 == 0 {
+            entry.get_mut().count -= 1;
+            if entry.get().count == 0 {
                 entry.remove();
             }
         }
@@ -96,7 +114,8 @@ impl Refused {
 }
 
 impl Sequenced {
-    /// Refuses the batch if an earlier one was refused and has not come again. Call it when it is the turn of this batch.
+    /// Refuses the batch if an earlier one was refused and has not come again. Call it when it is the turn of this batch, after
+    /// [`bind`](Self::bind): then an earlier batch is either unsettled there or noted here.
     ///
     /// `next` is the sequence with which the partition goes on. The refused batch may have come to it by another node, which led the
     /// partition in between.
@@ -106,13 +125,17 @@ impl Sequenced {
             return Ok(());
         };
         let missing = distance(self.begin.sequence, first.sequence);
-        let is_written = || next().is_some_and(|next| distance(first.sequence, next) > 0);
         if first.epoch == self.begin.epoch && missing < 0 {
-            if is_written() {
+            let mut awaited = first.sequence;
+            if let Some(next) = next().filter(|next| distance(first.sequence, *next) > 0) {
                 refused.remove(&self.key);
-                return Ok(());
+                // Only the first refused batch is remembered. One between that and this one may have been refused, too.
+                if distance(next, self.begin.sequence) <= 0 {
+                    return Ok(());
+                }
+                awaited = next;
             }
-            let message = format!("the batch with sequence {} was refused and has to come first", first.sequence);
+            let message = format!("the batch with sequence {awaited} was refused and has to come first");
             return Err(Refusal::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         // A new epoch begins anew. Otherwise this is the refused batch, or an earlier one.
@@ -124,16 +147,12 @@ impl Sequenced {
 
     /// Binds the batch to the term of those before it, if they have no outcome yet, or to the current one, if the partition does not know
     /// the producer.
-    pub(super) fn bind(&self, is_known: bool, current: impl FnOnce() -> u64) -> Option<Unsettled> {
-        let term = match self.refused.unsettled.lock().entry(self.key) {
-            Entry::Occupied(mut entry) => {
-                entry.get_mut().1 += 1;
-                entry.get().0
-            }
-            Entry::Vacant(_) if is_known => return None,
-            Entry::Vacant(entry) => entry.insert((current(), 1)).0,
-        };
-        Some(Unsettled { of: self.refused.clone(), key: self.key, term })
+    pub(super) fn bind(&self, is_known: bool, current: impl FnOnce() -> u64) -> Unsettled {
+        let mut unsettled = self.refused.unsettled.lock();
+        let InFlight { term, count } = unsettled.entry(self.key).or_default();
+        *term = term.or_else(|| (!is_known).then(current));
+        *count += 1;
+        Unsettled { of: self.refused.clone(), key: self.key, term: *term, follows_another: *count > 1 }
     }
 
     /// Notes the outcome of the batch.
@@ -227,16 +246,42 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_waits_for_the_second_refused_one_if_only_the_first_was_written() {
+        let refused = Refused::default();
+        let [first, second, third] = [0, 5, 10].map(|sequence| batch(&refused, 0, sequence));
+        first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
+        second.note(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+        let refusal = third.check(|| Some(5)).unwrap_err();
+        assert_eq!(refusal.code, OVERLOADED);
+        third.note(&refusal);
+        assert_eq!(third.check(|| Some(5)), Ok(()), "if it comes again with the same gap, the partition decides");
+    }
+
+    #[test]
+    fn only_the_oldest_batch_in_flight_is_out_of_order() {
+        let (refused, gap) = (Refused::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let bound = |sequence| batch(&refused, 0, sequence).bind(true, || 1);
+        let (first, second) = (bound(5), bound(10));
+        assert_eq!(first.for_client(gap.into()).code, gap);
+        drop(first);
+        assert_eq!(second.for_client(gap.into()).code, OVERLOADED);
+        assert_eq!(second.for_client(ErrorCode::INVALID_PRODUCER_EPOCH.into()).code, ErrorCode::INVALID_PRODUCER_EPOCH);
+        drop(second);
+        assert_eq!(bound(10).for_client(gap.into()).code, gap);
+    }
+
+    #[test]
     fn batches_are_for_the_term_of_the_first_one_until_all_have_an_outcome() {
         let refused = Refused::default();
         let bound = |is_known, term| batch(&refused, 0, 0).bind(is_known, || term);
-        let term = |bound: &Option<Unsettled>| bound.as_ref().map(Unsettled::term);
+        let term = Unsettled::term;
         let [first, second, third] = [(false, 3), (false, 5), (true, 5)].map(|(is_known, term)| bound(is_known, term));
         assert_eq!([&first, &second, &third].map(term), [Some(3); 3], "the leader has lost the lead and won it again");
         drop((first, third));
         assert_eq!(term(&bound(false, 5)), Some(3));
         drop(second);
-        assert_eq!((term(&bound(true, 5)), term(&bound(false, 5))), (None, Some(5)));
+        assert_eq!(term(&bound(true, 5)), None);
+        assert_eq!(term(&bound(false, 5)), Some(5));
         assert!(refused.unsettled.lock().is_empty());
     }
 

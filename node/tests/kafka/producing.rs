@@ -179,6 +179,26 @@ async fn a_producer_that_is_not_known_any_more_goes_on_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_gap_behind_a_batch_without_an_outcome_is_retriable() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("gap", 1).await;
+    let producer_id = client.call(4, &InitProducerIdRequest::default()).await.producer_id;
+    let of = |base_sequence| {
+        produce("gap", [(0, batch(["a"], ProducerStamp { producer_id, producer_epoch: 0, base_sequence }))], -1)
+    };
+    assert_eq!(codes(&client.call(PRODUCE, &of(0)).await), [ErrorCode::NONE]);
+    server.disk.close_syncs();
+    let (first, second) = (client.send(PRODUCE, &of(1)).await, client.send(PRODUCE, &of(3)).await);
+    let answered = tokio::time::timeout(Duration::from_secs(2), client.stream.peek(&mut [0])).await;
+    assert!(answered.is_err(), "the first batch waits for the disk");
+    server.disk.open_gates();
+    assert_eq!(codes(&client.receive(&first).await), [ErrorCode::NONE]);
+    assert_eq!(codes(&client.receive(&second).await), [ErrorCode::NOT_ENOUGH_REPLICAS]);
+    assert_eq!(codes(&client.call(PRODUCE, &of(3)).await), [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER]);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn batches_come_again_until_all_nodes_are_upgraded() {
     let build = Build { levels: Levels { min: 1, max: 1 }, ..Build::default() };
     let server = Server::built(build, |_| {}).await;
