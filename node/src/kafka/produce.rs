@@ -161,11 +161,10 @@ async fn append(checked: Checked, sequenced: Option<Sequenced>) -> Admission {
     let mut unsettled = None;
     let admitted = async {
         if let Some(sequenced) = &sequenced {
-            let next = checked.next_sequence();
-            unsettled = Some(sequenced.bind(next.is_some(), || checked.current_term()));
-            sequenced.check(|| next)?;
+            unsettled = Some(sequenced.bind(|| checked.current_term()));
+            sequenced.check(|| checked.next_sequence())?;
         }
-        Ok::<_, Refusal>(checked.within(unsettled.as_ref().and_then(Unsettled::term)).append().await?)
+        Ok::<_, Refusal>(checked.within(unsettled.as_ref().map(Unsettled::term)).append().await?)
     };
     let admitted = admitted.await.map_err(|refusal| noted(refusal, sequenced.as_ref(), unsettled.as_ref()))?;
     Ok((admitted, unsettled))

@@ -7,6 +7,7 @@
 //! start a new epoch in all partitions, and append once more the batches whose outcome it does not know.
 
 use std::{
+    cmp::Ordering,
     collections::{HashMap, hash_map::Entry},
     hash::BuildHasher,
     sync::Arc,
@@ -31,41 +32,48 @@ struct Position {
     sequence: i32,
 }
 
+/// The earliest and the latest refused batch of a producer.
+#[derive(Clone, Copy, Debug)]
+struct Awaited {
+    first: Position,
+    last_sequence: i32,
+}
+
 /// The refused batches of one connection that have not come again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refused {
-    first: Arc<Mutex<HashMap<Key, Position>>>,
+    awaited: Arc<Mutex<HashMap<Key, Awaited>>>,
     unsettled: Arc<Mutex<HashMap<Key, InFlight>>>,
 }
 
 /// The batches of a producer that were handed to a partition and have no outcome yet.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct InFlight {
-    term: Option<u64>,
+    term: u64,
     count: usize,
 }
 
 /// A batch whose outcome is not known. Drop it once a refusal is noted.
 ///
 /// The leader may lose the lead and win it again between two batches. The first one is then refused, and the second one must not be
-/// taken before that is noted. So from the first batch of a producer in a partition on, all of them are for one term.
+/// taken before that is noted. So all unsettled batches of a producer in a partition are for one term.
 #[derive(Debug)]
 pub(super) struct Unsettled {
     of: Refused,
     key: Key,
-    term: Option<u64>,
-    /// Whether an earlier batch had no outcome when it was the turn of this one.
+    term: u64,
+    /// Whether an earlier batch was unsettled or refused when it was the turn of this one.
     follows_another: bool,
 }
 
 impl Unsettled {
-    /// The only term in which the batch may be appended, if there is such a limit.
-    pub(super) fn term(&self) -> Option<u64> {
+    /// The only term in which the batch may be appended.
+    pub(super) fn term(&self) -> u64 {
         self.term
     }
 
-    /// Makes a gap in the sequences retriable if an earlier batch may have caused it. If there is a real gap, the client learns of it
-    /// once this batch is its oldest.
+    /// Makes a gap in the sequences retriable if an earlier batch may have caused it. A real gap is reported when the batch comes
+    /// again and follows no other.
     pub(super) fn for_client(&self, refusal: Refusal) -> Refusal {
         if self.follows_another && refusal.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
             return Refusal { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..refusal };
@@ -98,7 +106,7 @@ pub(super) struct Sequenced {
 impl Refused {
     /// Follows a batch of this partition; `None` if it has no producer, and so no order.
     pub(super) fn follow(&self, topic: &str, topic_id: u128, index: i32, header: &BatchHeader) -> Option<Sequenced> {
-        let topic = self.first.lock().hasher().hash_one((topic, topic_id));
+        let topic = self.awaited.lock().hasher().hash_one((topic, topic_id));
         (header.producer_id >= 0).then(|| Sequenced {
             refused: self.clone(),
             key: (topic, index, header.producer_id),
@@ -109,7 +117,7 @@ impl Refused {
 
     /// Whether there is room to remember more. To end the connection is safe, too: nothing that was sent on it can come late.
     pub(super) fn check_room(&self) -> Result<(), Closing> {
-        if self.first.lock().len() > REFUSED_MAX { Err(Closing::Refusals(REFUSED_MAX)) } else { Ok(()) }
+        if self.awaited.lock().len() > REFUSED_MAX { Err(Closing::Refusals(REFUSED_MAX)) } else { Ok(()) }
     }
 }
 
@@ -120,16 +128,21 @@ impl Sequenced {
     /// `next` is the sequence with which the partition goes on. The refused batch may have come to it by another node, which led the
     /// partition in between.
     pub(super) fn check(&self, next: impl FnOnce() -> Option<i32>) -> Result<(), Refusal> {
-        let mut refused = self.refused.first.lock();
-        let Some(first) = refused.get(&self.key).copied().filter(|first| first.epoch <= self.begin.epoch) else {
+        let mut refused = self.refused.awaited.lock();
+        let Some(&Awaited { first, last_sequence }) = refused.get(&self.key) else { return Ok(()) };
+        if first.epoch > self.begin.epoch {
             return Ok(());
-        };
+        }
         let missing = distance(self.begin.sequence, first.sequence);
         if first.epoch == self.begin.epoch && missing < 0 {
             let mut awaited = first.sequence;
             if let Some(next) = next().filter(|next| distance(first.sequence, *next) > 0) {
                 refused.remove(&self.key);
-                // Only the first refused batch is remembered. One between that and this one may have been refused, too.
+                if distance(self.begin.sequence, last_sequence) > 0 {
+                    let first = Position { sequence: last_sequence, ..first };
+                    refused.insert(self.key, Awaited { first, last_sequence });
+                }
+                // A batch between the first one and this one may have been refused, too.
                 if distance(next, self.begin.sequence) <= 0 {
                     return Ok(());
                 }
@@ -145,14 +158,15 @@ impl Sequenced {
         Ok(())
     }
 
-    /// Binds the batch to the term of those before it, if they have no outcome yet, or to the current one, if the partition does not know
-    /// the producer.
-    pub(super) fn bind(&self, is_known: bool, current: impl FnOnce() -> u64) -> Unsettled {
+    /// Binds the batch to the term of those before it, if they have no outcome yet, or else to the current one.
+    pub(super) fn bind(&self, current: impl FnOnce() -> u64) -> Unsettled {
         let mut unsettled = self.refused.unsettled.lock();
-        let InFlight { term, count } = unsettled.entry(self.key).or_default();
-        *term = term.or_else(|| (!is_known).then(current));
+        let InFlight { term, count } =
+            unsettled.entry(self.key).or_insert_with(|| InFlight { term: current(), count: 0 });
         *count += 1;
-        Unsettled { of: self.refused.clone(), key: self.key, term: *term, follows_another: *count > 1 }
+        let is_earlier = |Awaited { first, .. }: &Awaited| distance(first.sequence, self.begin.sequence) > 0;
+        let follows_another = *count > 1 || self.refused.awaited.lock().get(&self.key).is_some_and(is_earlier);
+        Unsettled { of: self.refused.clone(), key: self.key, term: *term, follows_another }
     }
 
     /// Notes the outcome of the batch.
@@ -162,11 +176,16 @@ impl Sequenced {
         if !is_split && !comes_again(refusal.code) {
             return;
         }
-        let mut refused = self.refused.first.lock();
-        let first = refused.entry(self.key).or_insert(self.begin);
-        let is_earlier = first.epoch == self.begin.epoch && distance(self.begin.sequence, first.sequence) > 0;
-        if first.epoch < self.begin.epoch || is_earlier {
-            *first = self.begin;
+        let mut refused = self.refused.awaited.lock();
+        let only = Awaited { first: self.begin, last_sequence: self.begin.sequence };
+        let awaited = refused.entry(self.key).or_insert(only);
+        match self.begin.epoch.cmp(&awaited.first.epoch) {
+            Ordering::Greater => *awaited = only,
+            Ordering::Equal if distance(self.begin.sequence, awaited.first.sequence) > 0 => awaited.first = self.begin,
+            Ordering::Equal if distance(awaited.last_sequence, self.begin.sequence) > 0 => {
+                awaited.last_sequence = self.begin.sequence
+            }
+            _ => {}
         }
     }
 }
@@ -221,7 +240,7 @@ mod tests {
             assert!(second.check(|| None).is_err() && third.check(|| None).is_err());
             assert_eq!(first.check(|| None), Ok(()), "it comes again");
             assert_eq!((second.check(|| None), third.check(|| None)), (Ok(()), Ok(())));
-            assert!(refused.first.lock().is_empty());
+            assert!(refused.awaited.lock().is_empty());
         }
     }
 
@@ -242,7 +261,7 @@ mod tests {
             assert!(batch(&refused, 0, 10).check(|| unwritten).is_err(), "{unwritten:?}");
         }
         assert_eq!(batch(&refused, 0, 20).check(|| Some(20)), Ok(()));
-        assert!(refused.first.lock().is_empty());
+        assert!(refused.awaited.lock().is_empty());
     }
 
     #[test]
@@ -260,7 +279,7 @@ mod tests {
     #[test]
     fn only_the_oldest_batch_in_flight_is_out_of_order() {
         let (refused, gap) = (Refused::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
-        let bound = |sequence| batch(&refused, 0, sequence).bind(true, || 1);
+        let bound = |sequence| batch(&refused, 0, sequence).bind(|| 1);
         let (first, second) = (bound(5), bound(10));
         assert_eq!(first.for_client(gap.into()).code, gap);
         drop(first);
@@ -271,17 +290,33 @@ mod tests {
     }
 
     #[test]
+    fn a_later_refusal_is_remembered_when_an_earlier_refused_batch_turns_out_to_be_written() {
+        let refused = Refused::default();
+        let [first, second, third, fourth] = [0, 5, 10, 15].map(|sequence| batch(&refused, 0, sequence));
+        third.note(&OVERLOADED.into());
+        first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
+        // The first one is not committed, so it may still be lost.
+        let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+        assert_eq!(second.bind(|| 1).for_client(gap.into()).code, OVERLOADED);
+        assert_eq!(second.check(|| Some(5)), Ok(()));
+        assert!(fourth.check(|| Some(10)).is_err());
+        assert_eq!((third.check(|| Some(10)), fourth.check(|| Some(10))), (Ok(()), Ok(())));
+    }
+
+    #[test]
     fn batches_are_for_the_term_of_the_first_one_until_all_have_an_outcome() {
         let refused = Refused::default();
-        let bound = |is_known, term| batch(&refused, 0, 0).bind(is_known, || term);
-        let term = Unsettled::term;
-        let [first, second, third] = [(false, 3), (false, 5), (true, 5)].map(|(is_known, term)| bound(is_known, term));
-        assert_eq!([&first, &second, &third].map(term), [Some(3); 3], "the leader has lost the lead and won it again");
+        let bound = |term| batch(&refused, 0, 0).bind(|| term);
+        let [first, second, third] = [3, 5, 5].map(bound);
+        assert_eq!(
+            [&first, &second, &third].map(Unsettled::term),
+            [3; 3],
+            "the leader has lost the lead and won it again"
+        );
         drop((first, third));
-        assert_eq!(term(&bound(false, 5)), Some(3));
+        assert_eq!(bound(5).term(), 3);
         drop(second);
-        assert_eq!(term(&bound(true, 5)), None);
-        assert_eq!(term(&bound(false, 5)), Some(5));
+        assert_eq!(bound(5).term(), 5);
         assert!(refused.unsettled.lock().is_empty());
     }
 
@@ -292,6 +327,6 @@ mod tests {
         assert_eq!(batch(&refused, 0, 5).check(|| None), Ok(()));
         batch(&refused, 0, 5).note(&OVERLOADED.into());
         assert_eq!(batch(&refused, 1, 0).check(|| None), Ok(()));
-        assert!(refused.first.lock().is_empty());
+        assert!(refused.awaited.lock().is_empty());
     }
 }
