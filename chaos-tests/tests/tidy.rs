@@ -15,7 +15,7 @@ const FILE_LINES_MAX: usize = 500;
 const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
-const MAY_USE: [(&str, &[&str]); 23] = [
+const MAY_USE: [(&str, &[&str]); 26] = [
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
     ("base2histogram", &[]),
@@ -36,15 +36,46 @@ const MAY_USE: [(&str, &[&str]); 23] = [
             // For its HTTP interface, which is a client of the cluster.
             "quorate",
             "quorate-http",
+            "quorate-node-kafka",
+            "quorate-node-broker",
+            "quorate-node-cluster",
             "quorate-raft",
             "quorate-metadata",
             "quorate-log-engine",
+            "quorate-protocol",
+            "quorate-cluster-config",
+        ],
+    ),
+    (
+        "quorate-node-kafka",
+        &[
+            "quorate-node-broker",
+            "quorate-node-cluster",
             "quorate-coordinator",
             "quorate-kafka-protocol",
+            "quorate-metadata",
+            "quorate-log-engine",
             "quorate-protocol",
             "quorate-record",
             "quorate-cluster-config",
         ],
+    ),
+    (
+        "quorate-node-broker",
+        &[
+            "quorate-node-cluster",
+            "quorate-coordinator",
+            "quorate-raft",
+            "quorate-metadata",
+            "quorate-log-engine",
+            "quorate-protocol",
+            "quorate-record",
+            "quorate-cluster-config",
+        ],
+    ),
+    (
+        "quorate-node-cluster",
+        &["quorate-raft", "quorate-metadata", "quorate-log-engine", "quorate-protocol", "quorate-cluster-config"],
     ),
     ("quorate-coordinator", &["quorate-protocol", "quorate-cluster-config"]),
     ("quorate-kafka-protocol", &[]),
@@ -77,8 +108,18 @@ const CONFINED: [(&str, &[&str]); 7] = [
     ("rustls*", &["quorate-protocol"]),
     ("tokio-rustls", &["quorate-protocol"]),
     // Certificates are made by nodes. The protocol's tests need some.
-    ("rcgen", &["quorate-node", "quorate-protocol"]),
-    ("tarpc", &["quorate-protocol", "quorate", "quorate-node", "quorate-cli", "quorate-released-8424bcc"]),
+    ("rcgen", &["quorate-node-cluster", "quorate-protocol"]),
+    (
+        "tarpc",
+        &[
+            "quorate-protocol",
+            "quorate",
+            "quorate-node",
+            "quorate-node-cluster",
+            "quorate-cli",
+            "quorate-released-8424bcc",
+        ],
+    ),
 ];
 
 /// Packages that must not use async code.

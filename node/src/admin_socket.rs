@@ -9,10 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cluster::net::{Listener, Stream};
 use quorate_raft::BoxFuture;
 use tokio::net::{UnixListener, UnixSocket};
-
-use crate::net::{Listener, Stream};
 
 /// The longest path that the address of a socket holds, bytes.
 const PATH_BYTES_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
@@ -80,7 +79,10 @@ impl Drop for AdminSocket {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use tokio::{io::AsyncReadExt, io::AsyncWriteExt, net::UnixStream};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::UnixStream,
+    };
 
     use super::*;
 

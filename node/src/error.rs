@@ -3,9 +3,10 @@
 use std::{io, path::PathBuf};
 
 use quorate_cluster_config::Address;
+use quorate_node_cluster::{
+    FormError, certificates::CertificatesError, data_dir::DataDirError, node_key::NodeKeyError,
+};
 use quorate_raft::{KvError, ReplicaOpenError};
-
-use crate::{certificates::CertificatesError, cluster::FormError, data_dir::DataDirError, node_key::NodeKeyError};
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]

@@ -13,32 +13,38 @@
 //!   wait for too long;
 //! * `host.rs` is what the interface knows of this node, and `dialer.rs` connects it to all nodes in the name of whoever asks.
 
-mod arriving;
 mod caught_up;
 mod dialer;
 mod host;
-mod monitor;
-mod paced;
+mod metrics_auth;
 mod probes;
+mod request_body;
+mod revocable;
 mod web;
+mod write_timeout;
 
 use std::{convert::Infallible, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_metadata::Identity;
+use quorate_node_broker::{
+    Broker,
+    access::until_key_is_known,
+    caller::{Caller, Channel},
+};
+use quorate_node_cluster::{
+    budget::{Budget, Claim},
+    log_limit,
+    net::{Listener, Prefixed, Stream},
+};
 use quorate_protocol::tls::{ClientCertificate, is_tls};
 use tokio::{io::AsyncReadExt, time::timeout};
 
-use crate::{
-    access::{Ending, until_key_is_known},
-    clients::{Begun, Budget, Caller, Channel, Claim, Who},
-    cluster::Cluster,
-    logins::recognise,
-    net::{Listener, Stream},
-    strangers,
-};
-use probes::FIRST_BYTES;
-pub(crate) use web::{Web, WebGuard};
+use self::{probes::FIRST_BYTES, revocable::Ending};
+
+pub(crate) use web::Web;
+pub(crate) use web::WebGuard;
 
 /// Connections that have not said yet what they want. After a restart of the node, all followers come at once.
 const ENTERING_MAX: u64 = 1_024;
@@ -54,15 +60,15 @@ const BUFFER_BYTES: usize = 16 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers until the node stops.
-pub(crate) async fn serve(mut listener: Box<dyn Listener>, cluster: Arc<Cluster>, web: Arc<Web>) {
+pub(crate) async fn serve(mut listener: Box<dyn Listener>, broker: Arc<Broker>, web: Arc<Web>) {
     let (entrance, probes) = (Budget::new(ENTERING_MAX), Budget::new(PROBES_MAX));
     loop {
         match listener.accept().await {
             Ok((stream, from)) => {
                 let Some(entering) = entrance.of(from.into()).try_claim(1) else { continue };
-                let (cluster, web, probes) = (cluster.clone(), web.clone(), probes.clone());
+                let (broker, web, probes) = (broker.clone(), web.clone(), probes.clone());
                 tokio::spawn(async move {
-                    let Ok(Ok((first, stream, caller))) = timeout(HEADER_TIMEOUT, begin(&cluster, stream, from)).await
+                    let Ok(Ok((first, stream, caller))) = timeout(HEADER_TIMEOUT, begin(&broker, stream, from)).await
                     else {
                         return;
                     };
@@ -71,12 +77,12 @@ pub(crate) async fn serve(mut listener: Box<dyn Listener>, cluster: Arc<Cluster>
                     }
                     if let Some(place) = probes.of(from.into()).try_claim(1) {
                         drop(entering);
-                        probe(cluster, stream, caller, place).await;
+                        probe(broker, stream, caller, place).await;
                     }
                 });
             }
             Err(error) => {
-                strangers::CANNOT_ACCEPT.count(format_args!("HTTP port: {error}"));
+                log_limit::CANNOT_ACCEPT.count(format_args!("HTTP port: {error}"));
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -85,7 +91,7 @@ pub(crate) async fn serve(mut listener: Box<dyn Listener>, cluster: Arc<Cluster>
 
 /// Shakes hands if the client wants TLS, and reads how its first request begins.
 async fn begin(
-    cluster: &Cluster,
+    broker: &Broker,
     mut stream: Stream,
     from: SocketAddr,
 ) -> io::Result<([u8; FIRST_BYTES], Stream, Caller)> {
@@ -93,31 +99,31 @@ async fn begin(
     let mut first = [0; FIRST_BYTES];
     stream.read_exact(&mut first).await?;
     if is_tls(first[0]) {
-        let (secured, binding) = cluster.certificates().http_port.accept(Begun::new(first, stream)).await?;
+        let (secured, binding) = broker.cluster.certificates().http_port.accept(Prefixed::new(first, stream)).await?;
         caller.channel = Channel::Tls { binding };
         let shown = ClientCertificate::of(&secured);
         stream = Box::new(secured);
         if let Some(shown) = shown
-            && let Some(member) = cluster.member()
+            && let Some(member) = broker.cluster.member()
         {
-            caller.who = recognise(member, from.ip(), &shown);
+            caller.who = broker.logins.identify_certificate(member, from.ip(), &shown);
             // Beyond this connection only the name is known, which other certificates may have, too.
-            if matches!(caller.who, Who::Certified(_)) {
+            if matches!(caller.who, Identity::Certified(_)) {
                 let (member, key) = (member.clone(), shown.key());
                 stream = Box::new(Ending::new(stream, async move { until_key_is_known(&member, key).await }));
             }
         }
         stream.read_exact(&mut first).await?;
     }
-    Ok((first, Box::new(Begun::new(first, stream)), caller))
+    Ok((first, Box::new(Prefixed::new(first, stream)), caller))
 }
 
 /// Answers one request for `/livez`, `/readyz` or `/metrics`. Whatever the client wants next comes by another connection.
-async fn probe(cluster: Arc<Cluster>, stream: Stream, caller: Caller, _place: Claim) {
+async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _place: Claim) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (head, _) = request.into_parts();
-        let (cluster, caller) = (cluster.clone(), caller.clone());
-        async move { Ok::<_, Infallible>(monitor::answer(cluster, &caller, &head).await) }
+        let (broker, caller) = (broker.clone(), caller.clone());
+        async move { Ok::<_, Infallible>(metrics_auth::answer(broker, &caller, &head).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -3,14 +3,17 @@
 //! While a journal is in force, segments may lack what only the journal has. A build that knows no journal must not open them. The
 //! format of the keyed store keeps it away: see [`store_format`](crate::store_format).
 
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
 
 use quorate_cluster_config::LogConfig;
 use quorate_log_engine::{EngineOptions, JournalOptions, LogEngine, ScrubOptions, journal_is_needed, recover_journal};
-use quorate_protocol::Condition;
+use quorate_node_cluster::data_dir::DataDir;
 use quorate_raft::{KvStore, ReplicaRecord, log_directory};
 
-use crate::{cluster::Member, data_dir::DataDir, error::NodeError, seams::Seams, store_format};
+use crate::{error::NodeError, seams::Seams, store_format};
 
 /// The journal in this data directory. `metadata` is the record of the node's metadata replica, whose log each node has.
 pub(crate) fn options(seams: &Seams, data_dir: &DataDir, metadata: &ReplicaRecord) -> JournalOptions {
@@ -72,18 +75,3 @@ pub(crate) fn close(engine: &LogEngine, store: &Arc<dyn KvStore>) {
         tracing::warn!(error, "the journal of the logs could not be closed: the next start reads it");
     }
 }
-
-/// The condition of a member whose logs each sync their own file, although it has a journal.
-pub(crate) fn condition(member: &Member) -> Option<Condition> {
-    let stats = member.replicas.environment().engine.stats();
-    (stats.writers.journals_out_of_use > 0).then(|| Condition {
-        node: member.identity.node,
-        kind: "journal".to_owned(),
-        unhealthy: false,
-        message: "after a failed write or sync, its logs cannot share their syncs any more, so writes take longer; check its disk and restart it"
-            .to_owned(),
-    })
-}
-
-#[cfg(test)]
-mod tests;

@@ -16,7 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing::Subscriber;
 use tracing_subscriber::{EnvFilter, util::SubscriberInitExt};
 
-use args::{Args, Command};
+use self::args::{Args, Command};
 
 /// Many small batches are many small allocations, made by one thread and freed by another. With glibc's allocator a node grew and
 /// shrank its heaps once for every other batch.

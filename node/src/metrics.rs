@@ -1,16 +1,10 @@
 //! The metrics of the node for Prometheus. Gauges and counters are read when Prometheus asks.
 
-pub(crate) mod answers;
-mod labelled;
 mod quotas;
+pub(crate) mod requests;
+mod topics;
 
-use std::{
-    collections::BTreeSet,
-    sync::{
-        OnceLock,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
 use prometheus_client::{
     collector::Collector,
@@ -19,47 +13,22 @@ use prometheus_client::{
     registry::Registry,
 };
 use quorate_log_engine::{SYNC_TIME_BOUNDS_US, SyncTimes};
+use quorate_node_broker::{Broker, counters::COUNTERS};
+use quorate_node_cluster::{Member, monitor::exposure::open_address_of};
 use quorate_protocol::{ClusterInfo, Condition, NodeState};
 use quorate_raft::{Role, WallClock};
 
-use crate::{
-    access::open::open_address_of,
-    cluster::{Cluster, Member},
-};
-
-/// Counters that grow while the node works.
-#[derive(Debug, Default)]
-pub(crate) struct Counters {
-    /// Bytes of batches that clients handed in and that are on stable storage of a majority.
-    pub(crate) produced_bytes: AtomicU64,
-    /// The number of those batches.
-    pub(crate) produced_batches: AtomicU64,
-    /// Bytes of batches that were sent to clients.
-    pub(crate) fetched_bytes: AtomicU64,
-    /// How often a replica of this node stood for election because its leader was gone.
-    pub(crate) elections: AtomicU64,
-    /// Commits of offsets that coordinators of this node have saved.
-    pub(crate) group_commits: AtomicU64,
-    /// Members removed from consumer groups: silent, disconnected, or not giving partitions up.
-    pub(crate) group_members_lost: AtomicU64,
-}
-
-/// The counters of this process.
-pub(crate) fn counters() -> &'static Counters {
-    static COUNTERS: OnceLock<Counters> = OnceLock::new();
-    COUNTERS.get_or_init(Counters::default)
-}
-
 /// Renders all metrics in the OpenMetrics text format. Takes a few milliseconds with thousands of partitions, and waits for the
 /// coordinators of this node: only for threads that may wait.
-pub(crate) fn render(cluster: &Cluster) -> String {
+pub(crate) fn render(broker: &Broker) -> String {
+    let cluster = &broker.cluster;
     let mut registry = Registry::with_prefix("quorate");
     registry.register_collector(Box::new(BuildInfo { commit: cluster.commit() }));
-    registry.register_collector(Box::new(answers::Answers));
+    registry.register_collector(Box::new(requests::Answers));
     if let Some(member) = cluster.member() {
-        registry.register_collector(Box::new(Snapshot::take(member)));
-        registry.register_collector(Box::new(quotas::QuotaUse::take(member)));
-        registry.register_collector(Box::new(labelled::Labelled::take(member)));
+        registry.register_collector(Box::new(Snapshot::take(broker, member)));
+        registry.register_collector(Box::new(quotas::QuotaUse::take(broker, member)));
+        registry.register_collector(Box::new(topics::Labelled::take(broker, member)));
     }
     let mut text = String::new();
     match text::encode(&mut text, &registry) {
@@ -94,7 +63,7 @@ struct Snapshot {
 }
 
 impl Snapshot {
-    fn take(member: &Member) -> Self {
+    fn take(broker: &Broker, member: &Member) -> Self {
         let info: ClusterInfo = member.cluster_info(|_, _| true);
         let engine = member.replicas.environment().engine.stats();
         let us = info.nodes.iter().find(|node| node.id == member.identity.node);
@@ -105,8 +74,8 @@ impl Snapshot {
         let said = member.versioned_status(None).status;
         let log_bytes: u64 =
             said.iter().flat_map(|status| status.replicas.iter()).map(|replica| replica.log_bytes).sum();
-        let groups = member.coordinators.census(member);
-        let counters = counters();
+        let groups = broker.coordinators.counts(member);
+        let counters = &COUNTERS;
         let conditions = member.own_conditions();
         let unhealthy = conditions.iter().filter(|condition| condition.unhealthy).count();
         let mut taken = Self {
@@ -177,7 +146,7 @@ impl Snapshot {
                 ),
                 ("produced_batches", "Such batches", counters.produced_batches.load(Relaxed)),
                 ("fetched_bytes", "Bytes of batches sent to clients", counters.fetched_bytes.load(Relaxed)),
-                ("elections", "Times that a replica of this node stood for leader", counters.elections.load(Relaxed)),
+                ("elections", "Times that a replica of this node stood for leader", member.elections.load(Relaxed)),
                 (
                     "consumer_group_commits",
                     "Commits of offsets that this node has saved as coordinator",

@@ -4,6 +4,19 @@ use std::sync::Arc;
 
 use quorate_cluster_config::{Address, ClusterId, GroupId, NodeConfig};
 use quorate_log_engine::LogEngine;
+use quorate_node_broker::{Broker, audit, session::ClientListener};
+use quorate_node_cluster::{
+    Build, Cluster, PeerServer,
+    certificates::Certificates,
+    check_seeds,
+    data_dir::DataDir,
+    form,
+    identity::{Formation, Identity},
+    net::{Listener, Net},
+    node_key, open_files,
+    peers::{Dialer, Directory, Expulsion, Greeting, Keyring, NodeTransport},
+    read_secrets, start_all, transfer_all_leadership,
+};
 use quorate_raft::{
     BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, KvError, KvStore, MetadataReplica,
     PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords,
@@ -11,26 +24,19 @@ use quorate_raft::{
 use tokio::task::JoinSet;
 
 use crate::{
-    admin_socket, audit,
-    certificates::Certificates,
-    clients::{ClientListener, ClientServer},
-    cluster::{self, Cluster, Member},
-    data_dir::DataDir,
+    admin_socket,
+    client_services::BrokerServices,
     error::NodeError,
     http::{self, Web, WebGuard},
-    identity::{Formation, Identity},
-    journal,
-    net::Net,
-    node_key, open_files,
-    peers::{Dialer, Directory, Expulsion, Greeting, Keyring, NodeTransport, PeerServer},
-    seams::{Build, Seams},
+    journal, native,
+    seams::Seams,
     service_manager, store_format,
 };
 
 /// A running node.
 #[derive(Debug)]
 pub struct Node {
-    cluster: Arc<Cluster>,
+    broker: Arc<Broker>,
     tasks: JoinSet<()>,
     /// Serves HTTP, if anybody may ask.
     web: Option<WebGuard>,
@@ -39,11 +45,7 @@ pub struct Node {
     _data_dir: DataDir,
 }
 
-async fn listen(
-    net: &Arc<dyn Net>,
-    address: &Address,
-    flag: &'static str,
-) -> Result<Box<dyn crate::net::Listener>, NodeError> {
+async fn listen(net: &Arc<dyn Net>, address: &Address, flag: &'static str) -> Result<Box<dyn Listener>, NodeError> {
     net.listen(address).await.map_err(|source| NodeError::Listen { address: address.clone(), flag, source })
 }
 
@@ -84,21 +86,30 @@ impl Node {
             return Err(NodeError::IdentityLost { path: config.data_dir });
         }
         let net = dialer(&seams, &data_dir, &store).await?;
-        let cluster = Cluster::new(config.clone(), store.clone(), net.clone(), seams.build, identity, certificates);
-        cluster::read_secrets(&cluster)?;
+        let cluster = Cluster::new(
+            config.clone(),
+            store.clone(),
+            net.clone(),
+            seams.build,
+            identity,
+            certificates,
+            service_manager::status,
+        );
+        let broker = Broker::new(cluster.clone());
+        read_secrets(&cluster)?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(PeerServer { cluster: cluster.clone(), secured: None }.run(peer_listener));
+        tasks.spawn(PeerServer::run(cluster.clone(), Arc::new(BrokerServices(broker.clone())), peer_listener));
         for (by, listener) in client_listeners {
-            tasks.spawn(ClientServer::run(cluster.clone(), by, listener));
+            tasks.spawn(native::listener::run(broker.clone(), by, listener));
         }
         let mut web = None;
         if let Some(listener) = http_listener {
-            let WebGuard(interface) = web.insert(Web::prepare(&cluster));
-            tasks.spawn(http::serve(listener, cluster.clone(), interface.clone()));
+            let WebGuard(interface) = web.insert(Web::prepare(&broker));
+            tasks.spawn(http::serve(listener, broker.clone(), interface.clone()));
         }
         service_manager::ready();
-        cluster::form(&cluster).await?;
-        cluster::check_seeds(&cluster).await?;
+        form(&cluster).await?;
+        check_seeds(&cluster).await?;
         // `form` returns only with an identity.
         let Some(identity) = cluster.identity().cloned() else {
             return Err(NodeError::Store(KvError("the node has no identity".to_owned())));
@@ -112,22 +123,22 @@ impl Node {
         let environment =
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
         let metadata = MetadataReplica::open(&environment, &record).await?;
-        let member = Member::new(&cluster, identity, environment, transport, metadata);
-        cluster.set_member(member.clone());
-        cluster::start_all(&mut tasks, &cluster, &member);
+        let member = cluster.become_member(identity, environment, transport, metadata, broker.connections.slots());
+        start_all(&mut tasks, &cluster, &member);
+        broker.start(&mut tasks, &member);
         service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));
-        Ok(Self { cluster, tasks, web, store, engine, _data_dir: data_dir })
+        Ok(Self { broker, tasks, web, store, engine, _data_dir: data_dir })
     }
 
     /// The identity of this node.
     #[must_use]
     pub fn identity(&self) -> Option<&Identity> {
-        self.cluster.identity()
+        self.broker.cluster.identity()
     }
 
     /// Returns once this node cannot go on. The caller then stops it.
     pub async fn expelled(&self) -> Expulsion {
-        match self.cluster.member() {
+        match self.broker.cluster.member() {
             Some(member) => member.directory.expelled().await,
             None => std::future::pending().await,
         }
@@ -143,17 +154,17 @@ impl Node {
             web.say_farewell();
         }
         service_manager::stopping();
-        if let Some(member) = self.cluster.member() {
+        if let Some(member) = self.broker.cluster.member() {
             // Clients are still served meanwhile: they learn the new leaders.
-            cluster::hand_over_all(member).await;
-            audit::send_last(member).await;
+            transfer_all_leadership(member).await;
+            audit::write_last_events(member, &self.broker.audit).await;
         }
         if let Some(WebGuard(web)) = &self.web {
             web.until_empty().await;
         }
         self.tasks.shutdown().await;
-        let Some(member) = self.cluster.member().cloned() else { return };
-        member.coordinators.stop();
+        let Some(member) = self.broker.cluster.member().cloned() else { return };
+        self.broker.coordinators.stop();
         let groups = member.replicas.all_running();
         futures::future::join_all(groups.iter().map(|group| group.raft().shutdown())).await;
         member.metadata.raft().shutdown().await;
@@ -173,7 +184,7 @@ impl Node {
 /// What this node needs to reach the others: the network, and its key.
 async fn dialer(seams: &Seams, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> Result<Dialer, NodeError> {
     let (path, store) = (data_dir.node_key(), store.clone());
-    let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open(&path, &store)?, store)?);
+    let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open::<NodeError>(&path, &store)?, store)?);
     let keyring =
         tokio::task::spawn_blocking(open).await.unwrap_or_else(|error| Err(KvError(error.to_string()).into()));
     Ok(Dialer { net: seams.net.clone(), keyring: Arc::new(keyring?) })

@@ -9,15 +9,14 @@ use std::{
 use bytes::Bytes;
 use quorate_cluster_config::{ClusterId, LogConfig, NodeConfig, NodeId};
 use quorate_metadata::RecoverMetadata;
+use quorate_node_cluster::{data_dir::DataDir, identity::Identity};
 use quorate_raft::{
     BoxFuture, KvStore, Lane, MetadataRemains, PeerTransport, PeerUnreachable, ReplicaPhase, Route, Session,
     metadata_go_on_alone, metadata_remains,
 };
 
 use crate::{
-    data_dir::DataDir,
     error::NodeError,
-    identity::Identity,
     journal,
     node::{environment, metadata_record},
     seams::Seams,

@@ -7,13 +7,11 @@ use std::{
 };
 
 use quorate_log_engine::{RealVfs, Vfs};
-use quorate_metadata::{LEVELS, Levels};
-use quorate_raft::{KvError, KvStore, RocksStore, SystemClock, WallClock};
-
-use crate::{
+use quorate_node_cluster::{
+    Build,
     net::{Net, TcpNet},
-    peers::{PEER_VERSIONS, PeerVersions},
 };
+use quorate_raft::{KvError, KvStore, RocksStore, SystemClock, WallClock};
 
 /// Opens the keyed store in a directory.
 #[derive(Clone)]
@@ -56,24 +54,6 @@ pub struct Seams {
     pub build: Build,
     /// Bytes of a region of the journal that all logs share. Only tests change this: a small one is soon written again.
     pub journal_region_bytes: u64,
-}
-
-/// What a build is made from, and what it understands of what other builds send and have saved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Build {
-    /// The levels of the metadata.
-    pub levels: Levels,
-    /// The versions of the peer protocol.
-    pub peer_versions: PeerVersions,
-    /// The commit that the program was built from, where that is known.
-    pub commit: Option<&'static str>,
-}
-
-impl Default for Build {
-    /// This build.
-    fn default() -> Self {
-        Self { levels: LEVELS, peer_versions: PEER_VERSIONS, commit: None }
-    }
 }
 
 impl Default for Seams {

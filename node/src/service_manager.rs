@@ -1,6 +1,12 @@
 //! Tells systemd how far the node is, if that asks for it (`Type=notify`): `systemctl status` shows it.
 
-use std::{env, fmt::Display, os::unix::net::UnixDatagram, path::PathBuf, sync::OnceLock};
+use std::{
+    env,
+    fmt::{Arguments, Display},
+    os::unix::net::UnixDatagram,
+    path::PathBuf,
+    sync::OnceLock,
+};
 
 use quorate_cluster_config::visible;
 
@@ -20,7 +26,7 @@ pub(crate) fn ready() {
 }
 
 /// What the node does, in a line that may hold what others say.
-pub(crate) fn status(text: impl Display) {
+pub(crate) fn status(text: Arguments<'_>) {
     if SOCKET.get().is_some() {
         send(&status_line(text));
     }

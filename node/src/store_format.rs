@@ -65,6 +65,7 @@ fn write(store: &Arc<dyn KvStore>, format: u32) -> Result<(), KvError> {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use quorate_raft::RocksStore;
 
     use super::*;

@@ -48,8 +48,8 @@ pub use environment::{Elections, Environment, log_directory};
 pub use metadata::{MetadataError, MetadataReplica};
 pub use open::ReplicaOpenError;
 pub use partition::{
-    Append, AppendError, AppendTicket, Appended, EpochEnd, IdleProducer, KeyTable, KeyedBatch, LookupError, Outcome,
-    PartitionReplica, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
+    Append, AppendError, AppendKind, AppendTicket, Appended, EpochEnd, IdleProducer, KeyTable, KeyedBatch, LookupError,
+    Outcome, PartitionReplica, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
 };
 pub use repair::Mended;
 pub use replacement::{GroupMembers, Replacement, ReplacementStep, StepError, StepProgress};

@@ -42,6 +42,9 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/cookbook/tests/jobs ", Virtual),
     ("sdk/testing/", Virtual),
     // These set or test timeouts that are shorter than a late wake-up.
+    ("node/broker/src ", Punctual),
+    ("node/cluster/src ", Punctual),
+    ("node/kafka/src ", Punctual),
     ("node/src ", Punctual),
     ("raft/tests/groups ", Punctual),
     ("sdk/released/", Punctual),

@@ -5,11 +5,10 @@ use quorate_cluster_config::{
     limits::{DELIVERY_TIMEOUT_MAX, PRODUCERS_PER_PARTITION_MAX},
 };
 use quorate_metadata::MetadataRefusal;
+use quorate_node_cluster::{ExecuteError, InviteError};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::{AppendError, LookupError, Outcome, ProposeError};
 use quorate_record::BatchError;
-
-use crate::cluster::{ExecuteError, InviteError};
 
 pub(crate) fn not_ready() -> ApiError {
     ApiError::new(ErrorCode::NotReady, "the node is not part of a cluster yet; try again")
@@ -102,7 +101,7 @@ pub(crate) fn of_batch(error: &BatchError) -> ApiError {
     ApiError::new(code, format!("the record batch was refused: {error}"))
 }
 
-pub(crate) fn of_refusal(refusal: &MetadataRefusal) -> ApiError {
+pub fn of_refusal(refusal: &MetadataRefusal) -> ApiError {
     let code = match refusal {
         MetadataRefusal::TopicExists(_) => ErrorCode::TopicExists,
         MetadataRefusal::UnknownTopic(_) => ErrorCode::UnknownTopic,

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
 use quorate_metadata::MetadataState;
+use quorate_node_cluster::{Member, Slot};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::PartitionReplica;
 
-use super::held::Slot;
-use crate::{clients::errors::system_topic, cluster::Member};
+use crate::errors::system_topic;
 
 /// The replica of a partition that runs on this node.
 ///
@@ -41,7 +41,7 @@ fn find_in(state: &MetadataState, member: &Member, id: PartitionId) -> Result<Ar
     };
     let elsewhere = || {
         let message = format!("node {} has no replica of partition {}", member.identity.node, id.index);
-        ApiError::not_leader(message, member.board.leader(id).node)
+        ApiError::not_leader(message, member.peer_statuses.leader(id).node)
     };
     // A replica that a move brings here may lead before the metadata say that the move is done.
     let joining = state.move_of(id).and_then(|row| row.add);

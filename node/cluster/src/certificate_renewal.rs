@@ -7,12 +7,18 @@ use quorate_protocol::Condition;
 use quorate_raft::WallClock;
 use tokio::time::Instant;
 
-use super::{
-    Certificates, CertificatesError, Described,
-    authority::{make_authority, sign},
-    names::names,
+use crate::{
+    Member,
+    certificates::{
+        Certificates,
+        authority::{make_authority, sign},
+        describe::CertificateSummary,
+        files::CertificatesError,
+        names::names,
+    },
+    metadata::leader_ticks::LeaderTicks,
+    timer::every,
 };
-use crate::cluster::{LeaderTicks, Member, every};
 
 /// How often files are compared and certificates looked at.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -152,7 +158,7 @@ async fn keep_signed(member: &Arc<Member>) {
 }
 
 /// Whether a node renews a certificate that it has signed. Also if it is one of the future: then the clock was wrong.
-fn is_due(described: Option<&Described>, now_ms: i64) -> bool {
+fn is_due(described: Option<&CertificateSummary>, now_ms: i64) -> bool {
     described.is_none_or(|shown| now_ms < shown.from_ms || shown.days_left(now_ms) < RENEWED_WITH_DAYS_LEFT)
 }
 
@@ -167,7 +173,7 @@ mod tests {
         const DAY_MS: i64 = 86_400_000;
         let (from_ms, until_ms) = (1_000 * DAY_MS, 1_090 * DAY_MS);
         let fingerprint = Fingerprint::from_bytes([0; 32]);
-        let shown = Described { issuer: String::new(), names: Vec::new(), from_ms, until_ms, fingerprint };
+        let shown = CertificateSummary { issuer: String::new(), names: Vec::new(), from_ms, until_ms, fingerprint };
         let due = |day: i64| is_due(Some(&shown), day * DAY_MS);
         assert_eq!([999, 1_000, 1_030, 1_031, 1_091].map(due), [true, false, false, true, true]);
         assert!(is_due(None, 0));

@@ -1,54 +1,33 @@
-//! This node's part in the cluster, ordered by who may act where:
-//!
-//! * `entry/`: before the node serves: forming or joining a cluster;
-//! * `watch/`: what a node knows of itself and of the others; changes nothing;
-//! * `replicas/`: the replicas that this node holds;
-//! * `leadership/`: which replica leads a partition;
-//! * `planner/`: where replicas should be; only on the node that leads the metadata group.
-//!
-//! `tasks.rs` lists all background loops.
+//! The state of a node that exists from startup on, before it has formed or joined a cluster.
 
-mod entry;
-mod execute;
-mod leadership;
-mod member;
-mod planner;
-mod recovery;
-pub(crate) mod replicas;
-mod tasks;
-mod watch;
-
-use std::sync::{Arc, OnceLock};
+use std::{
+    fmt::Arguments,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicU64},
+    },
+};
 
 use quorate_cluster_config::{NodeConfig, ReplicaId};
-use quorate_metadata::{Levels, MetadataCommand, MetadataReply};
-use quorate_raft::{KvStore, RaftReplica, StepProgress};
-use std::time::Duration;
-use tokio::sync::{Mutex, Notify, Semaphore};
-
-use entry::secrets::EntrySecrets;
-pub(crate) use entry::{
-    accepting::SeedKeys,
-    forming::{check_seeds, form, read_secrets},
-    joining::{InviteError, invite},
+use quorate_metadata::Levels;
+use quorate_raft::{Environment, KvStore, MetadataReplica, RaftReplica};
+use tokio::{
+    sync::{Mutex, Notify, Semaphore},
+    time::Instant,
 };
-pub use entry::{forming::FormError, secret_file::SecretFileError};
-pub(crate) use execute::ExecuteError;
-pub(crate) use leadership::successors::hand_over_all;
-pub(crate) use member::Member;
-pub(crate) use planner::own_topics::{replication_factor as own_replication_factor, set_leaving};
-pub(crate) use recovery::{Outlook, outlook, recover};
-pub(crate) use replicas::held::{AnyReplica, Slot};
-pub(crate) use tasks::{LeaderTicks, every, last_tick, start_all};
 
 use crate::{
-    audit::Audit,
+    AnyReplica, Build, Member,
+    budget::Budget,
     certificates::Certificates,
-    clients::{Guests, RequestMemory, usage::Usage},
+    health::{
+        clocks::SharedClock, conditions::Noted, failure_detector::FailureDetector, peer_details::PeerDetails,
+        peer_status::PeerStatusTable,
+    },
     identity::Identity,
-    logins::Logins,
-    peers::{Asked, Dialer, Greeting, Hello, Keyring, PeerFailure, Purpose, StepRequest},
-    seams::Build,
+    peers::{Dialer, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::Asked},
+    registry::Replicas,
+    secrets::EntrySecrets,
 };
 
 /// A semaphore with one permit per byte.
@@ -59,41 +38,35 @@ fn permits(bytes: u64) -> Arc<Semaphore> {
 
 /// A node's state from its start on, also before it belongs to a cluster.
 #[derive(Debug)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     config: NodeConfig,
-    store: Arc<dyn KvStore>,
-    net: Dialer,
+    pub(crate) store: Arc<dyn KvStore>,
+    pub(crate) net: Dialer,
     build: Build,
     identity: OnceLock<Identity>,
     /// Held while this node takes on an identity: it takes one only.
-    accepting: Mutex<()>,
-    accepted: Notify,
+    pub(crate) accepting: Mutex<()>,
+    pub(crate) accepted: Notify,
     member: OnceLock<Arc<Member>>,
     /// Budgets for entries received and not yet on stable storage, in bytes: one for new entries, one for old entries that lagging
     /// replicas catch up on.
     replication_bytes: [Arc<Semaphore>; 2],
-    /// The connections of clients.
-    guests: Arc<Guests>,
-    /// Those of clients whom a node of the cluster has let in.
-    introduced: Arc<Guests>,
-    request_memory: RequestMemory,
-    /// What clients use of this node.
-    usage: Arc<Usage>,
-    logins: Logins,
-    certificates: Arc<Certificates>,
+    pub(crate) certificates: Arc<Certificates>,
     asked_for_keys: Asked,
-    secrets: EntrySecrets,
-    audit: Arc<Audit>,
+    pub(crate) secrets: EntrySecrets,
+    /// Reports what the node is waiting for while it forms or joins a cluster.
+    pub(crate) report_progress: fn(Arguments<'_>),
 }
 
 impl Cluster {
-    pub(crate) fn new(
+    pub fn new(
         config: NodeConfig,
         store: Arc<dyn KvStore>,
         net: Dialer,
         build: Build,
         identity: Option<Identity>,
         certificates: Certificates,
+        report_progress: fn(Arguments<'_>),
     ) -> Arc<Self> {
         let cell = OnceLock::new();
         if let Some(identity) = identity {
@@ -103,19 +76,14 @@ impl Cluster {
         let replication_bytes = [permits(half), permits(half)];
         Arc::new(Self {
             replication_bytes,
-            guests: Guests::new(config.limits.client_connections as usize),
-            introduced: Guests::new(config.limits.http_connections as usize),
-            request_memory: RequestMemory::default(),
-            usage: Arc::default(),
-            logins: Logins::default(),
             certificates: Arc::new(certificates),
             asked_for_keys: Asked::default(),
             secrets: EntrySecrets::default(),
-            audit: Arc::default(),
             config,
             store,
             net,
             build,
+            report_progress,
             identity: cell,
             accepting: Mutex::default(),
             accepted: Notify::new(),
@@ -139,11 +107,11 @@ impl Cluster {
     }
 
     /// The commit that this build was made from.
-    pub(crate) fn commit(&self) -> Option<&'static str> {
+    pub fn commit(&self) -> Option<&'static str> {
         self.build.commit
     }
 
-    pub(crate) fn config(&self) -> &NodeConfig {
+    pub fn config(&self) -> &NodeConfig {
         &self.config
     }
 
@@ -157,30 +125,8 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn guests(&self) -> &Arc<Guests> {
-        &self.guests
-    }
-
-    /// The connections of clients whom a node of the cluster has let in.
-    pub(crate) fn introduced(&self) -> &Arc<Guests> {
-        &self.introduced
-    }
-
-    /// The memory for the requests of clients.
-    pub(crate) fn request_memory(&self) -> &RequestMemory {
-        &self.request_memory
-    }
-
-    pub(crate) fn usage(&self) -> &Arc<Usage> {
-        &self.usage
-    }
-
-    pub(crate) fn logins(&self) -> &Logins {
-        &self.logins
-    }
-
     /// What this node shows to clients with TLS.
-    pub(crate) fn certificates(&self) -> &Arc<Certificates> {
+    pub fn certificates(&self) -> &Arc<Certificates> {
         &self.certificates
     }
 
@@ -194,22 +140,53 @@ impl Cluster {
         &self.asked_for_keys
     }
 
-    /// What clients of this node do.
-    pub(crate) fn audit(&self) -> &Arc<Audit> {
-        &self.audit
-    }
-
-    pub(crate) fn identity(&self) -> Option<&Identity> {
+    pub fn identity(&self) -> Option<&Identity> {
         self.identity.get()
     }
 
     /// This node as a running member of its cluster; `None` until it is one.
-    pub(crate) fn member(&self) -> Option<&Arc<Member>> {
+    pub fn member(&self) -> Option<&Arc<Member>> {
         self.member.get()
     }
 
-    pub(crate) fn set_member(&self, member: Arc<Member>) {
-        assert!(self.member.set(member).is_ok(), "a node joins its cluster once");
+    /// Makes this node a running member of its cluster. A node calls this once.
+    pub fn become_member(
+        &self,
+        identity: Identity,
+        mut environment: Environment,
+        transport: Arc<NodeTransport>,
+        metadata: MetadataReplica,
+        client_slots: Arc<Budget>,
+    ) -> Arc<Member> {
+        let config = self.config().clone();
+        let clock = Arc::new(SharedClock::new(environment.clock, &environment.store));
+        environment.clock = clock.clone();
+        let member = Arc::new(Member {
+            identity,
+            space: environment.space.clone(),
+            config,
+            replicas: Replicas::new(environment),
+            net: self.net.clone(),
+            directory: transport.directory.clone(),
+            rpc: transport.rpc.clone(),
+            transport,
+            metadata: Arc::new(metadata),
+            is_current: AtomicBool::new(false),
+            has_caught_up: AtomicBool::new(false),
+            peer_statuses: PeerStatusTable::default(),
+            peer_details: PeerDetails::new(),
+            clock,
+            detector: FailureDetector::default(),
+            noted: Noted::default(),
+            client_slots,
+            certificates: self.certificates.clone(),
+            elections: AtomicU64::new(0),
+            began: Instant::now(),
+            producer_ids: Mutex::new(0..0),
+            said: parking_lot::Mutex::default(),
+        });
+        assert!(self.member.set(member.clone()).is_ok(), "a node joins its cluster once");
+        member
     }
 
     /// A running replica on this node.
@@ -247,7 +224,7 @@ impl Cluster {
     }
 
     /// Saves an identity and takes it on. The caller holds `accepting`.
-    async fn become_durably(&self, identity: Identity) -> Result<(), PeerFailure> {
+    pub(crate) async fn become_durably(&self, identity: Identity) -> Result<(), PeerFailure> {
         let (store, saved) = (self.store.clone(), identity.clone());
         tokio::task::spawn_blocking(move || saved.save(&store))
             .await
@@ -256,23 +233,5 @@ impl Cluster {
         self.identity.get_or_init(|| identity);
         self.accepted.notify_waiters();
         Ok(())
-    }
-
-    pub(crate) async fn execute_here(
-        &self,
-        command: &MetadataCommand,
-        patience: Duration,
-    ) -> Result<(MetadataReply, u64), PeerFailure> {
-        let member = self.member().ok_or(PeerFailure::NotReady)?;
-        execute::here(member, command, patience).await
-    }
-
-    pub(crate) async fn metadata_end(&self) -> Result<u64, PeerFailure> {
-        entry::freshness::here(self.member().ok_or(PeerFailure::NotReady)?).await
-    }
-
-    pub(crate) async fn take_step(&self, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
-        let member = self.member().ok_or(PeerFailure::NotReady)?;
-        planner::mover::take_step(member, request).await
     }
 }

@@ -40,14 +40,6 @@ pub enum DataDirError {
     },
 }
 
-/// Syncs the names in a directory. Some read-only file systems refuse that, and have nothing to lose.
-pub(crate) fn sync_names(directory: &Path) -> io::Result<()> {
-    match RealVfs.sync_directory(directory) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::ReadOnlyFilesystem) => Ok(()),
-        other => other,
-    }
-}
-
 impl DataDir {
     /// Creates the directory if it is missing, and locks it.
     ///
@@ -112,9 +104,18 @@ impl DataDir {
     }
 }
 
+/// Syncs the names in a directory. Some read-only file systems refuse that, and have nothing to lose.
+pub(crate) fn sync_names(directory: &Path) -> io::Result<()> {
+    match RealVfs.sync_directory(directory) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::ReadOnlyFilesystem) => Ok(()),
+        other => other,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use super::*;
 
     #[test]

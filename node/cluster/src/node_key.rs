@@ -57,7 +57,7 @@ pub enum NodeKeyError {
 ///
 /// # Errors
 /// See [`NodeKeyError`]; also when the store fails.
-pub(crate) fn open(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, crate::NodeError> {
+pub fn open<E: From<NodeKeyError> + From<KvError>>(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, E> {
     let known = store.get(KNOWN)?;
     let failed = |source| NodeKeyError::Io { path: path.to_owned(), source };
     let text = match fs::read(path) {
@@ -121,6 +121,10 @@ mod tests {
     use quorate_raft::MemoryStore;
 
     use super::*;
+
+    fn open(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, Box<dyn std::error::Error>> {
+        super::open(path, store)
+    }
 
     fn store() -> Arc<dyn KvStore> {
         Arc::new(MemoryStore::default()).mount()

@@ -5,7 +5,7 @@ use quorate_log_engine::Shortage;
 use quorate_protocol::Condition;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// Files that a replica keeps open: the segment it writes, and for a while the next one.
 const FILES_A_REPLICA: u64 = 2;
@@ -38,7 +38,7 @@ fn limit() -> u64 {
 
 /// The most replicas that this node opens. A quarter of the files is left for everything else, so that an operator can still reach
 /// the node to fix that.
-pub(crate) fn replicas_max() -> usize {
+pub fn replicas_max() -> usize {
     usize::try_from(limit() / 4 * 3 / FILES_A_REPLICA).unwrap_or(usize::MAX)
 }
 

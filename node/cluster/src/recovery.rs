@@ -14,7 +14,7 @@ use quorate_metadata::{Assignment, MetadataCommand, RecoverPartition};
 use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::{
-    cluster::Member,
+    Member,
     peers::{Findings, Survey},
 };
 
@@ -23,7 +23,7 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is left of a partition, and whether it needs recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outlook {
+pub struct Outlook {
     /// The partition.
     pub partition: PartitionId,
     /// Whether it has a leader, or enough sound replicas to elect one: then it needs no recovery.
@@ -101,7 +101,7 @@ impl Member {
 ///
 /// # Errors
 /// In words, if a node does not answer in full, or a node that does not answer may still be up.
-pub(crate) async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<Outlook>, String> {
+pub async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<Outlook>, String> {
     outlook_of(member, topic, None).await
 }
 
@@ -121,7 +121,7 @@ async fn outlook_of(
         (0..).zip(&row.partitions).filter(|(index, _)| only.is_none_or(|only| only == *index)).map(known).collect();
     let partitions: Vec<PartitionId> = known.keys().copied().collect();
     let holders: BTreeSet<NodeId> = known.values().flatten().map(|placed| placed.node).collect();
-    let others = holders.into_iter().filter(|node| *node != member.identity.node && member.board.is_up(*node));
+    let others = holders.into_iter().filter(|node| *node != member.identity.node && member.peer_statuses.is_up(*node));
     let asked = others.map(|node| {
         let partitions = partitions.clone();
         async move {
@@ -168,7 +168,7 @@ fn silent(node: NodeId, error: &dyn std::fmt::Display) -> String {
 /// # Errors
 /// If the partition needs no recovery, or the replica is not as described. One that may be tried again if it is not clear yet which
 /// replicas there are.
-pub(crate) async fn recover(
+pub async fn recover(
     member: &Arc<Member>,
     partition: PartitionId,
     survivor: ReplicaId,
@@ -198,6 +198,7 @@ pub(crate) async fn recover(
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use quorate_raft::{LogTail, Members};
 
     use super::*;

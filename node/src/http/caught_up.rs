@@ -16,13 +16,12 @@ use std::{
 
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{Leaving, MetadataState};
-use quorate_protocol::ReplicaRole;
-use quorate_raft::GroupMembers;
-
-use crate::{
-    cluster::Member,
+use quorate_node_cluster::{
+    Member,
     peers::{NodeStatus, ReplicaStatus},
 };
+use quorate_protocol::ReplicaRole;
+use quorate_raft::GroupMembers;
 
 /// How long after its start a node waits for the leaders of its partitions. After a power cut the other nodes come back meanwhile.
 const LEADERS_WAIT: Duration = Duration::from_secs(120);
@@ -43,7 +42,7 @@ pub(super) fn missing(member: &Member) -> Option<String> {
         return Some("the voters of the metadata are still being changed".to_owned());
     }
     let own = member.replicas.statuses();
-    match lagging(&own, &member.board.up(), member.began.elapsed() < LEADERS_WAIT) {
+    match lagging(&own, &member.peer_statuses.up(), member.began.elapsed() < LEADERS_WAIT) {
         0 => {
             member.has_caught_up.store(true, Relaxed);
             None

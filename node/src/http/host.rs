@@ -5,19 +5,19 @@ use std::sync::Arc;
 use quorate::{Client, LoginName, PASSWORD};
 use quorate_http::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 use quorate_metadata::Identity;
+use quorate_node_broker::{
+    Broker,
+    auth::{login_mark, session_key},
+};
 use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
 
 use super::{dialer::Dialer, web::stopped};
-use crate::{
-    clients::Introduction,
-    cluster::Cluster,
-    logins::{login_mark, session_key},
-};
+use crate::native::forwarded::ForwardedClient;
 
 #[derive(Debug)]
 pub(super) struct NodeHost {
-    pub(super) cluster: Arc<Cluster>,
+    pub(super) broker: Arc<Broker>,
     /// The threads that serve clients.
     pub(super) main: Handle,
     pub(super) stopping: watch::Receiver<bool>,
@@ -31,13 +31,13 @@ impl Host for NodeHost {
         secret: &'a str,
     ) -> BoxFuture<'a, Result<LoginName, LoginRefused>> {
         Box::pin(async move {
-            let member = self.cluster.member().filter(|member| member.knows_users());
+            let member = self.broker.cluster.member().filter(|member| member.knows_users());
             let member = member.ok_or_else(|| {
                 LoginRefused::NotReady("the node is starting and cannot check a login yet".to_owned())
             })?;
             // As the mechanism PLAIN sends it, which is checked off the async threads.
             let message = format!("\0{name}\0{secret}");
-            let checked = self.cluster.logins().check_plain(member, visitor.from.ip(), message.as_bytes()).await;
+            let checked = self.broker.logins.check_plain(member, visitor.from.ip(), message.as_bytes()).await;
             checked.map(|user| user.login).map_err(|refused| match refused {
                 ScramError::TooManyTries(seconds) => LoginRefused::TooManyTries(seconds),
                 refused => LoginRefused::Wrong(refused.to_string()),
@@ -46,7 +46,7 @@ impl Host for NodeHost {
     }
 
     fn client(&self, login: Option<&LoginName>, visitor: &Visitor) -> Client {
-        let client = Introduction {
+        let client = ForwardedClient {
             who: match login {
                 None => Identity::Anonymous,
                 // A certificate that names a user has no name of its own, as a pinned one has.
@@ -60,26 +60,26 @@ impl Host for NodeHost {
             is_encrypted: visitor.is_encrypted,
             metadata_index: 0,
         };
-        let dialer = Dialer { cluster: self.cluster.clone(), main: self.main.clone(), client };
+        let dialer = Dialer { broker: self.broker.clone(), main: self.main.clone(), client };
         // It learns the other nodes from this one.
-        Client::dialed(vec![self.cluster.config().advertised().clone()], Arc::new(dialer))
+        Client::dialed(vec![self.broker.cluster.config().advertised().clone()], Arc::new(dialer))
     }
 
     fn session_key(&self, login: &LoginName) -> Option<[u8; 32]> {
-        session_key(self.cluster.member()?, login)
+        session_key(self.broker.cluster.member()?, login)
     }
 
     fn login_mark(&self, login: &LoginName) -> Option<[u8; 32]> {
-        login_mark(self.cluster.member()?, login)
+        login_mark(self.broker.cluster.member()?, login)
     }
 
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>> {
         Box::pin(async {
-            let member = self.cluster.member().ok_or("the node is not part of a cluster yet")?;
+            let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
             let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
             let (_, topics) = member.look_at_topics(&member.metadata.state(), |_| true);
             let (info, conditions) = (member.cluster_info(|_, _| true), member.conditions());
-            let machines = self.cluster.machines(member).into_iter().map(|(node, machine)| {
+            let machines = self.broker.cluster.machines(member).into_iter().map(|(node, machine)| {
                 (node, Machine { version: machine.version, disk_available_bytes: machine.disk_available_bytes })
             });
             Ok(Sight { info, topics, conditions, moves: tasks.moves, machines: machines.collect() })

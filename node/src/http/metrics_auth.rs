@@ -17,16 +17,17 @@ use hyper::{
     http::request::Parts,
 };
 use quorate_cluster_config::ClusterRight;
+use quorate_metadata::Identity;
+use quorate_node_broker::{
+    Broker,
+    access::{Access, Requirement},
+    caller::Caller,
+};
+use quorate_node_cluster::{Member, certificates::names};
 use quorate_protocol::{ApiError, scram::ScramError};
 
 use super::probes;
-use crate::{
-    access::{Access, Need},
-    certificates,
-    clients::{Caller, Who},
-    cluster::{Cluster, Member},
-    metrics::answers::answered_http,
-};
+use crate::metrics::requests::answered_http;
 
 /// Why somebody may not see the metrics.
 #[derive(Debug, thiserror::Error)]
@@ -52,10 +53,10 @@ impl From<ScramError> for Refused {
 }
 
 /// Answers a probe, unless it asks for the metrics too early or by the name of somebody else.
-pub(super) async fn answer(cluster: Arc<Cluster>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
+pub(super) async fn answer(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
     let is_free = matches!(request.uri.path(), "/livez" | "/readyz");
-    let admitted = if is_free { Ok(()) } else { admit(&cluster, caller, request).await };
-    let Err((status, why)) = admitted else { return probes::answer(cluster, caller, request).await };
+    let admitted = if is_free { Ok(()) } else { admit(&broker, caller, request).await };
+    let Err((status, why)) = admitted else { return probes::answer(broker, caller, request).await };
     answered_http(status.as_u16());
     let mut response = Response::new(Full::new(Bytes::from(format!("{why}\n"))));
     *response.status_mut() = status;
@@ -64,8 +65,8 @@ pub(super) async fn answer(cluster: Arc<Cluster>, caller: &Caller, request: &Par
 }
 
 /// Checks what [`check`] relies on: that the node knows its users, and that a client on the same machine is no page of others.
-async fn admit(cluster: &Cluster, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
-    let member = caller.member(cluster);
+async fn admit(broker: &Broker, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
+    let member = caller.member(&broker.cluster);
     if !caller.is_local() {
         // Until then, the metadata of a closed cluster may be those of an open one.
         let why = "the node is starting and does not know yet who may see the metrics; try again";
@@ -73,11 +74,11 @@ async fn admit(cluster: &Cluster, caller: &Caller, request: &Parts) -> Result<()
     }
     // Browsers always name a host.
     let Some(host) = request.headers.get(HOST) else { return Ok(()) };
-    let names = certificates::names(cluster.config());
+    let names = names(broker.cluster.config());
     let Err(unknown) = quorate_http::check_host(&names, host.to_str().unwrap_or_default()) else { return Ok(()) };
     // A page can make up a login, so only a right one counts.
     let has_right = match member {
-        Some(member) => check_right(cluster, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
+        Some(member) => check_right(broker, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
         None => false,
     };
     if has_right { Ok(()) } else { Err((StatusCode::FORBIDDEN, unknown)) }
@@ -85,41 +86,41 @@ async fn admit(cluster: &Cluster, caller: &Caller, request: &Parts) -> Result<()
 
 /// Checks whether a client may see the metrics, by its address or by what the header `Authorization` says.
 pub(super) async fn check(
-    cluster: &Cluster,
+    broker: &Broker,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
 ) -> Result<(), Refused> {
     // Before a node is a member of a cluster, it has no metrics.
-    let Some(member) = cluster.member().filter(|_| !caller.is_local()) else { return Ok(()) };
-    check_right(cluster, member, caller, authorization).await
+    let Some(member) = broker.cluster.member().filter(|_| !caller.is_local()) else { return Ok(()) };
+    check_right(broker, member, caller, authorization).await
 }
 
 /// Checks whether a client may see the metrics wherever it is.
 async fn check_right(
-    cluster: &Cluster,
+    broker: &Broker,
     member: &Member,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
 ) -> Result<(), Refused> {
     let from = caller.from.ip().to_canonical();
-    let may_look = |who: &Who| -> Result<(), ApiError> {
+    let may_look = |who: &Identity| -> Result<(), ApiError> {
         let access = Access::default();
         access.follow(who);
-        access.check(&member.metadata.state(), Need::Cluster(ClusterRight::Monitor))
+        access.check(&member.metadata.state(), Requirement::Cluster(ClusterRight::Monitor))
     };
-    let Err(needs_login) = may_look(&Who::Anonymous) else { return Ok(()) };
+    let Err(needs_login) = may_look(&Identity::Anonymous) else { return Ok(()) };
     if !caller.may_log_in() {
         let message = "the metrics need a login, and everybody on the way could read it: ask by https://";
         return Err(Refused::Forbidden(message.to_owned()));
     }
     let Some((name, secret)) = authorization.and_then(quorate_http::credentials) else {
         return match &caller.who {
-            Who::Anonymous => Err(Refused::NoLogin(needs_login.message)),
+            Identity::Anonymous => Err(Refused::NoLogin(needs_login.message)),
             by_certificate => may_look(by_certificate).map_err(|refused| Refused::Forbidden(refused.message)),
         };
     };
     // As the mechanism PLAIN sends it, which is checked off the async threads.
     let login = format!("\0{name}\0{secret}");
-    let user = cluster.logins().check_plain(member, from, login.as_bytes()).await?;
-    may_look(&Who::User(user.login)).map_err(|refused| Refused::Forbidden(refused.message))
+    let user = broker.logins.check_plain(member, from, login.as_bytes()).await?;
+    may_look(&Identity::User(user.login)).map_err(|refused| Refused::Forbidden(refused.message))
 }

@@ -18,16 +18,13 @@ use hyper::{
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE},
     http::request::Parts,
 };
+use quorate_node_broker::{Broker, caller::Caller};
 
 use super::{
     caught_up,
-    monitor::{self, Refused},
+    metrics_auth::{self, Refused},
 };
-use crate::{
-    clients::Caller,
-    cluster::Cluster,
-    metrics::{self, answers::answered_http},
-};
+use crate::metrics::{self, requests::answered_http};
 
 /// The bytes of a request that tell whether it is a probe. No request is shorter.
 pub(super) const FIRST_BYTES: usize = b"HEAD /metrics ".len();
@@ -50,32 +47,32 @@ pub(super) fn has(path: &str) -> bool {
     PATHS.contains(&path)
 }
 
-pub(super) async fn answer(cluster: Arc<Cluster>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
-    let response = choose(cluster, caller, request).await;
+pub(super) async fn answer(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
+    let response = choose(broker, caller, request).await;
     answered_http(response.status().as_u16());
     response
 }
 
-async fn choose(cluster: Arc<Cluster>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
+async fn choose(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
     if request.method != Method::HEAD && request.method != Method::GET {
         return response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is answered here\n".to_owned());
     }
     match request.uri.path() {
         "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
-        "/readyz" => match not_ready(&cluster, request.uri.query()) {
+        "/readyz" => match not_ready(&broker, request.uri.query()) {
             None => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
             Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
         },
-        _ => match monitor::check(&cluster, caller, request.headers.get(AUTHORIZATION)).await {
-            Ok(()) => measured(cluster).await,
+        _ => match metrics_auth::check(&broker, caller, request.headers.get(AUTHORIZATION)).await {
+            Ok(()) => measured(broker).await,
             Err(refused) => refusal(&refused),
         },
     }
 }
 
-async fn measured(cluster: Arc<Cluster>) -> Response<Full<Bytes>> {
+async fn measured(broker: Arc<Broker>) -> Response<Full<Bytes>> {
     // With many partitions this takes a while, so it runs on a blocking thread.
-    match tokio::task::spawn_blocking(move || metrics::render(&cluster)).await {
+    match tokio::task::spawn_blocking(move || metrics::render(&broker)).await {
         Ok(text) => response(StatusCode::OK, OPEN_METRICS, text),
         Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
     }
@@ -108,8 +105,8 @@ fn with_header(mut response: Response<Full<Bytes>>, (name, value): (HeaderName, 
 }
 
 /// Why clients should not use this node yet, or no longer.
-fn not_ready(cluster: &Cluster, query: Option<&str>) -> Option<String> {
-    let Some(member) = cluster.member() else { return Some("the node is not part of a cluster yet".to_owned()) };
+fn not_ready(broker: &Broker, query: Option<&str>) -> Option<String> {
+    let Some(member) = broker.cluster.member() else { return Some("the node is not part of a cluster yet".to_owned()) };
     if member.metadata.state().node(member.identity.node).is_none() {
         return Some("the node has not received the metadata of its cluster yet".to_owned());
     }

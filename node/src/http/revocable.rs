@@ -7,9 +7,8 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use quorate_node_cluster::net::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use crate::net::Stream;
 
 /// Fails all reads and writes once a future has completed. For connections that no one task serves to their end: a WebSocket goes on with
 /// the same stream when its connection has left the HTTP server.

@@ -8,6 +8,18 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use quorate_cluster_config::LoginName;
 use quorate_http::{Settings, Visitor, Watch};
+use quorate_metadata::Identity;
+use quorate_node_broker::{
+    Broker,
+    auth::login_mark,
+    caller::{Caller, Channel},
+};
+use quorate_node_cluster::{
+    budget::{Budget, Claim},
+    certificates::names,
+    log_limit,
+    net::Stream,
+};
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     sync::{OnceCell, watch},
@@ -15,16 +27,8 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use super::{arriving::Arriving, host::NodeHost, monitor, paced::Paced, probes};
-use crate::{
-    certificates,
-    clients::{Budget, Caller, Channel, Claim, Who},
-    cluster::Cluster,
-    logins::login_mark,
-    metrics::answers::answered_http,
-    net::Stream,
-    strangers,
-};
+use super::{host::NodeHost, metrics_auth, probes, request_body::Arriving, write_timeout::Paced};
+use crate::metrics::requests::answered_http;
 
 const THREADS: usize = 2;
 /// How long a connection may be idle, and how long the header of a request may take.
@@ -43,7 +47,7 @@ pub(crate) struct WebGuard(pub(crate) Arc<Web>);
 
 #[derive(Debug)]
 pub(crate) struct Web {
-    cluster: Arc<Cluster>,
+    broker: Arc<Broker>,
     /// The threads of the node.
     main: Handle,
     /// What the console wants to know of the time before somebody opens it.
@@ -92,12 +96,12 @@ impl Drop for WebGuard {
 
 impl Web {
     /// Called on the threads of the node.
-    pub(crate) fn prepare(cluster: &Arc<Cluster>) -> WebGuard {
+    pub(crate) fn prepare(broker: &Arc<Broker>) -> WebGuard {
         let (main, (stopping, is_stopping)) = (Handle::current(), watch::channel(false));
-        let host = NodeHost { cluster: cluster.clone(), main: main.clone(), stopping: is_stopping };
-        let places = cluster.config().limits.http_connections;
+        let host = NodeHost { broker: broker.clone(), main: main.clone(), stopping: is_stopping };
+        let places = broker.cluster.config().limits.http_connections;
         WebGuard(Arc::new(Self {
-            cluster: cluster.clone(),
+            broker: broker.clone(),
             main,
             watch: Watch::new(Arc::new(host)),
             server: OnceCell::new(),
@@ -110,9 +114,9 @@ impl Web {
     async fn start(&self) -> io::Result<Server> {
         let runtime =
             Builder::new_multi_thread().worker_threads(THREADS).thread_name("quorate-http").enable_all().build()?;
-        let config = self.cluster.config();
+        let config = self.broker.cluster.config();
         let settings = Settings {
-            hosts: certificates::names(config),
+            hosts: names(config),
             cors_origins: config.http.cors_origins.iter().map(ToString::to_string).collect(),
             bytes_in_flight: usize::try_from(config.limits.http_bytes_in_flight).unwrap_or(usize::MAX),
         };
@@ -142,7 +146,7 @@ impl Web {
     pub(super) async fn receive(self: Arc<Self>, stream: Stream, caller: Caller, entrance: Claim) {
         let threads = match self.server.get_or_try_init(|| self.start()).await {
             Ok(server) => server.handle.clone(),
-            Err(error) => return strangers::CANNOT_ACCEPT.count(format_args!("no threads for HTTP: {error}")),
+            Err(error) => return log_limit::CANNOT_ACCEPT.count(format_args!("no threads for HTTP: {error}")),
         };
         match timeout(PLACE_WAIT_MAX, self.places.of(caller.from.into()).claim(1)).await {
             Ok(place) => drop(threads.spawn(self.serve(stream, caller, place, false))),
@@ -162,7 +166,7 @@ impl Web {
                 }
                 // The certificate may be revoked by now, and another one may have its name.
                 if web.mark(&caller.who) != shown {
-                    caller.who = Who::Anonymous;
+                    caller.who = Identity::Anonymous;
                 }
                 Ok(web.answer(caller, request).await)
             }
@@ -186,18 +190,18 @@ impl Web {
     }
 
     /// Tells whom a certificate stands for from a later login of the same name.
-    fn mark(&self, who: &Who) -> Option<[u8; 32]> {
+    fn mark(&self, who: &Identity) -> Option<[u8; 32]> {
         match who {
-            Who::User(login) => login_mark(self.cluster.member()?, login),
-            Who::Certified(_) | Who::Anonymous | Who::Owner => None,
+            Identity::User(login) => login_mark(self.broker.cluster.member()?, login),
+            Identity::Certified(_) | Identity::Anonymous | Identity::Owner => None,
         }
     }
 
     async fn answer(&self, caller: Caller, request: Request<Incoming>) -> Response<Body> {
         if probes::has(request.uri().path()) {
             // A browser asks for everything by the same connection.
-            let (cluster, (head, _)) = (self.cluster.clone(), request.into_parts());
-            let answered = self.main.spawn(async move { monitor::answer(cluster, &caller, &head).await });
+            let (broker, (head, _)) = (self.broker.clone(), request.into_parts());
+            let answered = self.main.spawn(async move { metrics_auth::answer(broker, &caller, &head).await });
             return answered
                 .await
                 .map_or_else(|_| status(StatusCode::SERVICE_UNAVAILABLE), |answer| answer.map(Body::new));
@@ -205,9 +209,9 @@ impl Web {
         let mut request = request.map(|body| Body::new(Arriving::new(body)));
         let is_encrypted = caller.channel != Channel::Plain;
         let certified = match caller.who {
-            Who::User(login) => Some(login),
-            Who::Certified(user) => Some(LoginName::of_password(user)),
-            Who::Anonymous | Who::Owner => None,
+            Identity::User(login) => Some(login),
+            Identity::Certified(user) => Some(LoginName::of_password(user)),
+            Identity::Anonymous | Identity::Owner => None,
         };
         request.extensions_mut().insert(Visitor { from: caller.from, is_encrypted, certified });
         let Some(server) = self.server.get() else { return status(StatusCode::SERVICE_UNAVAILABLE) };

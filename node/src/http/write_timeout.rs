@@ -6,10 +6,9 @@ use std::{
     task::{Context, Poll, ready},
 };
 
+use quorate_node_cluster::{budget::Claim, net::Stream};
 use quorate_protocol::{Pace, Timer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use crate::{clients::Claim, net::Stream};
 
 /// What waits for a slow client holds memory that others need. So it must take its answers at the pace of all clients
 /// ([`Pace::of_clients`]). While nothing is to be sent, it may be silent for ever.
@@ -93,13 +92,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Paced<S> {
 mod tests {
     use std::time::Duration;
 
+    use quorate_node_cluster::budget::Budget;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         time::sleep,
     };
 
     use super::*;
-    use crate::clients::Budget;
 
     const PATIENCE: Duration = Duration::from_millis(50);
 

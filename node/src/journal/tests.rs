@@ -1,4 +1,5 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
+
 use std::{path::PathBuf, sync::mpsc};
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use quorate_raft::{MemoryStore, ReplicaPhase};
 use super::*;
 
 /// The disk, the keyed store and the data directory of a node. Only the path of the directory is used.
-struct Place {
+struct Fixture {
     disk: Disk,
     store: Arc<MemoryStore>,
     data_dir: DataDir,
@@ -40,7 +41,7 @@ const REPLICA: ReplicaId = ReplicaId(3);
 
 type Started = (Arc<LogEngine>, Arc<dyn KvStore>, Arc<dyn Vfs>);
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(directory.path()).unwrap();
@@ -126,7 +127,7 @@ impl Process {
 
 #[test]
 fn a_build_without_journals_takes_the_data_of_a_stopped_node_and_not_of_a_killed_one() {
-    let place = Place::killed();
+    let place = Fixture::killed();
     assert!(!place.is_for_all_builds(), "it would open a log without its end");
     let process = place.open(true, true);
     assert_eq!(process.log.next_index(), 1);
@@ -137,7 +138,7 @@ fn a_build_without_journals_takes_the_data_of_a_stopped_node_and_not_of_a_killed
 #[test]
 fn a_killed_node_that_goes_on_without_a_journal_has_what_only_the_journal_had() {
     for is_known in [true, false] {
-        let place = Place::killed();
+        let place = Fixture::killed();
         if !is_known {
             // A damaged flush takes the store back to what came before.
             store_format::set_journal(&place.store.mount(), false).unwrap();
@@ -153,7 +154,7 @@ fn a_killed_node_that_goes_on_without_a_journal_has_what_only_the_journal_had() 
 
 #[test]
 fn a_start_without_the_disk_of_the_logs_changes_nothing() {
-    let mut place = Place::killed();
+    let mut place = Fixture::killed();
     let contents = place.disk.contents();
     let (logs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(path, _)| path.starts_with(place.log()));
     place.disk = Disk::of(&others);
@@ -167,7 +168,7 @@ fn a_start_without_the_disk_of_the_logs_changes_nothing() {
 
 #[test]
 fn builds_without_journals_are_kept_away_while_a_log_lacks_its_last_entries() {
-    let place = Place::killed();
+    let place = Fixture::killed();
     place.disk.inject(Filter::on(OperationKind::Write).suffix("0.log"), Fault::Broken);
     for journal in [true, false] {
         let (engine, store, _) = place.start(journal).unwrap();

@@ -8,16 +8,16 @@ use prometheus_client::{
     metrics::MetricType,
 };
 use quorate_cluster_config::Name;
-
-use crate::{clients::usage::Totals, cluster::Member};
+use quorate_node_broker::{Broker, quotas::Totals};
+use quorate_node_cluster::Member;
 
 /// What each of these users has used.
 #[derive(Debug)]
 pub(super) struct QuotaUse(Vec<(Name, Totals)>);
 
 impl QuotaUse {
-    pub(super) fn take(member: &Member) -> Self {
-        Self(member.usage.totals(&member.metadata.state()))
+    pub(super) fn take(broker: &Broker, member: &Member) -> Self {
+        Self(broker.usage.totals(&member.metadata.state()))
     }
 
     /// Encodes a counter of each user.

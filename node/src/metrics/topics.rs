@@ -9,14 +9,10 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_node_broker::{Broker, coordinators::Committed};
+use quorate_node_cluster::{Member, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 use tokio::runtime::Handle;
-
-use crate::{
-    cluster::Member,
-    coordinators::{self, Committed},
-    peers::ReplicaStatus,
-};
 
 /// With the metrics of the node itself, a node has at most 10,000.
 const SERIES_MAX: usize = 9_500;
@@ -41,16 +37,16 @@ pub(super) struct Labelled {
 
 impl Labelled {
     /// Waits for the coordinators, so it must not run on a thread of the runtime.
-    pub(super) fn take(member: &Arc<Member>) -> Self {
+    pub(super) fn take(broker: &Broker, member: &Arc<Member>) -> Self {
         let state = member.metadata.state();
         let own = member.replicas.statuses();
         let mut ends: BTreeMap<PartitionId, u64> = BTreeMap::new();
-        let others = member.board.up();
+        let others = member.peer_statuses.up();
         for replica in own.iter().chain(others.iter().flat_map(|status| status.replicas.iter())) {
             let end = ends.entry(replica.partition).or_default();
             *end = replica.high_watermark.max(*end);
         }
-        let offsets = coordinators::committed(member, SERIES_MAX);
+        let offsets = broker.coordinators.committed(member, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_WITHIN, offsets).await });
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
         Self::of(name, held(&own), &offsets.unwrap_or_default(), &ends)

@@ -1,13 +1,20 @@
 //! Clients whom a node of the cluster has let in: people and programs that speak HTTP to it.
 //!
 //! That node asks in their names, by a connection for each of them: in memory for its own partitions, and by the peer port for those of
-//! other nodes. The connection begins with an [`Introduction`], and then speaks the protocol of the client port. So rights, quotas, the
+//! other nodes. The connection begins with an [`ForwardedClient`], and then speaks the protocol of the client port. So rights, quotas, the
 //! audit and the end of a login are those of all clients. Nodes believe each other who the client is, as they do with commands.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use quorate_cluster_config::limits::METADATA_WAIT_MAX;
 use quorate_metadata::Identity;
+use quorate_node_broker::{
+    Broker,
+    auth::login_mark,
+    caller::{Caller, Channel},
+    session::{ClientListener, ClientSession},
+};
+use quorate_node_cluster::{Member, log_limit, net::Stream};
 use quorate_protocol::{HandshakeError, Verdict, answer_hello, hear_hello};
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -15,20 +22,14 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Caller, Channel, ClientListener, ClientServer};
-use crate::{
-    cluster::{Cluster, Member},
-    logins::login_mark,
-    net::Stream,
-    strangers,
-};
+use super::{listener, log};
 
 /// How long an introduction may take to arrive.
 const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 
 /// Who a client is. On the wire it is encoded with bincode, after its size as u16, big-endian.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Introduction {
+pub(crate) struct ForwardedClient {
     pub(crate) who: Identity,
     /// The [`login_mark`] when the login was checked: there may be another one of the same name by now.
     pub(crate) key: Option<[u8; 32]>,
@@ -40,7 +41,7 @@ pub(crate) struct Introduction {
     pub(crate) metadata_index: u64,
 }
 
-impl Introduction {
+impl ForwardedClient {
     pub(crate) async fn send(&self, stream: &mut Stream) -> io::Result<()> {
         let message = bincode::serialize(self).map_err(io::Error::other)?;
         let size = u16::try_from(message.len()).map_err(io::Error::other)?;
@@ -76,36 +77,36 @@ impl Introduction {
 }
 
 /// Serves a client that another node has let in.
-pub(crate) async fn serve_introduced(cluster: Arc<Cluster>, mut stream: Stream) {
-    match timeout(ARRIVAL_MAX, Introduction::receive(&mut stream)).await {
-        Ok(Ok(introduction)) => introduction.serve(cluster, stream).await,
-        Ok(Err(error)) => strangers::CLOSED_PEER.count(format_args!("it introduced nobody: {error}")),
-        Err(_) => strangers::CLOSED_PEER.count("it has introduced nobody"),
+pub(crate) async fn serve_forwarded(broker: Arc<Broker>, mut stream: Stream) {
+    match timeout(ARRIVAL_MAX, ForwardedClient::receive(&mut stream)).await {
+        Ok(Ok(introduction)) => introduction.serve(broker, stream).await,
+        Ok(Err(error)) => log_limit::CLOSED_PEER.count(format_args!("it introduced nobody: {error}")),
+        Err(_) => log_limit::CLOSED_PEER.count("it has introduced nobody"),
     }
 }
 
-impl Introduction {
+impl ForwardedClient {
     /// Serves the client at the other end of a stream.
-    pub(crate) async fn serve(self, cluster: Arc<Cluster>, mut stream: Stream) {
-        let Some(member) = cluster.member() else { return };
+    pub(crate) async fn serve(self, broker: Arc<Broker>, mut stream: Stream) {
+        let Some(member) = broker.cluster.member() else { return };
         if !self.counts(member).await {
             // Its login has ended, or was none here.
-            cluster.audit().count_stranger("connect", self.from.ip());
+            broker.audit.count_unauthenticated("connect", self.from.ip());
             if let Err(error) = refuse(&mut stream).await {
-                strangers::refused_client(&error);
+                log::refused_client(&error);
             }
             return;
         }
         let (from, is_encrypted) = (self.from, self.is_encrypted);
         // No login follows that could be bound to the connection.
         let channel = if is_encrypted { Channel::Tls { binding: [0; 32] } } else { Channel::Plain };
-        let guests = cluster.introduced().clone();
-        let place = match guests.find_place(from.into()) {
+        let connections = broker.forwarded_connections.clone();
+        let place = match connections.try_reserve(from.into()) {
             Some(place) => Some(place),
-            None => guests.make_room(from.into()).await,
+            None => connections.evict_idle(from.into()).await,
         };
-        let server = ClientServer::new(cluster, ClientListener::First, Caller { from, channel, who: self.who.into() });
-        server.receive(stream, guests, place).await;
+        let session = ClientSession::new(broker, ClientListener::First, Caller { from, channel, who: self.who });
+        listener::receive(session, stream, connections, place).await;
     }
 }
 
@@ -126,7 +127,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_introduction_arrives_as_it_was_sent_and_nothing_of_what_follows_is_lost() {
-        let introduction = Introduction {
+        let introduction = ForwardedClient {
             who: Identity::User(LoginName::parse("anna/ci").unwrap()),
             key: Some([7; 32]),
             from: "[2001:db8::1]:50000".parse().unwrap(),
@@ -137,7 +138,7 @@ mod tests {
         let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
         introduction.send(&mut near).await.unwrap();
         near.write_all(b"QRTC").await.unwrap();
-        assert_eq!(Introduction::receive(&mut far).await.unwrap(), introduction);
+        assert_eq!(ForwardedClient::receive(&mut far).await.unwrap(), introduction);
         let mut next = [0; 4];
         far.read_exact(&mut next).await.unwrap();
         assert_eq!(&next, b"QRTC");

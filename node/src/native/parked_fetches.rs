@@ -4,28 +4,21 @@
 //! A partition that changes wakes only the fetches that are parked for it. An answer holds records that are still in
 //! memory, as new ones are. For anything else it only names the partition, and the client fetches from it alone.
 
-use std::{iter::zip, sync::atomic::Ordering::Relaxed};
+use std::iter::zip;
 
-use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use quorate_cluster_config::{PartitionId, limits};
-use quorate_log_engine::Frame;
 use quorate_metadata::TopicAccess;
+use quorate_node_broker::{
+    access::{Access, Requirement},
+    partitions::read::{PartitionReader, SharedBatches, attach_claim},
+    session::ClientSession,
+};
+use quorate_node_cluster::{Member, budget::ClientBudget};
 use quorate_protocol::{ApiError, ErrorCode, FetchAnyRequest, FetchAnyResponse, PARKED_FETCHES_MAX, ParkedFetch};
-use quorate_record::UNPROTECTED_SIZE;
 use tokio::{
     sync::{Mutex, watch},
     time::{Instant, sleep_until},
-};
-
-use super::{
-    budget::ClientBudget,
-    fetch::{Source, held, parts},
-};
-use crate::{
-    access::{Access, Need},
-    cluster::Member,
-    metrics::counters,
 };
 
 /// The most parked fetches that one answer ends.
@@ -93,18 +86,16 @@ impl Parked {
 }
 
 pub(super) async fn fetch_any(
-    member: &Member,
-    budget: &ClientBudget,
-    access: &Access,
+    session: &ClientSession,
     parked: &Parked,
     request: FetchAnyRequest,
     deadline: Instant,
 ) -> Result<FetchAnyResponse, ApiError> {
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
-    let places = budget.of_other(&member.parked_fetches);
+    let (member, access, places) = (session.member()?, &session.access, session.parking_budget());
     let new = request.fetches.into_iter().map(|fetch| park(member, &places, access, fetch));
     match parked.wait(request.restart, new, until).await {
-        Some(ended) => Ok(answer(member, budget, access, &ended)),
+        Some(ended) => Ok(answer(member, session, &ended)),
         None => {
             let message = format!("a connection can have {PARKED_FETCHES_MAX} parked fetches at most");
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -113,23 +104,19 @@ pub(super) async fn fetch_any(
 }
 
 /// The replica for a fetch, if the client may read there. Rights may have changed since the fetch was parked.
-fn source(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<Source, ApiError> {
-    let need = Need::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
+fn reader(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
+    let need = Requirement::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
     access.check(&member.metadata.state(), need)?;
     let id = PartitionId { topic: fetch.topic, index: fetch.partition };
-    Source::find(member, id, fetch.serve_from)
+    PartitionReader::open(member, id, fetch.offset, fetch.serve_from)
 }
 
 /// Parks a fetch until its partition has records, or this node cannot answer for it any more.
 fn park(member: &Member, places: &ClientBudget, access: &Access, fetch: ParkedFetch) -> New {
-    let source = source(member, access, &fetch).and_then(|source| {
-        source.check(fetch.offset)?;
-        source.check_is_newest()?;
-        Ok(source)
-    });
+    let reader = reader(member, access, &fetch).and_then(|reader| reader.finish(true).map(|()| reader));
     // Without a place, the client waits with a request for this partition alone.
-    let (Ok(source), Some(place)) = (source, places.try_claim(1)) else { return Err(fetch) };
-    let changed = source.changed(fetch.offset);
+    let (Ok(reader), Some(place)) = (reader, places.try_claim(1)) else { return Err(fetch) };
+    let changed = reader.changed(fetch.offset);
     Ok(async move {
         let _place = place;
         changed.await;
@@ -139,42 +126,24 @@ fn park(member: &Member, places: &ClientBudget, access: &Access, fetch: ParkedFe
 }
 
 /// Answers fetches that have ended, with as many batches as there is room for.
-fn answer(member: &Member, budget: &ClientBudget, access: &Access, ended: &[ParkedFetch]) -> FetchAnyResponse {
+fn answer(member: &Member, session: &ClientSession, ended: &[ParkedFetch]) -> FetchAnyResponse {
     let mut response = FetchAnyResponse::without_batches(ended.iter().copied());
-    let Some(claim) = budget.try_claim(ANSWER_BYTES_MAX) else {
+    let Some(claim) = session.fetch_budget().try_claim(ANSWER_BYTES_MAX) else {
         // The client's next fetches wait for memory.
         return response;
     };
-    let (mut batches, mut room) = (Vec::new(), ANSWER_BYTES_MAX);
+    let (mut batches, mut room) = (SharedBatches::default(), ANSWER_BYTES_MAX);
     for (fetch, answer) in zip(ended, &mut response.answers) {
-        if let Some(recent) = recent(member, access, fetch, room) {
-            room -= recent.size;
-            (answer.size, answer.high_watermark) = (recent.size as u32, recent.high_watermark);
-            batches.extend(recent.batches);
+        let Ok(reader) = reader(member, &session.access, fetch) else { continue };
+        let high_watermark = reader.visible_end();
+        if let Some(size) = reader.read_cached(fetch.max_bytes as usize, room, &mut batches) {
+            room -= size;
+            (answer.size, answer.high_watermark) = (size as u32, high_watermark);
         }
     }
-    counters().fetched_bytes.fetch_add((ANSWER_BYTES_MAX - room) as u64, Relaxed);
-    response.batches = held(parts(batches), claim).into();
+    session.count_fetched(ANSWER_BYTES_MAX - room);
+    response.batches = attach_claim(batches.into_parts(), claim).into();
     response
-}
-
-/// Batches that are still in memory.
-struct Recent {
-    batches: Vec<([u8; UNPROTECTED_SIZE], Bytes)>,
-    size: usize,
-    high_watermark: u64,
-}
-
-/// The batches that a fetch wants, if they are in memory and there is room for them.
-fn recent(member: &Member, access: &Access, fetch: &ParkedFetch, room: usize) -> Option<Recent> {
-    let source = source(member, access, fetch).ok()?;
-    let high_watermark = source.replica.high_watermark();
-    let frames = source.replica.read_recent(fetch.offset, room.min(fetch.max_bytes as usize));
-    // Check afterwards: trimmed records must not be served.
-    source.check(fetch.offset).ok()?;
-    let batches: Vec<_> = frames.iter().filter_map(Frame::stamped_batch).collect();
-    let size = batches.iter().map(|(head, rest)| head.len() + rest.len()).sum();
-    (1..=room).contains(&size).then_some(Recent { batches, size, high_watermark })
 }
 
 #[cfg(test)]

@@ -1,38 +1,25 @@
 //! What each call of the client protocol needs.
 
-use quorate_cluster_config::{ClusterRight, Name, TopicId, TopicName};
+#[cfg(test)]
+mod tests;
+
+use quorate_cluster_config::ClusterRight;
 use quorate_metadata::{GroupAccess, TopicAccess};
+use quorate_node_broker::access::Requirement;
 use quorate_protocol::{
     ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest,
 };
-
-/// One thing that a call needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need<'a> {
-    /// A client that the cluster knows, or that may do anything at all. The answer holds only what the client may see.
-    Known,
-    /// A right on the cluster.
-    Cluster(ClusterRight),
-    /// A right on a topic, by its id. One that the client does not see does not exist for it.
-    Topic {
-        id: TopicId,
-        /// The name that the client gives to it, if it does.
-        named: Option<&'a TopicName>,
-        access: TopicAccess,
-    },
-    /// A right on the topic of this name, whether there is one or not.
-    TopicNamed(&'a TopicName, TopicAccess),
-    /// A right on the consumer group of this name, whether there is one or not.
-    Group(&'a Name, GroupAccess),
-}
 
 /// Checks all that a call needs, one after the other.
 ///
 /// # Errors
 /// The first one that `require` returns.
-pub(crate) fn check<E>(call: &QuorateApiRequest, mut require: impl FnMut(Need<'_>) -> Result<(), E>) -> Result<(), E> {
+pub(crate) fn check<E>(
+    call: &QuorateApiRequest,
+    mut require: impl FnMut(Requirement<'_>) -> Result<(), E>,
+) -> Result<(), E> {
     use QuorateApiRequest as Call;
-    let mut topic = |id, access| require(Need::Topic { id, named: None, access });
+    let mut topic = |id, access| require(Requirement::Topic { id, named: None, access });
     match call {
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
         Call::Fetch { request } => topic(request.topic, TopicAccess::Read),
@@ -42,12 +29,12 @@ pub(crate) fn check<E>(call: &QuorateApiRequest, mut require: impl FnMut(Need<'_
         Call::ReleaseProducer { request } => topic(request.topic, TopicAccess::Write),
         Call::Trim { request } => topic(request.topic, TopicAccess::Manage),
         Call::DeleteTopic { request } => {
-            require(Need::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
+            require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
         Call::AlterTopic { request } => {
-            require(Need::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
+            require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
-        Call::CreateTopic { request } => require(Need::TopicNamed(&request.name, TopicAccess::Manage)),
+        Call::CreateTopic { request } => require(Requirement::TopicNamed(&request.name, TopicAccess::Manage)),
         // Each of its fetches is checked when it is parked, and again when it ends.
         Call::FetchAny { .. }
         | Call::ClusterInfo {}
@@ -57,22 +44,22 @@ pub(crate) fn check<E>(call: &QuorateApiRequest, mut require: impl FnMut(Need<'_
         | Call::ConsumerGroupsTopic {}
         | Call::Authority {}
         | Call::Certificate {}
-        | Call::AllocateProducerId {} => require(Need::Known),
+        | Call::AllocateProducerId {} => require(Requirement::Known),
         Call::Coordinate { request } => check_group(&request.request, require),
-        Call::Conditions {} => require(Need::Cluster(ClusterRight::Monitor)),
+        Call::Conditions {} => require(Requirement::Cluster(ClusterRight::Monitor)),
         Call::Drain { .. }
         | Call::AddNode { .. }
         | Call::RemoveNode { .. }
         | Call::Rebalance {}
         | Call::CancelMoves {}
         | Call::ChangeAuthority { .. }
-        | Call::RecoverPartition { .. } => require(Need::Cluster(ClusterRight::Admin)),
+        | Call::RecoverPartition { .. } => require(Requirement::Cluster(ClusterRight::Admin)),
         Call::Security { request } => match request {
             // Whoever has logged in may change his own password.
             SecurityRequest::Status
             | SecurityRequest::Peers
             | SecurityRequest::OwnRights
-            | SecurityRequest::SetOwnPassword { .. } => require(Need::Known),
+            | SecurityRequest::SetOwnPassword { .. } => require(Requirement::Known),
             SecurityRequest::Users
             | SecurityRequest::CreateUser { .. }
             | SecurityRequest::DeleteUser { .. }
@@ -90,22 +77,22 @@ pub(crate) fn check<E>(call: &QuorateApiRequest, mut require: impl FnMut(Need<'_
             | SecurityRequest::OpenPeers
             | SecurityRequest::InviteNode { .. }
             | SecurityRequest::SetCertificate { .. }
-            | SecurityRequest::ClientKeys => require(Need::Cluster(ClusterRight::Admin)),
+            | SecurityRequest::ClientKeys => require(Requirement::Cluster(ClusterRight::Admin)),
         },
     }
 }
 
-fn check_group<E>(request: &GroupRequest, mut require: impl FnMut(Need<'_>) -> Result<(), E>) -> Result<(), E> {
+fn check_group<E>(request: &GroupRequest, mut require: impl FnMut(Requirement<'_>) -> Result<(), E>) -> Result<(), E> {
     match request {
         GroupRequest::Heartbeat(Heartbeat { group, join, .. }) => {
-            require(Need::Group(group, GroupAccess::Read))?;
+            require(Requirement::Group(group, GroupAccess::Read))?;
             // The assignment tells which of them exist.
             let topics = join.iter().flat_map(|settings| &settings.topics);
-            topics.into_iter().try_for_each(|topic| require(Need::TopicNamed(topic, TopicAccess::Read)))
+            topics.into_iter().try_for_each(|topic| require(Requirement::TopicNamed(topic, TopicAccess::Read)))
         }
-        GroupRequest::Leave { group, .. } => require(Need::Group(group, GroupAccess::Read)),
+        GroupRequest::Leave { group, .. } => require(Requirement::Group(group, GroupAccess::Read)),
         GroupRequest::Commit { group, committer, offsets } => {
-            require(Need::Group(
+            require(Requirement::Group(
                 group,
                 match committer {
                     Committer::Member { .. } => GroupAccess::Read,
@@ -113,13 +100,13 @@ fn check_group<E>(request: &GroupRequest, mut require: impl FnMut(Need<'_>) -> R
                 },
             ))?;
             let mut topics = offsets.iter().map(|(partition, _)| partition.topic);
-            topics.try_for_each(|id| require(Need::Topic { id, named: None, access: TopicAccess::Read }))
+            topics.try_for_each(|id| require(Requirement::Topic { id, named: None, access: TopicAccess::Read }))
         }
         GroupRequest::Committed { group, .. } | GroupRequest::Describe { group } => {
-            require(Need::Group(group, GroupAccess::See))
+            require(Requirement::Group(group, GroupAccess::See))
         }
-        GroupRequest::Delete { group } => require(Need::Group(group, GroupAccess::Manage)),
-        GroupRequest::List => require(Need::Known),
+        GroupRequest::Delete { group } => require(Requirement::Group(group, GroupAccess::Manage)),
+        GroupRequest::List => require(Requirement::Known),
     }
 }
 

@@ -6,11 +6,11 @@ use std::{
 };
 
 use futures::{Sink, Stream, StreamExt, sink::SinkExt};
+use quorate_node_broker::{counters::COUNTERS, quotas::Gate};
 use quorate_protocol::QuorateApiResponse;
 use tarpc::Response;
 
-use super::usage::Gate;
-use crate::{access, metrics::answers};
+use super::permissions;
 
 /// Drops `alive` when nothing more can be received. Requests of the other side may still run long after that.
 pub(super) struct Watched<T, A, L> {
@@ -24,8 +24,8 @@ pub(super) struct Watched<T, A, L> {
 
 /// Counts the answers that refuse a call.
 pub(super) fn count_refusal(response: &Response<QuorateApiResponse>) {
-    if let Some(refusal) = response.message.as_ref().ok().and_then(access::why_refused) {
-        answers::refused(refusal.code);
+    if let Some(refusal) = response.message.as_ref().ok().and_then(permissions::why_refused) {
+        COUNTERS.count_error(refusal.code);
     }
 }
 

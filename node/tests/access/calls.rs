@@ -35,7 +35,7 @@ impl Sample {
 
 /// What the calls are about.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Targets {
     /// The topic `shop/orders`.
     pub(crate) topic: TopicId,
     /// The topic of the consumer groups.
@@ -66,7 +66,7 @@ const MOST: &[&str] = &["monitor", "manage */*", "manage group:*"];
 const MEMBER: &[&str] = &["read group:billing", "read shop/orders"];
 
 /// All calls. Those that change what others need come last.
-pub(crate) fn samples(place: &Place) -> Vec<Sample> {
+pub(crate) fn samples(place: &Targets) -> Vec<Sample> {
     [open_to_users(), on_topics(place.topic), on_groups(place), on_the_cluster(place)].into_iter().flatten().collect()
 }
 
@@ -128,7 +128,7 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
     ]
 }
 
-fn on_groups(place: &Place) -> Vec<Sample> {
+fn on_groups(place: &Targets) -> Vec<Sample> {
     let (group, member) = (|| name("billing"), MemberId(1));
     let coordinator = PartitionId { topic: place.groups, index: coordinator_of(&group()) };
     let ask = |request, needed, too_few| {
@@ -167,7 +167,7 @@ fn on_groups(place: &Place) -> Vec<Sample> {
     ]
 }
 
-fn on_the_cluster(place: &Place) -> Vec<Sample> {
+fn on_the_cluster(place: &Targets) -> Vec<Sample> {
     let (topic, node) = (place.topic, NodeId(1));
     let recover = RecoverRequest { topic, partition: 0, survivor: ReplicaId(1), log_end_offset: 0 };
     let verifier = InvitationVerifier { stored_key: [1; 32], cluster_key: [2; 32] };

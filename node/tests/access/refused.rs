@@ -5,7 +5,7 @@ use quorate_protocol::{MessageTransport, QuorateApiRequest, QuorateApiResponse, 
 use tarpc::client::{Channel, Config};
 
 use crate::{
-    calls::{Place, Sample, samples},
+    calls::{Sample, Targets, samples},
     closed::{Closed, PATIENCE},
 };
 
@@ -42,7 +42,7 @@ async fn each_call_is_answered_to_those_who_may_make_it_and_to_nobody_else() {
     closed.admin.groups().await.unwrap();
     let groups = closed.admin.topic(&TopicName::consumer_groups()).await.unwrap().id;
     let peer = closed.admin.cluster_info().await.unwrap().nodes.remove(0).peer_address;
-    let place = Place { topic, groups, peer };
+    let place = Targets { topic, groups, peer };
     for (number, sample) in samples(&place).into_iter().enumerate().filter(|(_, sample)| !sample.needed.is_empty()) {
         let (kind, rights) = (sample.kind(), sample.too_few);
         let refused = refusal(&closed, format!("few-{number}"), rights, sample).await;

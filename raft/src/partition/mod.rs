@@ -23,6 +23,6 @@ pub use lookups::EpochEnd;
 pub(crate) use machine::PartitionMachine;
 pub use producers::{ProducerEntry, ProducerTable, Written};
 pub(crate) use recovery::PartitionRecovery;
-pub use replica::{AppendError, AppendTicket, Appended, LookupError, PartitionReplica};
+pub use replica::{AppendError, AppendKind, AppendTicket, Appended, LookupError, PartitionReplica};
 pub use state::{Append, Outcome, PartitionState, Undo};
 pub(crate) use tracker::Tracker;

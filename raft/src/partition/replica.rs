@@ -42,6 +42,31 @@ pub enum LookupError {
     Fetch(#[from] FetchError),
 }
 
+/// The deduplication rules and the precondition of an append.
+#[derive(Clone, Copy, Debug)]
+pub enum AppendKind {
+    /// A batch from the SDK or from the node itself. A new producer must start with sequence 0.
+    Native {
+        /// If set, the batch is rejected unless the partition ends at this offset.
+        expected_end_offset: Option<u64>,
+    },
+    /// A batch with an idempotency key in place of a producer. It can be repeated until the partition has forgotten the key.
+    Keyed {
+        /// If set, the batch is rejected unless the partition ends at this offset.
+        expected_end_offset: Option<u64>,
+        /// Proof that all nodes can read such batches.
+        supported: KeyedBatches,
+    },
+    /// A batch from a Kafka client. A new producer may start with any sequence, so the caller must not append a batch after it has
+    /// rejected an earlier one of the same producer: they would be reordered.
+    Kafka {
+        /// If set, the batch is rejected in any other term. Set it to the term of earlier batches while their outcome is unknown.
+        term: Option<u64>,
+        /// Proof that all nodes can read such batches.
+        supported: KafkaBatches,
+    },
+}
+
 /// A batch that a majority has on stable storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
@@ -154,63 +179,23 @@ impl PartitionReplica {
         &self.raft
     }
 
-    /// Appends a batch whose checksum and limits were checked. Consecutive appends keep their order.
+    /// Appends a batch whose checksum and limits have been checked. Consecutive appends keep their order. A retry of a committed batch
+    /// is answered from memory, without a new log entry.
     ///
-    /// A retry of a committed batch is answered from memory, without a new log entry.
-    pub async fn append(&self, batch: Bytes, header: &BatchHeader, expected_end_offset: Option<u64>) -> AppendTicket {
-        self.append_claiming(batch, header, expected_end_offset, ()).await
-    }
-
-    /// [`PartitionReplica::append`] with a claim on a budget. The claim is dropped once the batch is applied or refused
-    /// and, if it is in this replica's log, on its stable storage, even if nobody waits for the answer any more.
-    pub async fn append_claiming(
+    /// `claim` is the caller's share of a memory budget, or `()`. It is dropped once the batch has been applied or rejected and, if it
+    /// is in this replica's log, synced, even if the caller has stopped waiting.
+    pub async fn append(
         &self,
-        batch: Bytes,
-        header: &BatchHeader,
-        expected_end_offset: Option<u64>,
-        claim: impl Send + Sync + 'static,
-    ) -> AppendTicket {
-        self.append_as(FrameKind::Batch, batch, header, expected_end_offset, None, claim).await
-    }
-
-    /// As [`PartitionReplica::append_claiming`], for a batch of one of Kafka's clients. If its producer is unknown here, it may begin
-    /// with any sequence.
-    ///
-    /// So do not pass on a batch after another one of the same producer that you have refused: it would get ahead of that one. For the
-    /// same reason, name the `term` of the earlier ones as long as their outcome is unknown. Another one refuses the batch.
-    pub async fn append_of_kafka(
-        &self,
+        kind: AppendKind,
         batch: Bytes,
         header: &BatchHeader,
         claim: impl Send + Sync + 'static,
-        _understood: KafkaBatches,
-        term: Option<u64>,
     ) -> AppendTicket {
-        self.append_as(FrameKind::KafkaBatch, batch, header, None, term, claim).await
-    }
-
-    /// As [`PartitionReplica::append_claiming`], for a batch with an idempotency key in place of a producer. A program may repeat it at
-    /// any time, until the partition has forgotten the key.
-    pub async fn append_keyed(
-        &self,
-        batch: Bytes,
-        header: &BatchHeader,
-        expected_end_offset: Option<u64>,
-        claim: impl Send + Sync + 'static,
-        _understood: KeyedBatches,
-    ) -> AppendTicket {
-        self.append_as(FrameKind::KeyedBatch, batch, header, expected_end_offset, None, claim).await
-    }
-
-    async fn append_as(
-        &self,
-        kind: FrameKind,
-        batch: Bytes,
-        header: &BatchHeader,
-        expected_end_offset: Option<u64>,
-        term: Option<u64>,
-        claim: impl Send + Sync + 'static,
-    ) -> AppendTicket {
+        let (kind, expected_end_offset, term) = match kind {
+            AppendKind::Native { expected_end_offset } => (FrameKind::Batch, expected_end_offset, None),
+            AppendKind::Keyed { expected_end_offset, .. } => (FrameKind::KeyedBatch, expected_end_offset, None),
+            AppendKind::Kafka { term, .. } => (FrameKind::KafkaBatch, None, term),
+        };
         let is_keyed = kind == FrameKind::KeyedBatch;
         let known = if is_keyed { self.known_by_key(header) } else { self.known(header) };
         if let Some(known) = known {

@@ -5,7 +5,7 @@ use std::{fs, path::Path, sync::Arc, time::Duration};
 use bytes::Bytes;
 use quorate_cluster_config::{GroupId, NodeId, limits::DELIVERY_TIMEOUT_MAX};
 use quorate_metadata::{KafkaBatches, MetadataCommand, MetadataReply};
-use quorate_raft::{AppendError, Outcome, ProposeError};
+use quorate_raft::{AppendError, AppendKind, Outcome, ProposeError};
 use quorate_record::{BatchLimits, DecodeLimits, UNPROTECTED_SIZE, decode_batch, validate_of_kafka};
 
 use crate::{
@@ -32,7 +32,13 @@ async fn upgrade(cluster: &TestCluster) -> KafkaBatches {
 
 async fn append(cluster: &TestCluster, leader: NodeId, batch: Bytes, understood: KafkaBatches) -> Result<u64, Outcome> {
     let header = validate_of_kafka(&batch, &BatchLimits { batch_bytes_max: 1 << 20, record_count_max: 10 }).unwrap();
-    match cluster.partition(leader).append_of_kafka(batch, &header, (), understood, None).await.finish().await {
+    match cluster
+        .partition(leader)
+        .append(AppendKind::Kafka { term: None, supported: understood }, batch, &header, ())
+        .await
+        .finish()
+        .await
+    {
         Ok(appended) => Ok(appended.base_offset),
         Err(AppendError::Refused(outcome)) => Err(outcome),
         Err(error) => panic!("{error}"),
@@ -129,10 +135,18 @@ async fn a_batch_for_another_term_is_refused_and_one_for_this_term_is_not() {
     let header = validate_of_kafka(&batch, &BatchLimits { batch_bytes_max: 1 << 20, record_count_max: 10 }).unwrap();
     let term = partition.term();
     for other in [term - 1, term + 1] {
-        let refused =
-            partition.append_of_kafka(batch.clone(), &header, (), understood, Some(other)).await.finish().await;
+        let refused = partition
+            .append(AppendKind::Kafka { term: Some(other), supported: understood }, batch.clone(), &header, ())
+            .await
+            .finish()
+            .await;
         assert!(matches!(refused, Err(AppendError::Propose(ProposeError::NotLeader { .. }))), "{refused:?}");
     }
-    let appended = partition.append_of_kafka(batch, &header, (), understood, Some(term)).await.finish().await.unwrap();
+    let appended = partition
+        .append(AppendKind::Kafka { term: Some(term), supported: understood }, batch, &header, ())
+        .await
+        .finish()
+        .await
+        .unwrap();
     assert_eq!((appended.base_offset, appended.leader_epoch), (0, term));
 }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{Address, GroupId, NodeId, ProducerId, ReplicaId, TopicConfig, TopicName};
 use quorate_faulty_vfs::PowerCut;
 use quorate_metadata::{LEVELS, MetadataCommand, MetadataReply, MetadataState, NodePlace};
-use quorate_raft::{PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords};
+use quorate_raft::{AppendKind, PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords};
 use quorate_record::BatchHeader;
 use support::cluster::{PARTITION, TestCluster, eventually, replica_of};
 
@@ -138,7 +138,13 @@ async fn a_claim_is_held_until_the_leaders_own_disk_has_the_batch() {
         let batch = support::cluster::batch(1, sequence, 1);
         let header = BatchHeader::parse(&batch).unwrap();
         let claim = budget.clone().acquire_many_owned(3).await.unwrap();
-        cluster.partition(leader).append_claiming(batch, &header, None, claim).await.finish().await.unwrap();
+        cluster
+            .partition(leader)
+            .append(AppendKind::Native { expected_end_offset: None }, batch, &header, claim)
+            .await
+            .finish()
+            .await
+            .unwrap();
     };
     append(0).await;
     let free = async |permits| {

@@ -3,8 +3,8 @@
 use quorate_cluster_config::{GroupId, NodeId, ReplicaId};
 use quorate_metadata::{Leaving, RecoverMetadata};
 use quorate_raft::{
-    Environment, PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords, Role, go_on_alone,
-    metadata_go_on_alone, metadata_remains,
+    AppendKind, Environment, PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords, Role,
+    go_on_alone, metadata_go_on_alone, metadata_remains,
 };
 use quorate_record::BatchHeader;
 
@@ -28,7 +28,13 @@ async fn alone(environment: &Environment, node: NodeId) -> Result<ReplicaRecord,
 async fn append(group: &PartitionReplica, sequence: i32) -> u64 {
     let batch = batch(1, sequence, 1);
     let header = BatchHeader::parse(&batch).unwrap();
-    group.append(batch, &header, None).await.finish().await.unwrap().base_offset
+    group
+        .append(AppendKind::Native { expected_end_offset: None }, batch, &header, ())
+        .await
+        .finish()
+        .await
+        .unwrap()
+        .base_offset
 }
 
 /// A partition of three replicas with ten records. All nodes have lost power.

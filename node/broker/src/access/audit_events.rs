@@ -3,10 +3,11 @@
 use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, PartitionId, TopicId, TopicRight};
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
+use quorate_node_cluster::peers::shortened;
 use quorate_protocol::{ApiError, Committer, ErrorCode, GroupRequest};
 
-use super::Event;
-use crate::{access::Access, peers::shortened};
+use super::permissions::Access;
+use crate::audit::Event;
 
 /// The most bytes and partitions that the record of a reset names.
 const DETAIL_BYTES_MAX: usize = 500;
@@ -29,7 +30,7 @@ impl Access {
     }
 
     /// Notes that records before an offset were deleted.
-    pub(crate) fn note_trim(&self, state: &MetadataState, partition: PartitionId, before: u64, outcome: AuditOutcome) {
+    pub(crate) fn audit_trim(&self, state: &MetadataState, partition: PartitionId, before: u64, outcome: AuditOutcome) {
         if self.audit().is_on() {
             let detail = format!("partition={} before={before}", partition.index);
             let event = self.event("topic.trim", format!("topic:{}", name_of(state, partition.topic)), outcome);
@@ -38,7 +39,7 @@ impl Access {
     }
 
     /// Notes a change of a group from outside. What its members do is not recorded.
-    pub(crate) fn note_group(&self, state: &MetadataState, change: &GroupChange, outcome: AuditOutcome) {
+    pub fn audit_group_change(&self, state: &MetadataState, change: &GroupChange, outcome: AuditOutcome) {
         let offset = |offset: &Option<u64>| offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
         let named = change.offsets.iter().take(PARTITIONS_NAMED_MAX);
         let named = named.map(|(at, to)| format!("{}[{}]={}", name_of(state, at.topic), at.index, offset(to)));
@@ -48,12 +49,12 @@ impl Access {
     }
 
     /// Notes that this client was refused what needs a right.
-    pub(crate) fn note_refused(&self, wanted: &Grant) {
+    pub fn audit_denial(&self, wanted: &Grant) {
         if !self.audit().is_on() {
             return;
         }
         if let Some(from) = self.stranger() {
-            return self.audit().count_stranger("request", from);
+            return self.audit().count_unauthenticated("request", from);
         }
         let (action, resource) = match wanted {
             Grant::Cluster(ClusterRight::Monitor) => ("monitor", "cluster".to_owned()),
@@ -77,7 +78,7 @@ pub(crate) fn of_right(right: TopicRight) -> &'static str {
 
 /// A change of a consumer group from outside of it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct GroupChange {
+pub struct GroupChange {
     action: &'static str,
     group: Name,
     /// The new committed offsets, if they are recorded.
@@ -103,7 +104,7 @@ impl GroupChange {
     }
 
     /// The same for Kafka's clients.
-    pub(crate) fn of_kafka(request: &KafkaRequest) -> Option<Self> {
+    pub fn of_kafka(request: &KafkaRequest) -> Option<Self> {
         match request {
             KafkaRequest::Commit { group, caller, .. } if caller.generation < 0 => {
                 Some(Self { is_frequent: true, ..Self::new("group.reset", group) })

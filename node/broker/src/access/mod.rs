@@ -8,18 +8,19 @@
 //!
 //! Not here: what rights hold (`quorate-metadata`), and who a client is (`clients/caller.rs`).
 
-mod calls;
-mod client;
-mod ending;
-mod kafka;
-pub(crate) mod open;
-mod refusal;
-#[cfg(test)]
-mod tests;
-mod watch;
+mod audit_events;
+mod denial;
+mod permissions;
+mod requirement;
+mod revocation;
 
-pub(crate) use calls::{Need, check, refused, why_refused};
-pub(crate) use client::{Access, on_group as right_on_group, on_topic as right_on_topic};
-pub(crate) use ending::Ending;
-pub(crate) use kafka::{on_cluster, on_groups, on_topics};
-pub(crate) use watch::{KAFKA_LEAVE_MAX, leave, until_key_is_known, until_revoked};
+pub use audit_events::GroupChange;
+pub(crate) use audit_events::outcome;
+pub use permissions::Access;
+pub use permissions::on_group as group_permission;
+pub use permissions::on_topic as topic_permission;
+pub use requirement::Requirement;
+pub use revocation::KAFKA_LEAVE_MAX;
+pub use revocation::leave;
+pub use revocation::until_key_is_known;
+pub use revocation::until_revoked;

@@ -15,18 +15,15 @@ use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Right
 use quorate_protocol::ApiError;
 use tokio::sync::{Notify, futures::Notified};
 
-use super::{calls::Need, refusal};
-use crate::{
-    audit::{Audit, of_right},
-    clients::Who,
-};
+use super::{audit_events::of_right, denial, requirement::Requirement};
+use crate::audit::Audit;
 
 /// Stands for the address of clients at the socket for administrators.
 const ADMIN_SOCKET: &str = "admin.sock";
 
 /// The rights of the client of one connection.
 #[derive(Debug, Default)]
-pub(crate) struct Access {
+pub struct Access {
     known: Mutex<Known>,
     logged_in: Notify,
     /// Takes note of what the client does.
@@ -101,7 +98,7 @@ impl Access {
         Self { audit, from: Some(from), ..Self::default() }
     }
 
-    pub(crate) fn audit(&self) -> &Audit {
+    pub fn audit(&self) -> &Audit {
         &self.audit
     }
 
@@ -120,7 +117,7 @@ impl Access {
     }
 
     /// Notes that a user reads or writes a topic, once in a while.
-    pub(crate) fn note_use(&self, topic: &TopicRow, access: TopicAccess) {
+    pub fn audit_use(&self, topic: &TopicRow, access: TopicAccess) {
         let right = match access {
             TopicAccess::Read => TopicRight::Read,
             TopicAccess::Write => TopicRight::Write,
@@ -133,7 +130,7 @@ impl Access {
     }
 
     /// Notes the key of the client's certificate, before it is known who the client is.
-    pub(crate) fn show(&self, key: ClientKey) {
+    pub fn show(&self, key: ClientKey) {
         self.known.lock().key = Some(key);
     }
 
@@ -147,11 +144,10 @@ impl Access {
     }
 
     /// Notes who the client is. A Kafka client may log in anew.
-    pub(crate) fn follow(&self, who: &Who) {
+    pub fn follow(&self, who: &Identity) {
         let mut known = self.known.lock();
-        let identity = who.identity();
-        if identity != known.identity {
-            *known = Known { identity, key: known.key, ..Known::default() };
+        if *who != known.identity {
+            *known = Known { identity: who.clone(), key: known.key, ..Known::default() };
             self.logged_in.notify_waiters();
         }
     }
@@ -161,7 +157,7 @@ impl Access {
         self.logged_in.notified()
     }
 
-    pub(crate) fn identity(&self) -> Identity {
+    pub fn identity(&self) -> Identity {
         self.known.lock().identity.clone()
     }
 
@@ -173,7 +169,7 @@ impl Access {
     }
 
     /// What the client may do with a topic.
-    pub(crate) fn on_topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicAccess {
+    pub fn on_topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicAccess {
         let mut known = self.known.lock();
         known.renew(state);
         if known.is_admin {
@@ -191,7 +187,7 @@ impl Access {
     }
 
     /// Whether the client sees a topic. Members of groups look for their coordinator at a topic of the cluster.
-    pub(crate) fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
+    pub fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
         self.on_topic(state, topic) >= TopicAccess::See
             || topic.name.is_system()
                 && topic.name == TopicName::consumer_groups()
@@ -199,77 +195,79 @@ impl Access {
     }
 
     /// What the client may do with a topic of this name, whether it exists or not.
-    pub(crate) fn on_name(&self, state: &MetadataState, name: &TopicName) -> TopicAccess {
+    pub fn on_name(&self, state: &MetadataState, name: &TopicName) -> TopicAccess {
         self.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(name))
     }
 
     /// Whether the client has a right.
-    pub(crate) fn holds(&self, state: &MetadataState, wanted: &Grant) -> bool {
+    pub fn holds(&self, state: &MetadataState, wanted: &Grant) -> bool {
         self.rights(state).is_some_and(|rights| rights.hold(wanted))
     }
 
     /// What the client may do with a consumer group.
-    pub(crate) fn on_group(&self, state: &MetadataState, group: &Name) -> GroupAccess {
+    pub fn on_group(&self, state: &MetadataState, group: &Name) -> GroupAccess {
         self.rights(state).map_or(GroupAccess::Hidden, |rights| rights.on_group(group))
     }
 
     /// The client as a member of a consumer group.
-    pub(crate) fn as_member(&self, state: &MetadataState, group: &Name) -> Requester {
+    pub fn as_member(&self, state: &MetadataState, group: &Name) -> Requester {
         let user = self.identity().user().filter(|_| state.allows_owned_members()).cloned();
         Requester { user, manages: self.on_group(state, group) >= GroupAccess::Manage }
     }
 
     /// Checks one thing that a call needs.
-    pub(crate) fn check(&self, state: &MetadataState, need: Need<'_>) -> Result<(), ApiError> {
+    pub fn check(&self, state: &MetadataState, need: Requirement<'_>) -> Result<(), ApiError> {
         // Most requests end here.
         let topic = match need {
-            Need::Topic { id, access, .. } => state.topic(id).map(|topic| (topic, self.on_topic(state, topic), access)),
+            Requirement::Topic { id, access, .. } => {
+                state.topic(id).map(|topic| (topic, self.on_topic(state, topic), access))
+            }
             _ => None,
         };
         if let Some((topic, has, needed)) = topic
             && has >= needed
         {
-            self.note_use(topic, needed);
+            self.audit_use(topic, needed);
             return Ok(());
         }
         if self.is_admin(state) {
             return Ok(());
         }
         let identity = self.identity();
-        let rights = self.rights(state).ok_or_else(|| refusal::revoked(&identity))?;
+        let rights = self.rights(state).ok_or_else(|| denial::revoked(&identity))?;
         if identity == Identity::Anonymous && !rights.are_any() {
-            self.note_refused(&Grant::Cluster(ClusterRight::Monitor));
-            return Err(refusal::no_login());
+            self.audit_denial(&Grant::Cluster(ClusterRight::Monitor));
+            return Err(denial::no_login());
         }
         let wanted = match need {
-            Need::Known => return Ok(()),
-            Need::Cluster(right) if rights.on_cluster() >= Some(right) => return Ok(()),
-            Need::Cluster(right) => Grant::Cluster(right),
-            Need::Topic { id, named, access } => match topic {
+            Requirement::Known => return Ok(()),
+            Requirement::Cluster(right) if rights.on_cluster() >= Some(right) => return Ok(()),
+            Requirement::Cluster(right) => Grant::Cluster(right),
+            Requirement::Topic { id, named, access } => match topic {
                 // This node may lag behind the one that carries out the call.
                 None if named.is_some_and(|name| rights.on_topic(name) < access) => {
-                    return Err(refusal::unknown_topic(id, named));
+                    return Err(denial::unknown_topic(id, named));
                 }
                 // Whoever answers the call says that there is no such topic.
                 None => return Ok(()),
                 Some((topic, TopicAccess::Hidden, needed)) => {
-                    self.note_refused(&on_topic(&topic.name, needed));
-                    return Err(refusal::unknown_topic(id, named));
+                    self.audit_denial(&on_topic(&topic.name, needed));
+                    return Err(denial::unknown_topic(id, named));
                 }
                 Some((topic, ..)) => on_topic(&topic.name, access),
             },
-            Need::TopicNamed(name, access) if rights.on_topic(name) >= access => return Ok(()),
-            Need::TopicNamed(name, access) => on_topic(name, access),
-            Need::Group(group, access) if rights.on_group(group) >= access => return Ok(()),
-            Need::Group(group, access) => on_group(group, access),
+            Requirement::TopicNamed(name, access) if rights.on_topic(name) >= access => return Ok(()),
+            Requirement::TopicNamed(name, access) => on_topic(name, access),
+            Requirement::Group(group, access) if rights.on_group(group) >= access => return Ok(()),
+            Requirement::Group(group, access) => on_group(group, access),
         };
-        self.note_refused(&wanted);
-        Err(refusal::missing(state, &identity, &wanted))
+        self.audit_denial(&wanted);
+        Err(denial::missing(state, &identity, &wanted))
     }
 }
 
 /// The least right that gives this access to a topic.
-pub(crate) fn on_topic(name: &TopicName, access: TopicAccess) -> Grant {
+pub fn on_topic(name: &TopicName, access: TopicAccess) -> Grant {
     let right = match access {
         TopicAccess::Hidden | TopicAccess::See | TopicAccess::Read => TopicRight::Read,
         TopicAccess::Write => TopicRight::Write,
@@ -279,22 +277,10 @@ pub(crate) fn on_topic(name: &TopicName, access: TopicAccess) -> Grant {
 }
 
 /// The least right that gives this access to a consumer group.
-pub(crate) fn on_group(group: &Name, access: GroupAccess) -> Grant {
+pub fn on_group(group: &Name, access: GroupAccess) -> Grant {
     let right = match access {
         GroupAccess::Hidden | GroupAccess::See | GroupAccess::Read => GroupRight::Read,
         GroupAccess::Manage => GroupRight::Manage,
     };
     Grant::Groups(right, NamePattern::Exactly(group.clone()))
-}
-
-impl Who {
-    /// Who that is in the metadata.
-    pub(crate) fn identity(&self) -> Identity {
-        match self {
-            Self::Anonymous => Identity::Anonymous,
-            Self::User(login) => Identity::User(login.clone()),
-            Self::Owner => Identity::Owner,
-            Self::Certified(user) => Identity::Certified(user.clone()),
-        }
-    }
 }

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use quorate_cluster_config::{ClientKey, Verifier};
 use quorate_metadata::{Identity, MetadataState};
+use quorate_node_cluster::{Cluster, Member};
 use quorate_raft::WallClock;
 use tokio::time::{sleep, timeout};
 
-use super::Access;
-use crate::{
-    cluster::{Cluster, Member},
-    logins::is_open_to_strangers,
-};
+use super::permissions::Access;
+use crate::auth::allows_anonymous;
 
 /// How often the time is looked at for a client whose password, token or certificate expires.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -19,11 +17,11 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 /// and a node that all of them come to has no time for its users. They may do nothing more from the first moment on.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
 /// The same for Kafka's clients, which are not answered meanwhile. They give up after 30 seconds, and then all at once.
-pub(crate) const KAFKA_LEAVE_MAX: Duration = Duration::from_secs(25);
+pub const KAFKA_LEAVE_MAX: Duration = Duration::from_secs(25);
 
 /// Returns once the password, token or certificate of a client was revoked or replaced, or has expired, or if clients must log in and it has
 /// not. Rights that were taken count from the next request on, and end nothing.
-pub(crate) async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
+pub async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
     loop {
         let login = access.login();
         let (identity, key) = (access.identity(), access.key_of_name());
@@ -49,7 +47,7 @@ async fn until_gone(cluster: &Cluster, identity: &Identity, key: Option<ClientKe
 }
 
 /// Returns once a key was made that of a token, or was revoked. The name in its certificate counts for nothing from then on.
-pub(crate) async fn until_key_is_known(member: &Member, key: ClientKey) {
+pub async fn until_key_is_known(member: &Member, key: ClientKey) {
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();
@@ -67,10 +65,10 @@ async fn until_shut_out(member: &Member, leave_max: Duration) -> String {
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        if !is_open_to_strangers(&member.metadata.state()) {
+        if !allows_anonymous(&member.metadata.state()) {
             leave(leave_max).await;
             // They may have got some back.
-            if !is_open_to_strangers(&member.metadata.state()) {
+            if !allows_anonymous(&member.metadata.state()) {
                 return "clients must log in".to_owned();
             }
         }
@@ -81,7 +79,7 @@ async fn until_shut_out(member: &Member, leave_max: Duration) -> String {
 }
 
 /// Waits for a part of this time. Chance decides, so that no clock brings connections together.
-pub(crate) async fn leave(leave_max: Duration) {
+pub async fn leave(leave_max: Duration) {
     sleep(leave_max.mul_f64(rand::random())).await;
 }
 

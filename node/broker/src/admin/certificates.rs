@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use quorate_metadata::{Authority, AuthorityRow, MetadataCommand};
+use quorate_node_cluster::{
+    Member,
+    certificates::{describe, make_authority, make_successor},
+};
 use quorate_protocol::{ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ErrorCode, Fingerprint};
 use quorate_raft::WallClock;
 use tokio::time::Instant;
 
-use super::admin::execute;
-use crate::{
-    access::Access,
-    certificates::{describe, make_authority, make_successor},
-    cluster::Member,
-};
+use super::execute;
+use crate::access::Access;
 
-pub(super) fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
+pub fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
     let row = row(member)?;
     let forgotten = "the cluster has forgotten its certificate authority; `quorate tls rotate-ca` makes a new one";
     let authority = row.authority.as_ref().ok_or_else(|| refused(forgotten))?;
@@ -28,7 +28,7 @@ pub(super) fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
     })
 }
 
-pub(super) fn certificate(member: &Member) -> Result<CertificateInfo, ApiError> {
+pub fn certificate(member: &Member) -> Result<CertificateInfo, ApiError> {
     let Some(described) = member.certificates.described() else {
         row(member)?;
         return Err(ApiError::new(ErrorCode::Unavailable, "the node has no certificate yet; try again"));
@@ -99,7 +99,7 @@ fn decide(present: Option<&Authority>, change: AuthorityChange) -> Result<Decisi
     }
 }
 
-pub(super) async fn change_authority(
+pub async fn change_authority(
     member: &Arc<Member>,
     access: &Access,
     change: AuthorityChange,

@@ -1,30 +1,25 @@
 //! Nodes, topics and producer ids.
 
-use std::{sync::Arc, time::Duration};
+pub mod certificates;
+pub mod recovery;
+pub mod security;
+mod system_topics;
+
+use std::sync::Arc;
 
 use quorate_cluster_config::{NodeId, ProducerId, limits};
 use quorate_metadata::{Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep, TopicAlteration};
+use quorate_node_cluster::{ExecuteError, Member, invite, metadata::audited_command::with_audit_record, set_leaving};
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, CreateTopicRequest, DeleteTopicRequest, Departure, DrainRequest,
     ErrorCode, RemoveNodeRequest, TopicInfo, TopicSelector, TopicsRequest,
 };
 use tokio::time::Instant;
 
-use super::{errors, own_topics};
 use crate::{
-    access::Access,
-    audit::{self, signed},
-    cluster::{self, ExecuteError, Member},
+    access::{self, Access},
+    errors,
 };
-
-/// The part of the client's deadline that is left for the answer to travel.
-const MARGIN: Duration = Duration::from_millis(100);
-
-/// When the work for a request with this deadline must be done.
-pub(super) fn work_until(deadline: std::time::Instant) -> Instant {
-    let left = deadline.saturating_duration_since(std::time::Instant::now());
-    Instant::now() + left.saturating_sub(MARGIN.min(left / 4))
-}
 
 /// Executes a command that a client has asked for, together with its record for the audit.
 pub(super) async fn execute(
@@ -33,7 +28,7 @@ pub(super) async fn execute(
     command: MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ApiError> {
-    let command = signed(member, access, command);
+    let command = with_audit_record(member, access.who(), command);
     answer(member, member.execute(&command, deadline).await).await
 }
 
@@ -51,7 +46,7 @@ async fn answer(
     }
 }
 
-pub(crate) async fn create_topic(
+pub async fn create_topic(
     member: &Arc<Member>,
     access: &Access,
     request: CreateTopicRequest,
@@ -71,7 +66,7 @@ pub(crate) async fn create_topic(
     response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted meanwhile"))
 }
 
-pub(crate) async fn delete_topic(
+pub async fn delete_topic(
     member: &Arc<Member>,
     access: &Access,
     request: DeleteTopicRequest,
@@ -84,7 +79,7 @@ pub(crate) async fn delete_topic(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
-pub(super) async fn drain(
+pub async fn drain(
     member: &Arc<Member>,
     access: &Access,
     request: DrainRequest,
@@ -94,12 +89,12 @@ pub(super) async fn drain(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
-pub(super) async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
+pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
     Ok(execute(member, access, MetadataCommand::SetEvening { evening: true }, deadline).await?.1)
 }
 
 /// Cancels the moves that only balance replicas. Moves that are needed would be planned again at once.
-pub(super) async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
+pub async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
     execute(member, access, MetadataCommand::SetEvening { evening: false }, deadline).await?;
     let state = member.metadata.state();
     let stays = |node: NodeId| state.node(node).is_some_and(|row| row.leaving.is_none());
@@ -129,17 +124,17 @@ async fn take_back(
     Ok(cancelled)
 }
 
-pub(super) async fn add_node(
+pub async fn add_node(
     member: &Arc<Member>,
     access: &Access,
     request: AddNodeRequest,
     deadline: Instant,
 ) -> Result<NodeId, ApiError> {
-    let invited = tokio::time::timeout_at(deadline, cluster::invite(member, &request.peer_address)).await;
+    let invited = tokio::time::timeout_at(deadline, invite(member, &request.peer_address)).await;
     let late = |_| ApiError::new(ErrorCode::Timeout, "the node did not join in time; it may still do so");
     let invited = invited.map_err(late).and_then(|node| node.map_err(|error| errors::of_invitation(&error)));
     // That the node has joined has a record of its own. This one says who wanted it.
-    if let Some(outcome) = audit::outcome(&invited) {
+    if let Some(outcome) = access::outcome(&invited) {
         access.audit().note(access.event("node.add", format!("node:{}", request.peer_address), outcome));
     }
     let node = invited?;
@@ -150,14 +145,14 @@ pub(super) async fn add_node(
     Ok(node)
 }
 
-pub(super) async fn remove_node(
+pub async fn remove_node(
     member: &Arc<Member>,
     access: &Access,
     request: RemoveNodeRequest,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
     let RemoveNodeRequest { node, departure } = request;
-    let up = node == member.identity.node || member.board.is_up(node);
+    let up = node == member.identity.node || member.peer_statuses.is_up(node);
     let known = member.metadata.state().node(node).is_some();
     let leaving = match departure {
         Some(Departure::Serving) if known && !up => {
@@ -175,8 +170,8 @@ pub(super) async fn remove_node(
         Some(Departure::Dead) => Some(Leaving::Dead),
         None => None,
     };
-    let command = signed(member, access, MetadataCommand::SetLeaving { node, leaving });
-    let left = cluster::set_leaving(member, &command, deadline).await;
+    let command = with_audit_record(member, access.who(), MetadataCommand::SetLeaving { node, leaving });
+    let left = set_leaving(member, &command, deadline).await;
     let index = answer(member, left).await?.1;
     if leaving.is_none() {
         let state = member.metadata.state();
@@ -189,14 +184,14 @@ pub(super) async fn remove_node(
 }
 
 /// Refuses what nobody may change.
-pub(crate) fn check_alteration(member: &Member, access: &Access, request: &AlterTopicRequest) -> Result<(), ApiError> {
+pub fn check_alteration(member: &Member, access: &Access, request: &AlterTopicRequest) -> Result<(), ApiError> {
     match request.name.is_system() {
-        true => own_topics::check(request, access.is_admin(&member.metadata.state())),
+        true => system_topics::check(request, access.is_admin(&member.metadata.state())),
         false => Ok(()),
     }
 }
 
-pub(crate) async fn alter_topic(
+pub async fn alter_topic(
     member: &Arc<Member>,
     access: &Access,
     request: AlterTopicRequest,
@@ -210,6 +205,6 @@ pub(crate) async fn alter_topic(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
-pub(crate) async fn allocate_producer_id(member: &Arc<Member>, deadline: Instant) -> Result<ProducerId, ApiError> {
+pub async fn allocate_producer_id(member: &Arc<Member>, deadline: Instant) -> Result<ProducerId, ApiError> {
     member.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))
 }

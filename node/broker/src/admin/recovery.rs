@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_node_cluster::{
+    Member,
+    recovery::{self, Outlook},
+};
 use quorate_protocol::{ApiError, ErrorCode, MissingInfo, OutlookInfo, RecoverRequest, SurvivorInfo};
 use tokio::time::Instant;
 
-use super::admin::execute;
-use crate::{
-    access::Access,
-    cluster::{self, Member, Outlook},
-};
+use super::execute;
+use crate::access::Access;
 
-pub(super) async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<OutlookInfo>, ApiError> {
-    let outlooks = cluster::outlook(member, topic).await;
+pub async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<OutlookInfo>, ApiError> {
+    let outlooks = recovery::outlook(member, topic).await;
     let outlooks = outlooks.map_err(|reason| ApiError::new(ErrorCode::Unavailable, reason))?;
     Ok(outlooks.into_iter().map(info).collect())
 }
@@ -35,7 +36,7 @@ fn info(outlook: Outlook) -> OutlookInfo {
     }
 }
 
-pub(super) async fn recover(
+pub async fn recover(
     member: &Arc<Member>,
     access: &Access,
     request: RecoverRequest,
@@ -52,6 +53,6 @@ pub(super) async fn recover(
     if let Some(row) = state.recoveries().find(is_decided) {
         return Ok(row.index);
     }
-    let command = cluster::recover(member, partition, survivor, log_end_offset).await?;
+    let command = recovery::recover(member, partition, survivor, log_end_offset).await?;
     Ok(execute(member, access, command, deadline).await?.1)
 }

@@ -9,6 +9,7 @@ use quorate_metadata::{
     ChangeUsers, Credential, Identity, Invitation, MetadataCommand, MetadataState, NoKafkaBatches, PeerSecurity,
     Rights, UserChange, UserRow,
 };
+use quorate_node_cluster::{Member, peer_keys::tls_migration::obstacles};
 use quorate_protocol::{
     ApiError, CredentialInfo, ErrorCode, Fingerprint, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest,
     SecurityResponse, UserInfo,
@@ -16,17 +17,23 @@ use quorate_protocol::{
 use quorate_raft::WallClock;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Caller, Channel, admin::execute, usage};
-use crate::{access::Access, cluster::Member, peers::obstacles};
+use super::execute;
+use crate::{
+    access::Access,
+    caller::{Caller, Channel},
+    quotas,
+    session::ClientSession,
+};
 
 /// Answers a request. Whether the client may ask was checked before.
-pub(crate) async fn answer(
+pub async fn answer(
     member: &Arc<Member>,
-    access: &Access,
-    caller: &Caller,
+    session: &ClientSession,
     request: SecurityRequest,
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
+    // A Kafka client may have reauthenticated since its session began.
+    let (access, caller) = (&*session.access, &Caller { who: session.access.identity(), ..session.caller.clone() });
     let state = member.metadata.state();
     let change = match request {
         SecurityRequest::Users => return Ok(SecurityResponse::Users(users(&state))),
@@ -36,7 +43,7 @@ pub(crate) async fn answer(
         SecurityRequest::InviteNode { verifier } => return invite_node(member, access, verifier, deadline).await,
         SecurityRequest::Status => return Ok(SecurityResponse::Status(status(&state, caller))),
         SecurityRequest::OwnRights => {
-            let rights = state.rights(&caller.who.identity()).map(Rights::all);
+            let rights = state.rights(&caller.who).map(Rights::all);
             let (grants, only) = rights.unwrap_or_default();
             return Ok(SecurityResponse::OwnRights(OwnRights { grants, only }));
         }
@@ -45,7 +52,9 @@ pub(crate) async fn answer(
             return Ok(SecurityResponse::Quotas(quotas.collect()));
         }
         SecurityRequest::AnonymousClients => {
-            return Ok(SecurityResponse::AnonymousClients(usage::everywhere(member).await));
+            return Ok(SecurityResponse::AnonymousClients(
+                quotas::all_anonymous_clients(member, &session.broker.usage).await,
+            ));
         }
         SecurityRequest::CreateUser { user, grants, password } => {
             let password =
@@ -80,7 +89,7 @@ pub(crate) async fn answer(
     };
     until_understood(member, deadline, |state| state.check_users_understood(&change)).await?;
     check_channel(caller, &change)?;
-    let command = MetadataCommand::ChangeUsers(ChangeUsers { by: caller.who.identity(), change });
+    let command = MetadataCommand::ChangeUsers(ChangeUsers { by: caller.who.clone(), change });
     let (_, metadata_index) = execute(member, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }
@@ -186,7 +195,7 @@ fn credential(
 }
 
 /// The rights of a user or one of its tokens.
-pub(crate) fn rights(state: &MetadataState, user: Name, token: Option<Name>) -> Result<Rights<'_>, ApiError> {
+pub fn rights(state: &MetadataState, user: Name, token: Option<Name>) -> Result<Rights<'_>, ApiError> {
     if user.as_str() == ANONYMOUS {
         return state.rights(&Identity::Anonymous).ok_or_else(|| invalid(format!("there is no user {user}")));
     }
@@ -221,7 +230,7 @@ fn user(row: &UserRow) -> UserInfo {
 
 /// Who is no administrator only hears of himself and of everybody.
 fn status(state: &MetadataState, caller: &Caller) -> SecurityInfo {
-    let identity = caller.who.identity();
+    let identity = caller.who.clone();
     let may_see_all = state.rights(&identity).is_some_and(Rights::is_admin);
     let users = || state.users().filter(|user| user.name.as_str() != ANONYMOUS && may_see_all);
     SecurityInfo {

@@ -9,7 +9,7 @@ use quorate_cluster_config::{
 };
 use quorate_protocol::{AlterTopicRequest, ApiError, ErrorCode};
 
-use super::errors;
+use crate::errors;
 
 /// Checks a change of one of the cluster's own topics.
 pub(super) fn check(request: &AlterTopicRequest, is_admin: bool) -> Result<(), ApiError> {

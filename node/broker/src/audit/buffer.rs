@@ -10,10 +10,10 @@ use std::{
 use parking_lot::Mutex;
 use quorate_cluster_config::{LoginName, NodeId};
 use quorate_metadata::{AuditOutcome, AuditRecord, Identity};
+use quorate_node_cluster::budget::Origin;
 use tokio::{sync::Notify, time::Instant};
 
-use super::tally::Tally;
-use crate::clients::Origin;
+use super::dedup::Tally;
 
 /// The most records that wait at a node, about half a KiB each. Each further one removes the oldest, which is counted.
 const WAITING_MAX: usize = 10_000;
@@ -42,7 +42,7 @@ pub(crate) struct Event {
 
 /// What was noted at a node.
 #[derive(Debug, Default)]
-pub(crate) struct Audit {
+pub struct Audit {
     /// Whether there is an audit. Otherwise, nothing is noted.
     is_on: AtomicBool,
     /// Counts the periods of uses.
@@ -116,7 +116,7 @@ impl Event {
 
 impl Audit {
     /// Whether anything is noted.
-    pub(crate) fn is_on(&self) -> bool {
+    pub fn is_on(&self) -> bool {
         self.is_on.load(Relaxed)
     }
 
@@ -161,7 +161,7 @@ impl Audit {
     }
 
     /// Counts what somebody wanted who has not proved to be anybody.
-    pub(crate) fn count_stranger(&self, action: &'static str, from: IpAddr) {
+    pub fn count_unauthenticated(&self, action: &'static str, from: IpAddr) {
         if !self.is_on() {
             return;
         }
@@ -179,7 +179,7 @@ impl Audit {
     pub(crate) fn login(&self, from: IpAddr, login: Option<&LoginName>) {
         match login {
             Some(login) => self.logged_in(from, Identity::User(login.clone())),
-            None => self.count_stranger("login", from),
+            None => self.count_unauthenticated("login", from),
         }
     }
 
@@ -256,11 +256,11 @@ mod tests {
     #[tokio::test]
     async fn ten_thousand_refused_logins_are_two_records_and_none_of_them_is_left_out() {
         let (audit, now) = (Audit::default(), Instant::now());
-        audit.count_stranger("login", from(1));
+        audit.count_unauthenticated("login", from(1));
         assert!(records(&audit).is_empty(), "there is no audit yet");
         audit.begin();
         audit.tick(now);
-        (0..10_000).for_each(|_| audit.count_stranger("login", from(1)));
+        (0..10_000).for_each(|_| audit.count_unauthenticated("login", from(1)));
         let record = |count| ("login".to_owned(), "10.0.0.1".to_owned(), count);
         assert_eq!(records(&audit), [record(1)]);
         audit.tick(now + PERIOD);
@@ -272,7 +272,7 @@ mod tests {
         let (audit, now) = (Audit::default(), Instant::now());
         audit.begin();
         audit.tick(now);
-        (0..4).for_each(|_| (0..250).for_each(|last| audit.count_stranger("login", from(last))));
+        (0..4).for_each(|_| (0..250).for_each(|last| audit.count_unauthenticated("login", from(last))));
         audit.tick(now + PERIOD);
         let records = records(&audit);
         assert_eq!((records.len(), records.iter().map(|(.., count)| count).sum::<u64>()), (101, 1_000));

@@ -8,14 +8,14 @@
 //!
 //! Without users there is no audit, and nothing of this costs anything.
 
-mod changes;
-mod client;
-mod noted;
-mod sending;
-mod tally;
-mod text;
+mod buffer;
+mod dedup;
+mod json;
+mod writer;
 
-pub(crate) use changes::signed;
-pub(crate) use client::{GroupChange, of_right, outcome};
-pub(crate) use noted::{Audit, Event};
-pub(crate) use sending::{append_here, move_changes, send_last, send_noted};
+pub(crate) use buffer::Audit;
+pub(crate) use buffer::Event;
+pub use writer::append_here;
+pub(crate) use writer::write_events;
+pub use writer::write_last_events;
+pub(crate) use writer::write_metadata_changes;

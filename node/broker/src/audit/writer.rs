@@ -4,24 +4,23 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_cluster_config::{NodeId, PartitionId, TopicName, limits::BATCH_BYTES_MAX};
+use quorate_cluster_config::{NodeId, PartitionId, TopicName};
 use quorate_metadata::{AuditOutcome, AuditRecord, LostRecords, MetadataCommand};
+use quorate_node_cluster::{LeaderTicks, Member, every, peers::PeerFailure};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::WallClock;
-use quorate_record::{BatchBuilder, BatchHeader, Compression, ProducerStamp, Record};
+use quorate_record::{BatchBuilder, Compression, Record};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::text;
+use super::{Audit, json};
 use crate::{
-    clients::errors,
-    cluster::{LeaderTicks, Member, every, replicas::serving::find},
-    peers::{PeerFailure, within},
+    errors,
+    locate::find,
+    system_topic::{self, MAJORITY_TIMEOUT},
 };
 
 /// Records in one batch. Each takes one to a few KiB at most.
 const BATCH_RECORDS_MAX: usize = 500;
-/// How long a majority may take.
-const PATIENCE: Duration = Duration::from_secs(5);
 /// After a failure.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long a node that stops tries to send its last records, and how long it waits after a failure.
@@ -31,8 +30,6 @@ const LAST_PAUSE: Duration = Duration::from_millis(50);
 const TICK: Duration = Duration::from_secs(1);
 /// How often the metadata leader looks for new records.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The peer protocol from which on nodes take records.
-const RECORDS_SINCE: u16 = 10;
 
 /// Waits until there is an audit.
 async fn until_audited(member: &Member) {
@@ -49,16 +46,16 @@ async fn until_audited(member: &Member) {
 }
 
 /// Notes what clients of this node do, and sends it.
-pub(crate) async fn send_noted(member: Arc<Member>) {
+pub(crate) async fn write_events(member: Arc<Member>, audit: Arc<Audit>) {
     until_audited(&member).await;
-    member.audit.begin();
+    audit.begin();
     let mut ticks = every(TICK);
     loop {
         tokio::select! {
-            _ = ticks.tick() => member.audit.tick(Instant::now()),
-            () = member.audit.news() => {}
+            _ = ticks.tick() => audit.tick(Instant::now()),
+            () = audit.news() => {}
         }
-        if let Err(error) = flush(&member).await {
+        if let Err(error) = flush(&member, &audit).await {
             tracing::debug!(%error, "records of the audit wait");
             sleep(PAUSE).await;
         }
@@ -66,9 +63,9 @@ pub(crate) async fn send_noted(member: Arc<Member>) {
 }
 
 /// Sends what was noted before the node stops. What does not arrive by then is lost.
-pub(crate) async fn send_last(member: &Arc<Member>) {
+pub async fn write_last_events(member: &Arc<Member>, audit: &Audit) {
     let sent = async {
-        while flush(member).await.is_err() {
+        while flush(member, audit).await.is_err() {
             sleep(LAST_PAUSE).await;
         }
     };
@@ -76,11 +73,11 @@ pub(crate) async fn send_last(member: &Arc<Member>) {
 }
 
 /// Sends all that was noted until now.
-async fn flush(member: &Arc<Member>) -> Result<(), PeerFailure> {
-    let mut sending = member.audit.sending.lock().await;
+async fn flush(member: &Arc<Member>, audit: &Audit) -> Result<(), PeerFailure> {
+    let mut sending = audit.sending.lock().await;
     loop {
         if sending.is_empty() {
-            *sending = member.audit.take(BATCH_RECORDS_MAX, member.identity.node, member.clock.now_ms());
+            *sending = audit.take(BATCH_RECORDS_MAX, member.identity.node, member.clock.now_ms());
         }
         if sending.is_empty() {
             return Ok(());
@@ -91,7 +88,7 @@ async fn flush(member: &Arc<Member>) -> Result<(), PeerFailure> {
 }
 
 /// Sends the records of changes and has them forgotten, while this node leads the metadata group.
-pub(crate) async fn move_changes(member: Arc<Member>) {
+pub(crate) async fn write_metadata_changes(member: Arc<Member>) {
     until_audited(&member).await;
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
@@ -111,7 +108,7 @@ pub(crate) async fn move_changes(member: Arc<Member>) {
             continue;
         }
         let command = MetadataCommand::ForgetRecords { until, lost: lost.count };
-        if let Err(error) = member.execute(&command, Instant::now() + PATIENCE).await {
+        if let Err(error) = member.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await {
             tracing::debug!(%error, "records of changes may be sent again");
         }
     }
@@ -141,19 +138,9 @@ async fn send(member: &Arc<Member>, records: &[AuditRecord]) -> Result<(), PeerF
         Err(PeerFailure::NotPartitionLeader(hint)) => hint,
         other => return other,
     };
-    let leader = hint.or_else(|| member.board.leader(partition(member).ok()?).node);
+    let leader = hint.or_else(|| member.peer_statuses.leader(partition(member).ok()?).node);
     let leader = leader.filter(|node| *node != member.identity.node).ok_or(PeerFailure::NotPartitionLeader(None))?;
-    let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
-    if client.version < RECORDS_SINCE {
-        return Err(PeerFailure::Unknown(format!("node {leader} takes no records yet")));
-    }
-    match client.record(within(PATIENCE), records.to_vec()).await {
-        Ok(answer) => answer,
-        Err(error) => {
-            member.rpc.forget_after(&error, leader).await;
-            Err(PeerFailure::Unknown(error.to_string()))
-        }
-    }
+    member.rpc.append_audit(leader, records, MAJORITY_TIMEOUT).await
 }
 
 /// The partition with the records.
@@ -164,7 +151,7 @@ fn partition(member: &Member) -> Result<PartitionId, PeerFailure> {
 }
 
 /// Appends records, as the leader of the topic.
-pub(crate) async fn append_here(member: &Member, records: &[AuditRecord]) -> Result<(), PeerFailure> {
+pub async fn append_here(member: &Member, records: &[AuditRecord]) -> Result<(), PeerFailure> {
     let failed = |error: ApiError| match error.code {
         ErrorCode::NotLeader => PeerFailure::NotPartitionLeader(error.leader),
         _ => PeerFailure::Unknown(error.message),
@@ -175,25 +162,10 @@ pub(crate) async fn append_here(member: &Member, records: &[AuditRecord]) -> Res
     if member.space.is_low() {
         return Err(PeerFailure::Unknown("the disk is nearly full".to_owned()));
     }
-    let batch = encode(records).map_err(PeerFailure::Unknown)?;
-    let header = BatchHeader::parse(&batch).map_err(|error| PeerFailure::Unknown(error.to_string()))?;
-    let appending = async { replica.append(batch, &header, None).await.finish().await };
-    match timeout(PATIENCE, appending).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(failed(errors::of_append(partition, &error))),
-        Err(_) => Err(PeerFailure::Unknown("no majority answered in time".to_owned())),
-    }
-}
-
-fn encode(records: &[AuditRecord]) -> Result<bytes::Bytes, String> {
     let mut batch = BatchBuilder::new(Compression::None);
     for record in records {
-        let value = text::json(record).map_err(|error| error.to_string())?;
+        let value = json::json(record).map_err(|error| PeerFailure::Unknown(error.to_string()))?;
         batch.push(&Record::new(value, record.at_ms));
     }
-    let batch = batch.build(ProducerStamp::NONE).map_err(|error| error.to_string())?;
-    match batch.len() <= BATCH_BYTES_MAX {
-        true => Ok(batch),
-        false => Err("the records are too large".to_owned()),
-    }
+    system_topic::append(&replica, partition, batch, None).await.map(drop).map_err(failed)
 }

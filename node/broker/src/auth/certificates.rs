@@ -4,22 +4,25 @@ use std::net::IpAddr;
 
 use quorate_cluster_config::Name;
 use quorate_metadata::{Identity, MetadataState};
+use quorate_node_cluster::Member;
 use quorate_protocol::tls::ClientCertificate;
 use quorate_raft::WallClock;
 
-use crate::{clients::Who, cluster::Member};
+use super::Logins;
 
-/// The user whom a certificate stands for. With one that nobody knows, the client is as if it had shown none: many programs show theirs
-/// wherever they are asked, and log in afterwards or need no login.
-pub(crate) fn recognise(member: &Member, from: IpAddr, shown: &ClientCertificate) -> Who {
-    let state = member.metadata.state();
-    let known = by_key(&state, shown, member.clock.now_ms());
-    let known = known.or_else(|| by_name(&state, || member.certificates.user(shown)));
-    let identity = known.unwrap_or(Identity::Anonymous);
-    if identity != Identity::Anonymous {
-        member.audit.logged_in(from, identity.clone());
+impl Logins {
+    /// The user whom a certificate stands for. With one that nobody knows, the client is as if it had shown none: many programs show theirs
+    /// wherever they are asked, and log in afterwards or need no login.
+    pub fn identify_certificate(&self, member: &Member, from: IpAddr, shown: &ClientCertificate) -> Identity {
+        let state = member.metadata.state();
+        let known = by_key(&state, shown, member.clock.now_ms());
+        let known = known.or_else(|| by_name(&state, || member.certificates.user(shown)));
+        let identity = known.unwrap_or(Identity::Anonymous);
+        if identity != Identity::Anonymous {
+            self.audit.logged_in(from, identity.clone());
+        }
+        identity
     }
-    identity.into()
 }
 
 /// `None` for a key that the cluster does not know. One that has expired there or was revoked does not count by its authority either.

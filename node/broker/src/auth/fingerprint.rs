@@ -1,11 +1,11 @@
 //! What stands for the secret of a login, where others must not know it or where only its changes matter.
 
 use quorate_cluster_config::{LoginName, Verifier};
+use quorate_node_cluster::Member;
 use quorate_raft::WallClock;
 use ring::digest;
 
 use super::lookup::secret_of_nodes;
-use crate::cluster::Member;
 
 /// Separate these hashes from each other, and from all others of the same texts.
 const SESSION: &[u8] = b"Quorate session 1";
@@ -16,14 +16,14 @@ const MARK: &[u8] = b"Quorate login 1";
 ///
 /// The verifiers alone would not do. They follow from the password and from salts that everybody is told, so each session that somebody
 /// makes up would be a guess at the password.
-pub(crate) fn session_key(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
+pub fn session_key(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
     let state = member.metadata.state();
     let credential = state.credential(login).filter(|credential| !credential.is_expired(member.clock.now_ms()))?;
     (!credential.verifiers.is_empty()).then(|| hash(SESSION, &credential.verifiers, secret_of_nodes(&state)))
 }
 
 /// Tells a login from a later one of the same name. It is no secret, and there is none once the login was revoked or has expired.
-pub(crate) fn login_mark(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
+pub fn login_mark(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
     let state = member.metadata.state();
     let credential = state.credential(login).filter(|credential| !credential.is_expired(member.clock.now_ms()))?;
     let certificate = state.client_key(login).map_or(&[][..], |key| &key.0);

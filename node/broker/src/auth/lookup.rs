@@ -5,7 +5,7 @@ use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::scram::decoy;
 
 /// Whether clients may do anything without a login.
-pub(crate) fn is_open_to_strangers(state: &MetadataState) -> bool {
+pub fn allows_anonymous(state: &MetadataState) -> bool {
     state.rights(&Identity::Anonymous).is_some_and(|rights| rights.are_any())
 }
 

@@ -3,29 +3,33 @@
 //! Not here: the messages of SCRAM (`quorate_protocol::scram`), who may do what (`quorate_metadata`), and the connections
 //! (`clients/greeting.rs` and `kafka/sasl/`).
 
+mod cache;
 mod certificates;
-mod checked;
+mod fingerprint;
 mod lookup;
-mod session;
-mod tries;
+mod throttle;
 
 use std::{
     net::IpAddr,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{LoginName, ScramHash, Verifier};
+use quorate_node_cluster::Member;
 use quorate_protocol::scram::{Challenge, ClientFirst, ScramError, is_secret_of};
 use tokio::sync::Semaphore;
 
-pub(crate) use certificates::recognise;
-use checked::Checked;
-pub(crate) use lookup::is_open_to_strangers;
-pub(crate) use session::{login_mark, session_key};
-use tries::{Guesser, Tries};
+use self::{
+    cache::Checked,
+    throttle::{Guesser, Tries},
+};
+use crate::audit::Audit;
 
-use crate::cluster::Member;
+pub use fingerprint::login_mark;
+pub use fingerprint::session_key;
+pub use lookup::allows_anonymous;
 
 /// Secrets that are checked at the same time, of clients that send them as they are. Each takes a processor for milliseconds, and
 /// nobody has proved anything yet.
@@ -33,23 +37,24 @@ const CHECKS_MAX: usize = 2;
 
 /// The logins at one node.
 #[derive(Debug)]
-pub(crate) struct Logins {
+pub struct Logins {
     tries: Mutex<Tries>,
     checks: Semaphore,
     checked: Checked,
+    audit: Arc<Audit>,
 }
 
 /// A user who has logged in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LoggedIn {
+pub struct LoggedIn {
     /// The user, and the password or token.
-    pub(crate) login: LoginName,
+    pub login: LoginName,
     /// How long the password or token counts yet; `None` for ever.
-    pub(crate) expires_in: Option<Duration>,
+    pub expires_in: Option<Duration>,
 }
 
 /// A login by SCRAM that waits for the proof of the client.
-pub(crate) struct Begun {
+pub struct PendingLogin {
     name: String,
     from: IpAddr,
     guesser: Option<Guesser>,
@@ -58,24 +63,22 @@ pub(crate) struct Begun {
     challenge: Challenge,
 }
 
-impl Default for Logins {
-    fn default() -> Self {
-        Self { tries: Mutex::default(), checks: Semaphore::new(CHECKS_MAX), checked: Checked::default() }
-    }
-}
-
 impl Logins {
+    pub(crate) fn new(audit: Arc<Audit>) -> Self {
+        Self { tries: Mutex::default(), checks: Semaphore::new(CHECKS_MAX), checked: Checked::default(), audit }
+    }
+
     /// Answers the first message of a login by SCRAM. With a `binding`, the login must be bound to it.
-    pub(crate) fn begin(
+    pub fn begin(
         &self,
         member: &Member,
         from: IpAddr,
         hash: ScramHash,
         first: &[u8],
         binding: Option<&[u8]>,
-    ) -> Result<(String, Begun), ScramError> {
-        let begun = self.challenge(member, from, hash, first, binding);
-        begun.inspect_err(|_| member.audit.login(from, None))
+    ) -> Result<(String, PendingLogin), ScramError> {
+        let pending = self.challenge(member, from, hash, first, binding);
+        pending.inspect_err(|_| self.audit.login(from, None))
     }
 
     fn challenge(
@@ -85,26 +88,36 @@ impl Logins {
         hash: ScramHash,
         first: &[u8],
         binding: Option<&[u8]>,
-    ) -> Result<(String, Begun), ScramError> {
+    ) -> Result<(String, PendingLogin), ScramError> {
         let first = ClientFirst::read(first, binding)?;
         let name = first.name().to_owned();
         let guesser = guesser(&name, from);
         self.check_tries(guesser)?;
         let verifier = lookup::verifier(&member.metadata.state(), &name, hash);
         let (message, challenge) = first.challenge(verifier.clone());
-        Ok((message, Begun { name, from, guesser, verifier, challenge }))
+        Ok((message, PendingLogin { name, from, guesser, verifier, challenge }))
     }
 
     /// Checks the proof, and returns the last message for the client.
-    pub(crate) fn finish(&self, member: &Member, begun: Begun, proof: &[u8]) -> Result<(String, LoggedIn), ScramError> {
-        let from = begun.from;
-        let finished = self.check_proof(member, begun, proof);
-        member.audit.login(from, finished.as_ref().ok().map(|(_, user)| &user.login));
+    pub fn finish(
+        &self,
+        member: &Member,
+        pending: PendingLogin,
+        proof: &[u8],
+    ) -> Result<(String, LoggedIn), ScramError> {
+        let from = pending.from;
+        let finished = self.check_proof(member, pending, proof);
+        self.audit.login(from, finished.as_ref().ok().map(|(_, user)| &user.login));
         finished
     }
 
-    fn check_proof(&self, member: &Member, begun: Begun, proof: &[u8]) -> Result<(String, LoggedIn), ScramError> {
-        let Begun { name, guesser, verifier, challenge, .. } = begun;
+    fn check_proof(
+        &self,
+        member: &Member,
+        pending: PendingLogin,
+        proof: &[u8],
+    ) -> Result<(String, LoggedIn), ScramError> {
+        let PendingLogin { name, guesser, verifier, challenge, .. } = pending;
         // Others may have failed meanwhile, on connections that began at the same time.
         self.check_tries(guesser)?;
         let last = self.judge(guesser, challenge.check(proof))?;
@@ -112,14 +125,9 @@ impl Logins {
     }
 
     /// Checks a message of the mechanism PLAIN (RFC 4616), which holds the secret as it is.
-    pub(crate) async fn check_plain(
-        &self,
-        member: &Member,
-        from: IpAddr,
-        message: &[u8],
-    ) -> Result<LoggedIn, ScramError> {
+    pub async fn check_plain(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
         let checked = self.check_secret(member, from, message).await;
-        member.audit.login(from, checked.as_ref().ok().map(|user| &user.login));
+        self.audit.login(from, checked.as_ref().ok().map(|user| &user.login));
         checked
     }
 

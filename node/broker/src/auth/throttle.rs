@@ -80,7 +80,7 @@ impl Tries {
 
     pub(super) fn failed(&mut self, guesser: Guesser, now: Instant) {
         if self.failures.len() >= REMEMBERED_MAX && !self.failures.contains_key(&guesser) {
-            self.make_room(now);
+            self.evict_idle(now);
         }
         let failures = self.failures.entry(guesser).or_insert(Failures { count: 0, last: now });
         if failures.is_forgotten(now) {
@@ -93,7 +93,7 @@ impl Tries {
         self.failures.remove(&guesser);
     }
 
-    fn make_room(&mut self, now: Instant) {
+    fn evict_idle(&mut self, now: Instant) {
         self.failures.retain(|_, failures| !failures.is_forgotten(now));
         if self.failures.len() >= REMEMBERED_MAX
             && let Some(oldest) =

@@ -7,6 +7,7 @@ use std::{
 
 use quorate_cluster_config::{Name, PartitionId};
 use quorate_coordinator::{KafkaRequest, Refusal, Topics};
+use quorate_node_cluster::{Member, every};
 use quorate_protocol::{ApiError, GroupRequest, GroupResponse, MemberId};
 use quorate_raft::PartitionReplica;
 use tokio::{
@@ -15,17 +16,13 @@ use tokio::{
 };
 
 use super::{
-    Census, Job, OwnJob,
+    GroupCounts, Job, OwnJob,
     kafka::{Asked, Waiting},
     rows::Rows,
     sessions::Sessions,
     topics::KnownTopics,
 };
-use crate::{
-    clients::errors,
-    cluster::{Member, every, replicas::serving::find},
-    metrics,
-};
+use crate::{counters::COUNTERS, errors, locate::find};
 
 /// Between two checks which members are still alive.
 const TICK: Duration = Duration::from_millis(100);
@@ -45,7 +42,7 @@ struct Actor {
     began: Instant,
     /// The metadata index as of which the topics of the groups are known.
     topics_as_of: u64,
-    census: watch::Sender<Census>,
+    counts: watch::Sender<GroupCounts>,
 }
 
 /// Coordinates until the node stops.
@@ -53,11 +50,11 @@ pub(super) async fn run(
     member: Weak<Member>,
     partition: PartitionId,
     mut queue: mpsc::Receiver<Job>,
-    census: watch::Sender<Census>,
+    counts: watch::Sender<GroupCounts>,
 ) {
     let (rows, sessions, waiting) = (Rows::default(), Sessions::default(), Waiting::default());
     let mut actor =
-        Actor { member, partition, rows, sessions, waiting, began: Instant::now(), topics_as_of: 0, census };
+        Actor { member, partition, rows, sessions, waiting, began: Instant::now(), topics_as_of: 0, counts };
     let mut ticks = every(TICK);
     let mut jobs = Vec::new();
     loop {
@@ -184,17 +181,16 @@ impl Actor {
             Ok(members_changed) => members_changed,
             Err(error) => return Err((error, answers.into_iter().map(|(answer, _)| answer).collect())),
         };
-        let counters = metrics::counters();
-        counters.group_commits.fetch_add(commits, Relaxed);
-        counters.group_members_lost.fetch_add(lost, Relaxed);
+        COUNTERS.group_commits.fetch_add(commits, Relaxed);
+        COUNTERS.group_members_lost.fetch_add(lost, Relaxed);
         let now = Instant::now();
         if members_changed {
             self.sessions.follow(&self.rows.state, now);
         }
-        self.census.send_modify(|census| {
-            census.groups = self.rows.state.group_count() as u64;
+        self.counts.send_modify(|counts| {
+            counts.groups = self.rows.state.group_count() as u64;
             if members_changed || was_behind {
-                census.members = self.rows.state.member_total() as u64;
+                counts.members = self.rows.state.member_total() as u64;
             }
         });
         self.waiting.answer(self.rows.state.take_answers());

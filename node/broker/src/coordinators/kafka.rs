@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest, Requester, Ticket};
+use quorate_node_cluster::budget::Claim;
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::sync::oneshot;
-
-use crate::clients::Claim;
 
 /// The answer of a coordinator, or why it gave none.
 pub(crate) type KafkaReply = Result<Result<KafkaAnswer, KafkaRefusal>, ApiError>;

@@ -8,7 +8,7 @@
 //! Not here: the decisions (`quorate_coordinator`).
 
 mod actor;
-mod committed;
+pub mod committed;
 mod kafka;
 mod rows;
 mod sessions;
@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicConfig, TopicId, TopicName, limits};
 use quorate_coordinator::{KafkaRequest, Requester};
 use quorate_metadata::{KafkaBatches, MetadataCommand, MetadataRefusal, MetadataReply};
+use quorate_node_cluster::{Member, budget::Claim, replication_factor as own_replication_factor};
 use quorate_protocol::{ApiError, CoordinatorRequest, ErrorCode, GroupRequest, GroupResponse, coordinator_of};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -30,15 +31,15 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use self::committed::{Committed, committed};
 use self::kafka::KafkaJob;
-pub(crate) use self::kafka::KafkaReply;
 use crate::{
-    access::Access,
-    audit::{self, GroupChange},
-    clients::{Claim, errors},
-    cluster::{Member, own_replication_factor, replicas::serving::find},
+    access::{self, Access, GroupChange},
+    errors,
+    locate::find,
 };
+
+pub use committed::Committed;
+pub(crate) use kafka::KafkaReply;
 
 /// Requests that wait for their turn, per coordinator.
 const JOBS_MAX: usize = 1_024;
@@ -46,7 +47,7 @@ const JOBS_MAX: usize = 1_024;
 const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// A client's connection. It can be upgraded while the connection is open; requests that still run do not keep it alive.
-pub(crate) type Connection = Weak<()>;
+pub type Connection = Weak<()>;
 
 /// What a coordinator has to do.
 enum Job {
@@ -69,21 +70,21 @@ struct OwnJob {
 
 /// The coordinators on this node that have had a request.
 #[derive(Debug, Default)]
-pub(crate) struct Coordinators {
+pub struct Coordinators {
     running: Mutex<HashMap<PartitionIndex, Running>>,
 }
 
 /// How many groups and members a coordinator has.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Census {
-    pub(crate) groups: u64,
-    pub(crate) members: u64,
+pub struct GroupCounts {
+    pub groups: u64,
+    pub members: u64,
 }
 
 #[derive(Debug)]
 struct Running {
     jobs: mpsc::Sender<Job>,
-    census: watch::Receiver<Census>,
+    counts: watch::Receiver<GroupCounts>,
     task: AbortHandle,
 }
 
@@ -94,13 +95,85 @@ impl Drop for Running {
 }
 
 impl Coordinators {
+    /// Answers a request to a coordinator, which this node must lead. A change from outside of the group has its record in the audit.
+    pub async fn coordinate(
+        &self,
+        member: &Arc<Member>,
+        access: &Access,
+        request: CoordinatorRequest,
+        connection: &Connection,
+        deadline: Instant,
+    ) -> Result<GroupResponse, ApiError> {
+        let change = if access.audit().is_on() { GroupChange::of(&request.request) } else { None };
+        let answer = self.ask(member, access, request, connection.clone(), deadline).await;
+        if let (Some(change), Some(outcome)) = (change, access::outcome(&answer)) {
+            access.audit_group_change(&member.metadata.state(), &change, outcome);
+        }
+        answer
+    }
+
+    async fn ask(
+        &self,
+        member: &Arc<Member>,
+        access: &Access,
+        request: CoordinatorRequest,
+        connection: Connection,
+        deadline: Instant,
+    ) -> Result<GroupResponse, ApiError> {
+        let CoordinatorRequest { coordinator, request } = request;
+        if request.group().is_some_and(|group| coordinator_of(group) != coordinator.index) {
+            let message = format!("coordinator {} does not coordinate this group", coordinator.index);
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        check_size(&request)?;
+        let by = request.group().map(|group| access.as_member(&member.metadata.state(), group)).unwrap_or_default();
+        let group = find(member, coordinator)?;
+        if member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)
+            != Some(coordinator.topic)
+        {
+            let message = format!("topic {} does not hold the consumer groups", coordinator.topic);
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
+        let (answer, answered) = oneshot::channel();
+        self.enqueue(member, coordinator, Job::Own(OwnJob { request, by, connection, answer }))?;
+        wait(answered, deadline).await
+    }
+
+    /// Answers a request of a Kafka client to a coordinator, which this node must lead. `_understood` proves that all nodes can read the
+    /// rows that follow from it. `claim` is kept until the coordinator has the request.
+    pub async fn coordinate_kafka(
+        &self,
+        member: &Arc<Member>,
+        _understood: KafkaBatches,
+        coordinator: PartitionId,
+        (by, request): (Requester, KafkaRequest),
+        claim: Option<Claim>,
+        deadline: Instant,
+    ) -> KafkaReply {
+        let group = find(member, coordinator)?;
+        group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
+        let (answer, answered) = oneshot::channel();
+        self.enqueue(member, coordinator, Job::Kafka(KafkaJob { by, request, answer, claim }))?;
+        wait(answered, deadline).await
+    }
+
+    fn enqueue(&self, member: &Arc<Member>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
+        self.jobs(member, coordinator).try_send(job).map_err(|_| {
+            ApiError::new(
+                ErrorCode::Overloaded,
+                format!("coordinator {} has too much to do; try again", coordinator.index),
+            )
+        })
+    }
+
     fn jobs(&self, member: &Arc<Member>, partition: PartitionId) -> mpsc::Sender<Job> {
         let mut running = self.running.lock();
         let start = || {
             let (jobs, queue) = mpsc::channel(JOBS_MAX);
-            let (counted, census) = watch::channel(Census::default());
+            let (counted, counts) = watch::channel(GroupCounts::default());
             let task = tokio::spawn(actor::run(Arc::downgrade(member), partition, queue, counted)).abort_handle();
-            Running { jobs, census, task }
+            Running { jobs, counts, task }
         };
         let current = running.entry(partition.index).or_insert_with(start);
         // A coordinator that has ended by a bug is started again.
@@ -111,92 +184,26 @@ impl Coordinators {
     }
 
     /// The groups and members of all coordinators that lead here.
-    pub(crate) fn census(&self, member: &Member) -> Census {
+    pub fn counts(&self, member: &Member) -> GroupCounts {
         let state = member.metadata.state();
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()).map(|topic| topic.id) else {
-            return Census::default();
+            return GroupCounts::default();
         };
         let leads = |index: &PartitionIndex| {
             find(member, PartitionId { topic, index: *index }).is_ok_and(|group| group.check_leader().is_ok())
         };
         let running = self.running.lock();
-        let led = running.iter().filter(|(index, _)| leads(index)).map(|(_, running)| *running.census.borrow());
-        led.fold(Census::default(), |sum, census| Census {
-            groups: sum.groups + census.groups,
-            members: sum.members + census.members,
+        let led = running.iter().filter(|(index, _)| leads(index)).map(|(_, running)| *running.counts.borrow());
+        led.fold(GroupCounts::default(), |sum, counts| GroupCounts {
+            groups: sum.groups + counts.groups,
+            members: sum.members + counts.members,
         })
     }
 
     /// Stops all coordinators.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.running.lock().clear();
     }
-}
-
-/// Answers a request to a coordinator, which this node must lead. A change from outside of the group has its record in the audit.
-pub(crate) async fn coordinate(
-    member: &Arc<Member>,
-    access: &Access,
-    request: CoordinatorRequest,
-    connection: &Connection,
-    deadline: Instant,
-) -> Result<GroupResponse, ApiError> {
-    let change = if access.audit().is_on() { GroupChange::of(&request.request) } else { None };
-    let answer = ask(member, access, request, connection.clone(), deadline).await;
-    if let (Some(change), Some(outcome)) = (change, audit::outcome(&answer)) {
-        access.note_group(&member.metadata.state(), &change, outcome);
-    }
-    answer
-}
-
-async fn ask(
-    member: &Arc<Member>,
-    access: &Access,
-    request: CoordinatorRequest,
-    connection: Connection,
-    deadline: Instant,
-) -> Result<GroupResponse, ApiError> {
-    let CoordinatorRequest { coordinator, request } = request;
-    if request.group().is_some_and(|group| coordinator_of(group) != coordinator.index) {
-        let message = format!("coordinator {} does not coordinate this group", coordinator.index);
-        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
-    }
-    check_size(&request)?;
-    let by = request.group().map(|group| access.as_member(&member.metadata.state(), group)).unwrap_or_default();
-    let group = find(member, coordinator)?;
-    if member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)
-        != Some(coordinator.topic)
-    {
-        let message = format!("topic {} does not hold the consumer groups", coordinator.topic);
-        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
-    }
-    group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
-    let (answer, answered) = oneshot::channel();
-    enqueue(member, coordinator, Job::Own(OwnJob { request, by, connection, answer }))?;
-    wait(answered, deadline).await
-}
-
-/// Answers a request of a Kafka client to a coordinator, which this node must lead. `_understood` proves that all nodes can read the
-/// rows that follow from it. `claim` is kept until the coordinator has the request.
-pub(crate) async fn coordinate_kafka(
-    member: &Arc<Member>,
-    _understood: KafkaBatches,
-    coordinator: PartitionId,
-    (by, request): (Requester, KafkaRequest),
-    claim: Option<Claim>,
-    deadline: Instant,
-) -> KafkaReply {
-    let group = find(member, coordinator)?;
-    group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
-    let (answer, answered) = oneshot::channel();
-    enqueue(member, coordinator, Job::Kafka(KafkaJob { by, request, answer, claim }))?;
-    wait(answered, deadline).await
-}
-
-fn enqueue(member: &Arc<Member>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
-    member.coordinators.jobs(member, coordinator).try_send(job).map_err(|_| {
-        ApiError::new(ErrorCode::Overloaded, format!("coordinator {} has too much to do; try again", coordinator.index))
-    })
 }
 
 async fn wait<T>(answered: oneshot::Receiver<Result<T, ApiError>>, deadline: Instant) -> Result<T, ApiError> {
@@ -225,7 +232,7 @@ fn check_size(request: &GroupRequest) -> Result<(), ApiError> {
 }
 
 /// The topic of the consumer groups, created if there is none yet.
-pub(crate) async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
+pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
     let name = TopicName::consumer_groups();
     let known = || member.metadata.state().topic_named(&name).map(|topic| topic.id);
     if let Some(topic) = known() {

@@ -1,19 +1,18 @@
 //! The rows of a coordinator: read from its partition and appended to it.
 
-use std::time::Duration;
-
 use bytes::{Bytes, BytesMut};
 use quorate_cluster_config::PartitionId;
 use quorate_coordinator::{CoordinatorState, Row, Topics};
 use quorate_protocol::{ApiError, ErrorCode};
-use quorate_raft::{AppendError, Outcome, PartitionReplica};
-use quorate_record::{BatchBuilder, BatchHeader, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
-use tokio::time::timeout;
+use quorate_raft::PartitionReplica;
+use quorate_record::{BatchBuilder, Compression, DecodeLimits, Record, decode_batch};
+use tokio::time::{Instant, timeout};
 
-use crate::clients::errors;
+use crate::{
+    partitions::lookups::confirmed_end,
+    system_topic::{self, MAJORITY_TIMEOUT},
+};
 
-/// How long a majority may take.
-const PATIENCE: Duration = Duration::from_secs(5);
 /// Bytes read at once.
 const READ_BYTES: usize = 1 << 20;
 /// Bytes of rows in a batch, unless one row has more.
@@ -38,10 +37,7 @@ pub(super) struct Rows {
 impl Rows {
     /// Reads the rows that other leaders have written; returns whether there were any.
     pub(super) async fn catch_up(&mut self, group: &PartitionReplica, id: PartitionId) -> Result<bool, ApiError> {
-        let end = timeout(PATIENCE, group.linearizable_end_offset())
-            .await
-            .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
-            .map_err(|error| errors::of_proposal(id, &error))?;
+        let end = confirmed_end(group, id, Instant::now() + MAJORITY_TIMEOUT).await?;
         let start = group.log_start_offset();
         let mut next = match self.end.filter(|next| (start..=end).contains(next)) {
             Some(next) if next == end => return Ok(false),
@@ -107,7 +103,7 @@ impl Rows {
         self.written = 0;
         self.append(group, id, &rows, now_ms).await?;
         self.rewritten = std::mem::take(&mut self.written);
-        match timeout(PATIENCE, group.trim(start)).await {
+        match timeout(MAJORITY_TIMEOUT, group.trim(start)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::debug!(partition = %id, ?error, "old rows of consumer groups stay for now"),
             Err(_) => tracing::debug!(partition = %id, "old rows of consumer groups may stay for now"),
@@ -131,9 +127,8 @@ impl Rows {
                 builder.push(&record(row, now_ms)?);
             }
             let count = builder.len() as u64;
-            let batch = builder.build(ProducerStamp::NONE).map_err(internal)?;
-            self.written += batch.len() as u64;
-            append(group, id, batch, end).await?;
+            let appended = system_topic::append(group, id, builder, Some(end)).await;
+            self.written += appended.map_err(|error| superseded(id, error))? as u64;
             end += count;
         }
         self.end = Some(end);
@@ -163,19 +158,15 @@ fn load(state: &mut CoordinatorState, batch: Bytes, mut next: u64) -> Result<u64
     Ok(next)
 }
 
-/// Appends a batch if the partition ends at this offset, and not otherwise.
-async fn append(group: &PartitionReplica, id: PartitionId, batch: Bytes, end: u64) -> Result<(), ApiError> {
-    let header = BatchHeader::parse(&batch).map_err(internal)?;
-    let appending = async { group.append(batch, &header, Some(end)).await.finish().await };
-    match timeout(PATIENCE, appending).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(AppendError::Refused(Outcome::EndOffsetMismatch { .. }))) => {
-            let message = format!("another node has begun to coordinate partition {}; try again", id.index);
-            Err(ApiError::new(ErrorCode::NotLeader, message))
-        }
-        Ok(Err(error)) => Err(errors::of_append(id, &error)),
-        Err(_) => Err(errors::timeout("the change of the group")),
+/// Converts a failed conditional append: if the partition has other rows, another node has been the coordinator.
+fn superseded(id: PartitionId, error: ApiError) -> ApiError {
+    if error.code != ErrorCode::EndOffsetMismatch {
+        return error;
     }
+    ApiError::new(
+        ErrorCode::NotLeader,
+        format!("another node has begun to coordinate partition {}; try again", id.index),
+    )
 }
 
 fn unreadable(id: PartitionId, offset: u64, reason: &str) -> ApiError {

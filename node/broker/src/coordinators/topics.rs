@@ -5,8 +5,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{TopicId, TopicName};
 use quorate_coordinator::{Recovered, Topics};
 use quorate_metadata::{MetadataState, RecoveryRow};
-
-use crate::cluster::Member;
+use quorate_node_cluster::Member;
 
 pub(super) struct KnownTopics {
     index: u64,

@@ -1,7 +1,7 @@
 //! The connections of clients: how many there may be, and which one has to go when another client wants in.
 //!
 //! * A user, or the clients without a login from one address, may have all places, but only half of them while others want in
-//!   ([`Shares`](super::shares::Shares)).
+//!   ([`Shares`](quorate_node_cluster::budget::shares::Shares)).
 //! * If all places are taken, the connection that has been idle for longest makes room. It is not missed: clients connect again when
 //!   they need to.
 //! * Beyond all of them, there are some places for administrators.
@@ -17,14 +17,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use quorate_node_cluster::budget::{Budget, Claim, Origin};
 use tokio::{
     sync::{Notify, OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout},
-};
-
-use super::{
-    budget::{Budget, Claim},
-    origin::Origin,
 };
 
 /// The most connections that have not said hello yet. From one address come three quarters of them at most.
@@ -41,7 +37,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// All connections of clients.
 #[derive(Debug)]
-pub(crate) struct Guests {
+pub struct ConnectionTable {
     places: Arc<Budget>,
     entrance: Arc<Budget>,
     for_administrators: Arc<Semaphore>,
@@ -51,13 +47,13 @@ pub(crate) struct Guests {
 #[derive(Debug, Default)]
 struct Present {
     last_number: u64,
-    guests: BTreeMap<u64, Arc<Guest>>,
+    connections: BTreeMap<u64, Arc<ConnectionActivity>>,
     look_at: Option<Instant>,
 }
 
 /// What a connection does.
 #[derive(Debug)]
-pub(crate) struct Guest {
+pub struct ConnectionActivity {
     came: Instant,
     /// Requests in work.
     requests: AtomicUsize,
@@ -67,34 +63,39 @@ pub(crate) struct Guest {
     entry: Mutex<Option<Claim>>,
     /// Held until it ends.
     place: Mutex<Option<Claim>>,
-    sent_away: Notify,
+    evicted: Notify,
 }
 
 /// The place of a connection, until it ends.
 #[derive(Debug)]
-pub(crate) struct Visit {
-    guests: Arc<Guests>,
+pub struct Registration {
+    connections: Arc<ConnectionTable>,
     number: u64,
-    pub(crate) guest: Arc<Guest>,
+    pub activity: Arc<ConnectionActivity>,
 }
 
 /// A request in work.
 #[derive(Debug)]
-pub(crate) struct Busy(Arc<Guest>);
+pub struct ActiveRequest(Arc<ConnectionActivity>);
 
-impl Guests {
+impl ConnectionTable {
     pub(crate) fn new(places: usize) -> Arc<Self> {
         let (places, entrance) = (Budget::with_alone_max(places, places), Budget::new(ENTERING_MAX));
         let for_administrators = Arc::new(Semaphore::new(ADMINISTRATORS_MAX));
         Arc::new(Self { places, entrance, for_administrators, present: Mutex::default() })
     }
 
-    pub(crate) fn are_full(&self) -> bool {
+    /// The budget of connection slots.
+    pub fn slots(&self) -> Arc<Budget> {
+        self.places.clone()
+    }
+
+    fn are_full(&self) -> bool {
         self.places.free() == 0
     }
 
     /// A place, if one is free.
-    pub(crate) fn find_place(&self, origin: Origin) -> Option<Claim> {
+    pub fn try_reserve(&self, origin: Origin) -> Option<Claim> {
         self.places.of(origin).try_claim(1)
     }
 
@@ -104,7 +105,7 @@ impl Guests {
     }
 
     /// Sends an idle connection away, and returns its place. `None` if all connections are in use.
-    pub(crate) async fn make_room(&self, origin: Origin) -> Option<Claim> {
+    pub async fn evict_idle(&self, origin: Origin) -> Option<Claim> {
         // With places left, it is only not its turn.
         if self.are_full() && !self.send_away(Instant::now()) {
             return None;
@@ -117,16 +118,16 @@ impl Guests {
     }
 
     /// Lets a connection in that has a place, once it is its turn. `None` if that takes too long.
-    pub(crate) async fn admit(self: Arc<Self>, origin: Origin, place: Claim) -> Option<Visit> {
+    pub async fn admit(self: Arc<Self>, origin: Origin, place: Claim) -> Option<Registration> {
         let entry = timeout(WAIT_MAX, self.entrance.of(origin).claim(1)).await.ok()?;
         let (entry, place) = (Mutex::new(Some(entry)), Mutex::new(Some(place)));
-        let guest = Arc::new(Guest { entry, place, ..Guest::default() });
+        let activity = Arc::new(ConnectionActivity { entry, place, ..ConnectionActivity::default() });
         let mut present = self.present.lock();
         present.last_number += 1;
         let number = present.last_number;
-        present.guests.insert(number, guest.clone());
+        present.connections.insert(number, activity.clone());
         drop(present);
-        Some(Visit { guests: self, number, guest })
+        Some(Registration { connections: self, number, activity })
     }
 
     /// Sends the connection away that has been idle for longest, first those that have never had a request.
@@ -135,10 +136,10 @@ impl Guests {
         if present.look_at.is_some_and(|at| now < at) {
             return false;
         }
-        let idle = present.guests.iter().filter_map(|(number, guest)| Some((guest.idle(now)?, *number)));
-        match idle.max().and_then(|(_, number)| present.guests.remove(&number)) {
-            Some(guest) => {
-                guest.sent_away.notify_one();
+        let idle = present.connections.iter().filter_map(|(number, activity)| Some((activity.idle(now)?, *number)));
+        match idle.max().and_then(|(_, number)| present.connections.remove(&number)) {
+            Some(activity) => {
+                activity.evicted.notify_one();
                 true
             }
             None => {
@@ -149,7 +150,7 @@ impl Guests {
     }
 }
 
-impl Default for Guest {
+impl Default for ConnectionActivity {
     fn default() -> Self {
         Self {
             came: Instant::now(),
@@ -157,14 +158,14 @@ impl Default for Guest {
             idle_since_ms: AtomicU64::new(0),
             entry: Mutex::default(),
             place: Mutex::default(),
-            sent_away: Notify::new(),
+            evicted: Notify::new(),
         }
     }
 }
 
-impl Guest {
+impl ConnectionActivity {
     /// It has said hello.
-    pub(crate) fn enter(&self) {
+    pub fn enter(&self) {
         drop(self.entry.lock().take());
     }
 
@@ -174,14 +175,14 @@ impl Guest {
     }
 
     /// It has made a request, which is in work until the value is dropped.
-    pub(crate) fn begin(self: &Arc<Self>) -> Busy {
+    pub fn begin(self: &Arc<Self>) -> ActiveRequest {
         self.requests.fetch_add(1, Relaxed);
-        Busy(self.clone())
+        ActiveRequest(self.clone())
     }
 
     /// Returns once the connection has to make room for another.
-    pub(crate) async fn sent_away(&self) {
-        self.sent_away.notified().await;
+    pub async fn evicted(&self) {
+        self.evicted.notified().await;
     }
 
     /// Whether it has never had a request, and for how long it has been idle. `None` if it is to stay.
@@ -194,19 +195,21 @@ impl Guest {
     }
 }
 
-impl Drop for Busy {
+impl Drop for ActiveRequest {
     fn drop(&mut self) {
-        let Self(guest) = self;
-        guest.idle_since_ms.store(u64::try_from(guest.came.elapsed().as_millis().max(1)).unwrap_or(u64::MAX), Relaxed);
-        guest.requests.fetch_sub(1, Relaxed);
+        let Self(activity) = self;
+        activity
+            .idle_since_ms
+            .store(u64::try_from(activity.came.elapsed().as_millis().max(1)).unwrap_or(u64::MAX), Relaxed);
+        activity.requests.fetch_sub(1, Relaxed);
     }
 }
 
-impl Drop for Visit {
+impl Drop for Registration {
     fn drop(&mut self) {
-        self.guests.present.lock().guests.remove(&self.number);
+        self.connections.present.lock().connections.remove(&self.number);
         // Requests may still run, and know the guest.
-        drop(self.guest.place.lock().take());
+        drop(self.activity.place.lock().take());
     }
 }
 
@@ -216,71 +219,74 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::clients::budget::tests::client;
 
-    async fn visit(guests: &Arc<Guests>, number: u8) -> Visit {
-        let place = guests.find_place(client(number)).unwrap();
-        guests.clone().admit(client(number), place).now_or_never().unwrap().unwrap()
+    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
+        std::net::IpAddr::from([10, 0, 0, number]).into()
     }
 
-    fn is_sent_away(visit: &Visit) -> bool {
-        visit.guest.sent_away().now_or_never().is_some()
+    async fn visit(connections: &Arc<ConnectionTable>, number: u8) -> Registration {
+        let place = connections.try_reserve(client(number)).unwrap();
+        connections.clone().admit(client(number), place).now_or_never().unwrap().unwrap()
+    }
+
+    fn is_sent_away(visit: &Registration) -> bool {
+        visit.activity.evicted().now_or_never().is_some()
     }
 
     #[tokio::test]
     async fn the_connection_that_has_been_idle_for_longest_makes_room() {
-        let guests = Guests::new(4);
-        let (asked, working) = (visit(&guests, 1).await, visit(&guests, 1).await);
-        drop(asked.guest.begin());
-        let _request = working.guest.begin();
-        let (first, second) = (visit(&guests, 2).await, visit(&guests, 2).await);
-        assert!(guests.are_full() && guests.find_place(client(3)).is_none());
+        let connections = ConnectionTable::new(4);
+        let (asked, working) = (visit(&connections, 1).await, visit(&connections, 1).await);
+        drop(asked.activity.begin());
+        let _request = working.activity.begin();
+        let (first, second) = (visit(&connections, 2).await, visit(&connections, 2).await);
+        assert!(connections.are_full() && connections.try_reserve(client(3)).is_none());
         let now = Instant::now();
-        assert!(!guests.send_away(now), "none of them has been idle for long");
+        assert!(!connections.send_away(now), "none of them has been idle for long");
         let later = now + SILENT_MAX;
         for (silent, other) in [(&first, &second), (&second, &first)] {
-            assert!(guests.send_away(later) && is_sent_away(silent) && !is_sent_away(other));
+            assert!(connections.send_away(later) && is_sent_away(silent) && !is_sent_away(other));
         }
-        assert!(!guests.send_away(later) && !is_sent_away(&asked));
-        assert!(guests.send_away(later + IDLE_MAX) && is_sent_away(&asked));
-        assert!(!guests.send_away(later + 2 * IDLE_MAX) && !is_sent_away(&working), "it has a request in work");
+        assert!(!connections.send_away(later) && !is_sent_away(&asked));
+        assert!(connections.send_away(later + IDLE_MAX) && is_sent_away(&asked));
+        assert!(!connections.send_away(later + 2 * IDLE_MAX) && !is_sent_away(&working), "it has a request in work");
 
         drop(first);
-        assert!(guests.find_place(client(3)).is_some());
+        assert!(connections.try_reserve(client(3)).is_some());
     }
 
     #[tokio::test]
     async fn an_idle_connection_makes_room_also_for_a_user_who_has_most_of_them() {
-        let (guests, user) = (Guests::new(4), Origin::User(1));
+        let (connections, user) = (ConnectionTable::new(4), Origin::User(1));
         let mut visits = Vec::new();
         for _ in 0..4 {
-            let come = visit(&guests, 1).await;
-            assert!(come.guest.belong_to(user));
-            drop(come.guest.begin());
+            let come = visit(&connections, 1).await;
+            assert!(come.activity.belong_to(user));
+            drop(come.activity.begin());
             visits.push(come);
         }
-        assert!(guests.find_place(client(1)).is_none());
-        assert!(guests.send_away(Instant::now() + 2 * IDLE_MAX));
+        assert!(connections.try_reserve(client(1)).is_none());
+        assert!(connections.send_away(Instant::now() + 2 * IDLE_MAX));
         visits.retain(|visit| !is_sent_away(visit));
-        let place = guests.make_room(client(1)).await.unwrap();
-        let come = guests.clone().admit(client(1), place).await.unwrap();
-        assert!(come.guest.belong_to(user), "nobody else wants in");
+        let place = connections.evict_idle(client(1)).await.unwrap();
+        let come = connections.clone().admit(client(1), place).await.unwrap();
+        assert!(come.activity.belong_to(user), "nobody else wants in");
     }
 
     #[tokio::test]
     async fn those_that_do_not_say_hello_leave_room_for_others_to_do_so() {
-        let guests = Guests::new(2_000);
+        let connections = ConnectionTable::new(2_000);
         let mut silent = Vec::new();
         while let Some(Some(entered)) =
-            guests.clone().admit(client(1), guests.find_place(client(1)).unwrap()).now_or_never()
+            connections.clone().admit(client(1), connections.try_reserve(client(1)).unwrap()).now_or_never()
         {
             silent.push(entered);
         }
         assert_eq!(silent.len(), 192);
-        let other = visit(&guests, 2).await;
+        let other = visit(&connections, 2).await;
         // Who has said hello makes room for the next one.
-        let next = guests.clone().admit(client(1), guests.find_place(client(1)).unwrap());
-        silent[..100].iter().for_each(|visit| visit.guest.enter());
+        let next = connections.clone().admit(client(1), connections.try_reserve(client(1)).unwrap());
+        silent[..100].iter().for_each(|visit| visit.activity.enter());
         assert!(next.await.is_some());
         drop(other);
     }

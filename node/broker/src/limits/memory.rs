@@ -7,20 +7,16 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use quorate_cluster_config::limits::{CLIENT_FRAME_BYTES_MAX, CLIENT_MEMORY_WAIT_MAX};
+use quorate_node_cluster::budget::{Budget, Claim, ClientBudget, Origin};
 use quorate_protocol::{ArrivalMemory, MemoryClaim};
 use tokio::time::timeout;
-
-use super::{
-    budget::{Budget, Claim, ClientBudget},
-    origin::Origin,
-};
 
 /// Bytes of appends that are arriving.
 const APPENDS: usize = 64 << 20;
 /// Bytes of other requests that are arriving.
 const REQUESTS: usize = 32 << 20;
 /// Bytes of other requests, decoded, and of answers that are not yet sent.
-pub(crate) const WORK: usize = 64 << 20;
+pub const WORK: usize = 64 << 20;
 /// How long a request or an answer of a Kafka client may wait for memory. These clients do not wait longer for their answers, and one
 /// that has given up meanwhile is not noticed. Ours wait for less: [`CLIENT_MEMORY_WAIT_MAX`].
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -30,11 +26,11 @@ const _: () = assert!(CLIENT_FRAME_BYTES_MAX <= APPENDS, "the largest append mus
 /// There was no room for a request or an answer for so long.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the node had no room for its request or the answer within {0:?}")]
-pub(crate) struct Crowded(pub(crate) Duration);
+pub struct MemoryTimeout(pub(crate) Duration);
 
 /// The memory for the requests of all clients.
 #[derive(Debug)]
-pub(crate) struct RequestMemory {
+pub struct RequestMemory {
     appends: Arc<Budget>,
     requests: Arc<Budget>,
     work: Arc<Budget>,
@@ -42,7 +38,7 @@ pub(crate) struct RequestMemory {
 
 /// What one client may claim of it.
 #[derive(Clone, Debug)]
-pub(crate) struct ClientMemory {
+pub struct ClientMemory {
     appends: ClientBudget,
     requests: ClientBudget,
     work: ClientBudget,
@@ -56,41 +52,41 @@ impl Default for RequestMemory {
 }
 
 impl RequestMemory {
-    pub(crate) fn of(&self, origin: Origin) -> ClientMemory {
+    pub fn of(&self, origin: Origin) -> ClientMemory {
         let [appends, requests, work] = [&self.appends, &self.requests, &self.work].map(|budget| budget.of(origin));
         ClientMemory { appends, requests, work }
     }
 
     /// The bytes that are free: for appends and other requests that arrive, and for work.
-    #[cfg(test)]
-    pub(crate) fn free(&self) -> [usize; 3] {
+    #[must_use]
+    pub fn free(&self) -> [usize; 3] {
         [&self.appends, &self.requests, &self.work].map(|budget| budget.free())
     }
 }
 
 impl ClientMemory {
     /// Claims the bytes of a request of a Kafka client before they are read. As long as there is no room, they stay in the network.
-    pub(crate) async fn arriving(&self, is_append: bool, bytes: usize) -> Result<Claim, Crowded> {
+    pub async fn arriving(&self, is_append: bool, bytes: usize) -> Result<Claim, MemoryTimeout> {
         self.arriving_within(is_append, bytes, WAIT_MAX).await
     }
 
-    async fn arriving_within(&self, is_append: bool, bytes: usize, patience: Duration) -> Result<Claim, Crowded> {
+    async fn arriving_within(&self, is_append: bool, bytes: usize, patience: Duration) -> Result<Claim, MemoryTimeout> {
         claim(if is_append { &self.appends } else { &self.requests }, bytes, patience).await
     }
 
     /// Claims what it takes to decode a request that is there, or to keep an answer until it is sent.
-    pub(crate) async fn working(&self, bytes: usize) -> Result<Claim, Crowded> {
+    pub async fn working(&self, bytes: usize) -> Result<Claim, MemoryTimeout> {
         claim(&self.work, bytes, WAIT_MAX).await
     }
 
     /// The same at once, or not at all.
-    pub(crate) fn try_working(&self, bytes: usize) -> Option<Claim> {
+    pub fn try_working(&self, bytes: usize) -> Option<Claim> {
         self.work.try_claim(bytes)
     }
 }
 
-async fn claim(budget: &ClientBudget, bytes: usize, patience: Duration) -> Result<Claim, Crowded> {
-    timeout(patience, budget.claim(bytes)).await.map_err(|_| Crowded(patience))
+async fn claim(budget: &ClientBudget, bytes: usize, patience: Duration) -> Result<Claim, MemoryTimeout> {
+    timeout(patience, budget.claim(bytes)).await.map_err(|_| MemoryTimeout(patience))
 }
 
 impl ArrivalMemory for ClientMemory {
@@ -111,7 +107,10 @@ impl ArrivalMemory for ClientMemory {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::clients::budget::tests::client;
+
+    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
+        std::net::IpAddr::from([10, 0, 0, number]).into()
+    }
 
     #[tokio::test]
     async fn our_clients_hear_that_there_is_no_room_before_they_give_up() {

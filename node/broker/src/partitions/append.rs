@@ -1,27 +1,19 @@
 //! Appends batches: the checks, the place in the partition's order, then the wait for the majority.
 
-use std::{
-    pin::pin,
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{PartitionId, limits};
 use quorate_metadata::{KafkaBatches, KeyedBatches};
+use quorate_node_cluster::{
+    Member,
+    budget::{Claim, ClientBudget},
+};
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, is_key};
-use quorate_raft::{AppendTicket, PartitionReplica, ProposeError};
+use quorate_raft::{AppendKind, AppendTicket, PartitionReplica, ProposeError};
 use quorate_record::{BatchError, BatchHeader, BatchLimits, validate, validate_of_kafka};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{
-    budget::{Claim, ClientBudget},
-    errors,
-    memory::Crowded,
-};
-use crate::{
-    cluster::{Member, replicas::serving::find_to_change},
-    metrics::{answers, counters},
-};
+use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
 
 /// Records in one batch: as many as its bytes can hold, but not more than this.
 const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
@@ -37,7 +29,7 @@ const ANSWER_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Whose rules a batch follows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Author {
+pub enum Author {
     /// One of our own clients, with this version of the protocol.
     Sdk(u16),
     /// One of our own clients that has given an idempotency key.
@@ -48,31 +40,31 @@ pub(crate) enum Author {
 
 /// Why a batch was not taken.
 #[derive(Debug)]
-pub(crate) enum Untaken {
+pub enum AppendRejection {
     /// The batch itself is at fault.
     Batch(BatchError),
     /// Anything else.
     Refused(ApiError),
 }
 
-impl From<ApiError> for Untaken {
+impl From<ApiError> for AppendRejection {
     fn from(refused: ApiError) -> Self {
         Self::Refused(refused)
     }
 }
 
-impl From<Untaken> for ApiError {
-    fn from(untaken: Untaken) -> Self {
+impl From<AppendRejection> for ApiError {
+    fn from(untaken: AppendRejection) -> Self {
         match untaken {
-            Untaken::Batch(error) => errors::of_batch(&error),
-            Untaken::Refused(refused) => refused,
+            AppendRejection::Batch(error) => errors::of_batch(&error),
+            AppendRejection::Refused(refused) => refused,
         }
     }
 }
 
 /// An append that was checked, with its claim on the node's memory.
-pub(crate) struct Checked {
-    pub(crate) partition: PartitionId,
+pub struct Checked {
+    pub partition: PartitionId,
     replica: Arc<PartitionReplica>,
     request: ProduceRequest,
     header: BatchHeader,
@@ -84,7 +76,7 @@ pub(crate) struct Checked {
 }
 
 /// An append that has its place in the order.
-pub(crate) struct Admitted {
+pub struct Admitted {
     partition: PartitionId,
     ticket: AppendTicket,
     timeout: Duration,
@@ -99,17 +91,17 @@ pub(crate) struct Admitted {
 ///
 /// # Errors
 /// If it has waited for too long.
-pub(crate) async fn claim(
+pub async fn claim(
     budget: &ClientBudget,
     bytes: usize,
     is_led: impl Fn() -> bool,
-) -> Result<Option<Claim>, Crowded> {
+) -> Result<Option<Claim>, MemoryTimeout> {
     let until = Instant::now() + CLAIM_MAX;
     loop {
         match budget.try_claim(bytes) {
             Some(claimed) => return Ok(Some(claimed)),
             None if !is_led() => return Ok(None),
-            None if Instant::now() > until => return Err(Crowded(CLAIM_MAX)),
+            None if Instant::now() > until => return Err(MemoryTimeout(CLAIM_MAX)),
             None => sleep(CLAIM_INTERVAL).await,
         }
     }
@@ -127,18 +119,18 @@ fn find_leader(member: &Member, partition: PartitionId) -> Result<Arc<PartitionR
 }
 
 /// Whether this node leads a partition and reaches a majority of its replicas.
-pub(crate) fn leads(member: &Member, partition: PartitionId) -> bool {
+pub fn leads(member: &Member, partition: PartitionId) -> bool {
     find_leader(member, partition).is_ok()
 }
 
 /// Checks a batch, and takes memory for it from what is claimed, or claims it. All refusals that need no wait happen here.
-pub(crate) fn check(
+pub fn check(
     member: &Member,
     budget: &ClientBudget,
     request: ProduceRequest,
     author: Author,
     claimed: Option<&mut Claim>,
-) -> Result<Checked, Untaken> {
+) -> Result<Checked, AppendRejection> {
     let partition = PartitionId { topic: request.topic, index: request.partition };
     let replica = find_leader(member, partition)?;
     let batch_limits =
@@ -147,7 +139,7 @@ pub(crate) fn check(
         Author::Sdk(_) | Author::Keyed(_) => validate(&request.batch, &batch_limits),
         Author::Kafka(_) => validate_of_kafka(&request.batch, &batch_limits),
     };
-    let header = header.map_err(Untaken::Batch)?;
+    let header = header.map_err(AppendRejection::Batch)?;
     let author = match author {
         Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(member, version)?),
         author => author,
@@ -196,7 +188,7 @@ fn check_keys(member: &Member, version: u16) -> Result<KeyedBatches, ApiError> {
 /// Refuses batches while the replicas with enough disk space are no majority. A new batch would be in the log before the trim that
 /// has to free space.
 fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
-    let low = member.board.low_on_disk();
+    let low = member.peer_statuses.low_on_disk();
     if low.is_empty() {
         return Ok(());
     }
@@ -218,36 +210,33 @@ fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
 
 impl Checked {
     /// The sequence with which the batch's producer goes on in the partition, if that knows it.
-    pub(crate) fn next_sequence(&self) -> Option<i32> {
+    pub fn next_sequence(&self) -> Option<i32> {
         self.replica.next_sequence(self.header.producer_id, self.header.producer_epoch)
     }
 
     /// The term in which the partition is led here.
-    pub(crate) fn current_term(&self) -> u64 {
+    pub fn current_term(&self) -> u64 {
         self.replica.term()
     }
 
     /// Has the batch refused in any other term than this one.
-    pub(crate) fn within(self, term: Option<u64>) -> Self {
+    pub fn within(self, term: Option<u64>) -> Self {
         Self { term, ..self }
     }
 
     /// Hands the batch to Raft, which may make it wait. Once this returns, the batch has its place, or was refused.
-    pub(crate) async fn append(self) -> Result<Admitted, ApiError> {
+    pub async fn append(self) -> Result<Admitted, ApiError> {
         let Self { partition, replica, request, header, author, bytes, came, term } = self;
         let ProduceRequest { batch, expected_end_offset, .. } = request;
         let batch_bytes = batch.len() as u64;
         let bytes = Arc::new(bytes);
         let holders = Arc::downgrade(&bytes);
-        let append = async {
-            match author {
-                Author::Sdk(_) => replica.append_claiming(batch, &header, expected_end_offset, bytes).await,
-                Author::Keyed(understood) => {
-                    replica.append_keyed(batch, &header, expected_end_offset, bytes, understood).await
-                }
-                Author::Kafka(understood) => replica.append_of_kafka(batch, &header, bytes, understood, term).await,
-            }
+        let kind = match author {
+            Author::Sdk(_) => AppendKind::Native { expected_end_offset },
+            Author::Keyed(supported) => AppendKind::Keyed { expected_end_offset, supported },
+            Author::Kafka(supported) => AppendKind::Kafka { term, supported },
         };
+        let append = replica.append(kind, batch, &header, bytes);
         let ticket = {
             let append = pin!(append);
             // Counted before the append is given up: what was worked off by then has given its claim back.
@@ -274,12 +263,10 @@ impl Checked {
 
 impl Admitted {
     /// Waits until the batch is on stable storage of a majority.
-    pub(crate) async fn finish(self) -> Result<ProduceResponse, ApiError> {
+    pub async fn finish(self) -> Result<ProduceResponse, ApiError> {
         match tokio::time::timeout(self.timeout, self.ticket.finish()).await {
             Ok(Ok(appended)) => {
-                counters().produced_batches.fetch_add(1, Relaxed);
-                counters().produced_bytes.fetch_add(self.batch_bytes, Relaxed);
-                answers::appended(self.came.elapsed());
+                COUNTERS.count_append(self.batch_bytes, self.came.elapsed());
                 Ok(ProduceResponse {
                     base_offset: appended.base_offset,
                     leader_epoch: appended.leader_epoch,

@@ -11,7 +11,7 @@ use tokio::{sync::Semaphore, task::unconstrained};
 
 /// Starts appends in the order of arrival, each after the earlier ones to the same partition. An append must end by itself, since
 /// others may wait for it.
-pub(crate) struct Places<F> {
+pub struct AppendQueue<F> {
     /// The newest append. Nearly all appends get their place at once, so they use this memory one after the other.
     newest: Pin<Box<Option<F>>>,
     /// The partitions with a waiting append. It holds the only permit, for which later appends queue.
@@ -19,13 +19,13 @@ pub(crate) struct Places<F> {
 }
 
 /// The outcome of an append, or a future for it. Dropping the future gives its turn to the next append.
-pub(crate) enum Place<T> {
+pub enum QueuedAppend<T> {
     Taken(T),
     Awaited(BoxFuture<'static, T>),
 }
 
-impl<T> Place<T> {
-    pub(crate) async fn taken(self) -> T {
+impl<T> QueuedAppend<T> {
+    pub async fn taken(self) -> T {
         match self {
             Self::Taken(taken) => taken,
             Self::Awaited(awaited) => awaited.await,
@@ -33,15 +33,15 @@ impl<T> Place<T> {
     }
 }
 
-impl<F> Default for Places<F> {
+impl<F> Default for AppendQueue<F> {
     fn default() -> Self {
         Self { newest: Box::pin(None), queues: HashMap::new() }
     }
 }
 
-impl<F: Future<Output: Send> + Send + 'static> Places<F> {
+impl<F: Future<Output: Send> + Send + 'static> AppendQueue<F> {
     /// Starts an append, or queues it; returns at once either way.
-    pub(crate) async fn take(&mut self, partition: PartitionId, append: F) -> Place<F::Output> {
+    pub async fn take(&mut self, partition: PartitionId, append: F) -> QueuedAppend<F::Output> {
         if let Some(queue) = self.queues.get(&partition) {
             if queue.available_permits() == 0 {
                 return queued(queue.clone(), append).await;
@@ -53,7 +53,7 @@ impl<F: Future<Output: Send> + Send + 'static> Places<F> {
             && let Poll::Ready(taken) = poll!(unconstrained(append))
         {
             self.newest.set(None);
-            return Place::Taken(taken);
+            return QueuedAppend::Taken(taken);
         }
         let mut append = std::mem::replace(&mut self.newest, Box::pin(None));
         // Forget the partitions without a waiting append.
@@ -61,7 +61,7 @@ impl<F: Future<Output: Send> + Send + 'static> Places<F> {
         let queue = Arc::new(Semaphore::new(1));
         self.queues.insert(partition, queue.clone());
         let turn = queue.acquire_owned().await;
-        Place::Awaited(Box::pin(async move {
+        QueuedAppend::Awaited(Box::pin(async move {
             let taken = std::future::poll_fn(|context| match append.as_mut().as_pin_mut() {
                 Some(append) => append.poll(context),
                 None => Poll::Pending,
@@ -74,11 +74,11 @@ impl<F: Future<Output: Send> + Send + 'static> Places<F> {
 }
 
 /// An append that begins once it has the permit of its partition.
-async fn queued<F: Future<Output: Send> + Send + 'static>(queue: Arc<Semaphore>, append: F) -> Place<F::Output> {
+async fn queued<F: Future<Output: Send> + Send + 'static>(queue: Arc<Semaphore>, append: F) -> QueuedAppend<F::Output> {
     let mut turn = Box::pin(queue.acquire_owned());
     // This append must be in the queue before the next one comes.
     let first = poll!(unconstrained(turn.as_mut()));
-    Place::Awaited(Box::pin(async move {
+    QueuedAppend::Awaited(Box::pin(async move {
         let turn = match first {
             Poll::Ready(turn) => turn,
             Poll::Pending => turn.await,
@@ -122,21 +122,21 @@ mod tests {
         PartitionId { topic: TopicId(1), index }
     }
 
-    fn is_taken<T>(place: &Place<T>) -> bool {
-        matches!(place, Place::Taken(_))
+    fn is_taken<T>(place: &QueuedAppend<T>) -> bool {
+        matches!(place, QueuedAppend::Taken(_))
     }
 
     fn ended() -> oneshot::Receiver<()> {
         oneshot::channel().1
     }
 
-    async fn taken<T>(place: Place<T>) -> T {
+    async fn taken<T>(place: QueuedAppend<T>) -> T {
         tokio::time::timeout(Duration::from_secs(10), place.taken()).await.unwrap()
     }
 
     #[tokio::test]
     async fn an_append_waits_only_for_those_before_it_of_its_partition() {
-        let (log, mut places) = (Log::default(), Places::default());
+        let (log, mut places) = (Log::default(), AppendQueue::default());
         let (end, first) = oneshot::channel();
         let first = places.take(partition(0), log.append(1, first)).await;
         let second = places.take(partition(0), log.append(2, ended())).await;
@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_that_is_given_up_lets_those_behind_it_go_on_in_order() {
-        let (log, mut places) = (Log::default(), Places::default());
+        let (log, mut places) = (Log::default(), AppendQueue::default());
         let (_end, first) = oneshot::channel();
         let first = places.take(partition(0), log.append(1, first)).await;
         let second = places.take(partition(0), log.append(2, ended())).await;
@@ -174,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn partitions_of_which_nothing_waits_any_more_are_forgotten() {
-        let (log, mut places) = (Log::default(), Places::default());
+        let (log, mut places) = (Log::default(), AppendQueue::default());
         for index in 0..100 {
             let (end, wait) = oneshot::channel();
             let place = places.take(partition(index), log.append(index, wait)).await;

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::limits::FETCH_WAIT_MAX;
+use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, PartitionCountRequest};
 use tokio::time::Instant;
 
-use crate::cluster::Member;
-
 /// Answers once the topic has another number of partitions than the client knows, or when the time is up. Each waiting request
 /// costs a look at the metadata whenever they change.
-pub(super) async fn partition_count(
+pub async fn partition_count(
     member: &Arc<Member>,
     request: PartitionCountRequest,
     deadline: Instant,

@@ -1,16 +1,18 @@
-//! What Kafka's clients ask of the leader of a partition: records by their own timestamps, and the ends of leader epochs.
+//! Offset lookups on the leader of a partition: by position, by time, by record timestamp and by leader epoch.
+
+use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{RecordTime, TimedRecord};
-use quorate_protocol::{ApiError, ErrorCode};
-use quorate_raft::{EpochEnd, LookupError};
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse};
+use quorate_raft::{EpochEnd, LookupError, PartitionReplica};
 use tokio::time::{Instant, timeout_at};
 
-use super::errors;
-use crate::cluster::{Member, replicas::serving::find};
+use crate::{errors, locate::find};
 
 /// Looks for a record by its own timestamp.
-pub(crate) async fn record_at(
+pub async fn record_at(
     member: &Member,
     id: PartitionId,
     wanted: RecordTime,
@@ -21,7 +23,7 @@ pub(crate) async fn record_at(
 }
 
 /// Finds out where the records of a leader epoch end.
-pub(crate) async fn end_of_epoch(
+pub async fn end_of_epoch(
     member: &Member,
     id: PartitionId,
     epoch: u64,
@@ -39,4 +41,36 @@ async fn in_time<T>(
     let late = |_| ApiError::new(ErrorCode::Timeout, "the lookup took too long; the next one goes on where it was");
     let found = timeout_at(deadline, lookup).await.map_err(late)?;
     found.map_err(|error| errors::of_lookup(id, &error))
+}
+
+/// Looks up the first offset, the end offset or the offset at a time.
+pub async fn offsets(
+    member: &Arc<Member>,
+    request: OffsetsRequest,
+    deadline: Instant,
+) -> Result<OffsetsResponse, ApiError> {
+    let id = PartitionId { topic: request.topic, index: request.partition };
+    let replica = find(member, id)?;
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    let offset = match request.query {
+        OffsetQuery::First => replica.log_start_offset(),
+        OffsetQuery::AtTime { ms } => tokio::time::timeout_at(deadline, replica.offset_at_time(ms))
+            .await
+            .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
+            .map_err(|error| errors::of_lookup(id, &error))?,
+        OffsetQuery::Last => confirmed_end(&replica, id, deadline).await?,
+    };
+    Ok(OffsetsResponse { offset })
+}
+
+/// The end of a partition, which covers everything acknowledged before this call.
+pub(crate) async fn confirmed_end(
+    replica: &PartitionReplica,
+    id: PartitionId,
+    deadline: Instant,
+) -> Result<u64, ApiError> {
+    tokio::time::timeout_at(deadline, replica.linearizable_end_offset())
+        .await
+        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
+        .map_err(|error| errors::of_proposal(id, &error))
 }

@@ -1,110 +1,105 @@
-//! Reads committed batches, from the leader or, on request, from any replica. Looks up offsets, on the leader only.
+//! The read path of all protocols.
+//!
+//! [`PartitionReader`] decides which replica may serve a read and which records are visible. A protocol decides only how its fetches
+//! wait for records.
 
-use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use quorate_cluster_config::{PartitionId, limits};
+use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
-use quorate_protocol::{
-    ApiError, ErrorCode, FetchRequest, FetchResponse, OffsetQuery, OffsetsRequest, OffsetsResponse, ServeFrom,
+use quorate_node_cluster::{
+    Member,
+    budget::{Claim, ClientBudget},
 };
+use quorate_protocol::{ApiError, ErrorCode, ServeFrom};
 use quorate_raft::{PartitionReplica, ProposeError};
+use quorate_record::UNPROTECTED_SIZE;
 use tokio::time::Instant;
 
-use super::{
-    budget::{Claim, ClientBudget},
-    errors,
-};
-use crate::{
-    cluster::{Member, replicas::serving::find},
-    metrics::counters,
-};
+use super::lookups;
+use crate::{errors, locate::find};
 
 /// How long a fetch waits at least for its share of the node's memory, before it is refused.
 const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
 /// Batches of fewer bytes are copied together: each part of an answer costs more than that.
 const JOINED_BELOW: usize = 16 << 10;
 
-pub(super) async fn fetch(
-    member: &Arc<Member>,
-    budget: &ClientBudget,
-    request: FetchRequest,
-    deadline: Instant,
-) -> Result<FetchResponse, ApiError> {
-    let id = PartitionId { topic: request.topic, index: request.partition };
-    let bytes_max = request.max_bytes as usize;
-    if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
-        let message = format!("max_bytes is {bytes_max}; it must be 1 to {}", limits::FETCH_BYTES_MAX);
-        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
-    }
-    let bytes_min = (request.min_bytes as usize).min(bytes_max);
-    let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
-    let source = Source::find(member, id, request.serve_from)?;
-    let mut wanted = request.offset;
-    loop {
-        source.check(request.offset)?;
-        // Records before the last high watermark were read already, so wait for those after it.
-        let waited = tokio::time::timeout_at(until, source.wait_for(wanted)).await.is_ok();
-        let high_watermark = source.replica.high_watermark();
-        // So slow readers make other readers wait, and do not fill the node's memory.
-        let mut claim = claim_of(budget, bytes_max, until).await.ok_or_else(|| overloaded(member))?;
-        let (mut batches, mut end) = read(&source.replica, request.offset, bytes_max).await?;
-        let mut found = size(&batches);
-        // The first batch is returned whatever its size.
-        if let Some(more) = found.checked_sub(claim.units()).filter(|more| *more > 0) {
-            match budget.try_claim(more) {
-                Some(more) => claim.merge(more),
-                None => {
-                    // Keep nothing while waiting: others may wait for it.
-                    drop((batches, claim));
-                    claim = claim_of(budget, found, until).await.ok_or_else(|| overloaded(member))?;
-                    (batches, end) = read(&source.replica, request.offset, bytes_max).await?;
-                    found = size(&batches);
-                    if found > claim.units() {
-                        return Err(overloaded(member));
-                    }
-                }
-            }
-        }
-        // If not all committed batches fit, answer at once: the next fetch reads the others.
-        let enough = found >= bytes_min || end < high_watermark;
-        if enough && found > 0 || !waited {
-            // Check again: a leader deposed meanwhile must not report the end of the partition, and trimmed records must not be
-            // served.
-            source.check(request.offset)?;
-            if found == 0 {
-                source.check_is_newest()?;
-            }
-            let log_start_offset = source.replica.log_start_offset();
-            counters().fetched_bytes.fetch_add(found as u64, Relaxed);
-            return Ok(FetchResponse { batches: held(batches, claim).into(), high_watermark, log_start_offset });
-        }
-        wanted = high_watermark.max(request.offset);
-    }
-}
-
-/// The replica that answers a fetch.
-pub(crate) struct Source {
-    pub(crate) replica: Arc<PartitionReplica>,
-    pub(crate) id: PartitionId,
+/// A reader of one partition, from a fixed offset.
+///
+/// A fetch calls [`check`](Self::check), waits and reads as it likes, and must call [`finish`](Self::finish) before it responds.
+#[derive(Debug)]
+pub struct PartitionReader {
+    replica: Arc<PartitionReplica>,
+    id: PartitionId,
+    offset: u64,
     serve_from: ServeFrom,
 }
 
-impl Source {
-    pub(crate) fn find(member: &Member, id: PartitionId, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        Ok(Self { replica: find(member, id)?, id, serve_from })
+/// Record batches in their wire format, with offsets and leader epochs filled in.
+#[derive(Debug)]
+pub struct Batches {
+    /// The bytes, in order. Large batches are not copied.
+    pub parts: Vec<Bytes>,
+    /// True if more visible records follow.
+    pub is_cut: bool,
+}
+
+/// The batches of several partitions that share one response.
+#[derive(Debug, Default)]
+pub struct SharedBatches(Vec<([u8; UNPROTECTED_SIZE], Bytes)>);
+
+impl SharedBatches {
+    /// Returns the bytes of all batches, in the order in which they were read.
+    #[must_use]
+    pub fn into_parts(self) -> Vec<Bytes> {
+        parts(self.0)
+    }
+}
+
+impl PartitionReader {
+    /// Finds the replica of a partition on this node.
+    ///
+    /// # Errors
+    /// If the partition does not exist, or has no running replica here.
+    pub fn open(member: &Member, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
+        Ok(Self { replica: find(member, id)?, id, offset, serve_from })
     }
 
-    /// Whether this replica may answer, and still has the records from `offset` on.
-    pub(crate) fn check(&self, offset: u64) -> Result<(), ApiError> {
+    /// The first offset that is retained.
+    #[must_use]
+    pub fn log_start_offset(&self) -> u64 {
+        self.replica.log_start_offset()
+    }
+
+    /// The offset after the last record that clients may read: the high watermark.
+    #[must_use]
+    pub fn visible_end(&self) -> u64 {
+        self.replica.high_watermark()
+    }
+
+    /// Returns the visible end, confirmed by a majority if the offset is beyond it. A new leader learns the high watermark with a short
+    /// delay, and a consumer that is told that its offset does not exist resets its position.
+    ///
+    /// # Errors
+    /// If this replica does not lead, or no majority responds before the deadline.
+    pub async fn confirmed_end(&self, deadline: Instant) -> Result<u64, ApiError> {
+        match self.visible_end() {
+            end if self.offset <= end => Ok(end),
+            _ => lookups::confirmed_end(&self.replica, self.id, deadline).await,
+        }
+    }
+
+    /// Checks that this replica may serve the read.
+    ///
+    /// # Errors
+    /// If the read needs the leader and this replica does not lead, or if the offset has been deleted.
+    pub fn check(&self) -> Result<(), ApiError> {
         match (self.replica.check_leader(), self.serve_from) {
             (Ok(()), _) | (Err(ProposeError::NotLeader { .. }), ServeFrom::AnyReplica) => {}
             (Err(error), _) => return Err(errors::of_proposal(self.id, &error)),
         }
-        let log_start = self.replica.log_start_offset();
+        let (offset, log_start) = (self.offset, self.log_start_offset());
         if offset < log_start {
             let message = format!(
                 "partition {}: offset {offset} was deleted; the first one retained is {log_start}",
@@ -115,26 +110,54 @@ impl Source {
         Ok(())
     }
 
-    /// Whether this replica may report the end of the partition. A leader that reaches no majority still serves its records, but a
-    /// newer leader may have more.
-    pub(crate) fn check_is_newest(&self) -> Result<(), ApiError> {
-        if self.serve_from == ServeFrom::Leader && self.replica.raft().is_muted() {
+    /// Checks again before the response is sent: the leader may have been deposed, or the records trimmed, in the meantime.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check). Also for an empty response from a leader that cannot reach a majority, because a newer leader may
+    /// have more records.
+    pub fn finish(&self, is_empty: bool) -> Result<(), ApiError> {
+        self.check()?;
+        if is_empty && self.serve_from == ServeFrom::Leader && self.replica.raft().is_muted() {
             return Err(errors::of_proposal(self.id, &ProposeError::NotLeader { leader: None }));
         }
         Ok(())
     }
 
-    /// Waits for records from `offset` on; on a leader, at most until it is deposed.
-    async fn wait_for(&self, offset: u64) {
+    /// Reads visible batches of at most `bytes_max` bytes. The first batch is returned regardless of its size.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub async fn read(&self, bytes_max: usize) -> Result<Batches, ApiError> {
+        let (offset, visible_end) = (self.offset, self.visible_end());
+        let frames = self.replica.read(offset, bytes_max).await.map_err(|error| {
+            ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {offset}: {error}"))
+        })?;
+        let end = frames.last().map_or(offset, |last| last.next_offset);
+        Ok(Batches { parts: parts(visible_batches(&frames)), is_cut: end < visible_end })
+    }
+
+    /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their size, or `None` if
+    /// nothing was added. Includes the check of [`finish`](Self::finish).
+    pub fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
+        let batches = visible_batches(&self.replica.read_recent(self.offset, bytes_max.min(space)));
+        self.finish(false).ok()?;
+        let size = batches.iter().map(|(head, rest)| head.len() + rest.len()).sum();
+        (1..=space).contains(&size).then(|| {
+            to.0.extend(batches);
+            size
+        })
+    }
+
+    /// Waits until the record at `offset` is visible, or until the leader is deposed.
+    pub async fn wait_for(&self, offset: u64) {
         self.unless_deposed(self.replica.wait_for(offset)).await;
     }
 
-    /// Waits until the high watermark is not `offset` any more, or a leader is deposed. Does not keep the replica open.
-    pub(crate) fn changed(&self, offset: u64) -> impl Future<Output = ()> + Send + use<> {
-        self.unless_deposed(self.replica.moved_from(offset))
+    /// Waits until the visible end differs from `end`, or until the leader is deposed. The future does not keep the replica open.
+    pub fn changed(&self, end: u64) -> impl Future<Output = ()> + Send + use<> {
+        self.unless_deposed(self.replica.moved_from(end))
     }
 
-    /// Ends with `wait`, or once a leader is deposed, if only that may answer.
     fn unless_deposed<W: Future<Output = ()>>(&self, wait: W) -> impl Future<Output = ()> + use<W> {
         let deposed = (self.serve_from == ServeFrom::Leader).then(|| self.replica.deposed());
         async move {
@@ -147,23 +170,20 @@ impl Source {
     }
 }
 
+/// Selects the frames that clients see, as the rewritten start and the stored rest of each batch.
+fn visible_batches(frames: &[Frame]) -> Vec<([u8; UNPROTECTED_SIZE], Bytes)> {
+    frames.iter().filter_map(Frame::stamped_batch).collect()
+}
+
 /// Claims memory for what a fetch may read; `None` if there is no room in time.
-pub(crate) async fn claim_of(budget: &ClientBudget, bytes_max: usize, until: Instant) -> Option<Claim> {
+pub async fn claim_for_fetch(budget: &ClientBudget, bytes_max: usize, until: Instant) -> Option<Claim> {
     // A fetch that need not wait for records may still have to wait for memory.
     let until = until.max(Instant::now() + CLAIM_WAIT_MIN);
     tokio::time::timeout_at(until, budget.claim(bytes_max)).await.ok()
 }
 
-fn overloaded(member: &Member) -> ApiError {
-    let message = format!(
-        "node {} holds {} bytes that its readers have not taken, its maximum; try again",
-        member.identity.node, member.config.limits.fetch_bytes_in_flight
-    );
-    ApiError::new(ErrorCode::Overloaded, message)
-}
-
 /// Attaches the claim to the last part: it ends when that part is written to the client's socket, or dropped.
-pub(crate) fn held(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
+pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
     struct Held {
         part: Bytes,
         _claim: Claim,
@@ -182,26 +202,12 @@ pub(crate) fn held(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
     parts
 }
 
-pub(crate) fn size(parts: &[Bytes]) -> usize {
+pub fn size(parts: &[Bytes]) -> usize {
     parts.iter().map(Bytes::len).sum()
 }
 
-/// The batches for the client, with their offsets and leader epochs filled in, and the offset after them. Large batches are not
-/// copied.
-pub(crate) async fn read(
-    replica: &PartitionReplica,
-    offset: u64,
-    bytes_max: usize,
-) -> Result<(Vec<Bytes>, u64), ApiError> {
-    let frames = replica.read(offset, bytes_max).await.map_err(|error| {
-        ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {offset}: {error}"))
-    })?;
-    let batches: Vec<_> = frames.iter().filter_map(Frame::stamped_batch).collect();
-    Ok((parts(batches), frames.last().map_or(offset, |last| last.next_offset)))
-}
-
 /// Joins the heads and rests of batches. Small batches are copied together, into memory of exactly their size.
-pub(super) fn parts<const N: usize>(batches: Vec<([u8; N], Bytes)>) -> Vec<Bytes> {
+fn parts<const N: usize>(batches: Vec<([u8; N], Bytes)>) -> Vec<Bytes> {
     let copied = |rest: &Bytes| N + if rest.len() < JOINED_BELOW { rest.len() } else { 0 };
     let mut joined = BytesMut::with_capacity(batches.iter().map(|(_, rest)| copied(rest)).sum());
     let mut parts = Vec::new();
@@ -219,42 +225,16 @@ pub(super) fn parts<const N: usize>(batches: Vec<([u8; N], Bytes)>) -> Vec<Bytes
     parts
 }
 
-pub(crate) async fn offsets(
-    member: &Arc<Member>,
-    request: OffsetsRequest,
-    deadline: Instant,
-) -> Result<OffsetsResponse, ApiError> {
-    let id = PartitionId { topic: request.topic, index: request.partition };
-    let replica = find(member, id)?;
-    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
-    let offset = match request.query {
-        OffsetQuery::First => replica.log_start_offset(),
-        OffsetQuery::AtTime { ms } => tokio::time::timeout_at(deadline, replica.offset_at_time(ms))
-            .await
-            .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
-            .map_err(|error| errors::of_lookup(id, &error))?,
-        OffsetQuery::Last => confirmed_end(&replica, id, deadline).await?,
-    };
-    Ok(OffsetsResponse { offset })
-}
-
-/// The end of a partition, which covers everything acknowledged before this call.
-pub(crate) async fn confirmed_end(
-    replica: &PartitionReplica,
-    id: PartitionId,
-    deadline: Instant,
-) -> Result<u64, ApiError> {
-    tokio::time::timeout_at(deadline, replica.linearizable_end_offset())
-        .await
-        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
-        .map_err(|error| errors::of_proposal(id, &error))
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use quorate_node_cluster::budget::Budget;
+
     use super::*;
-    use crate::clients::budget::{Budget, tests::client};
+
+    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
+        std::net::IpAddr::from([10, 0, 0, number]).into()
+    }
 
     #[test]
     fn small_batches_are_joined_and_large_ones_are_sent_from_where_they_lie() {
@@ -276,7 +256,7 @@ mod tests {
         let all = Budget::new(1_000);
         let budget = all.of(client(1));
         let claim = budget.try_claim(600).unwrap();
-        let parts = held(vec![Bytes::from(vec![1; 100]), Bytes::from(vec![2; 50])], claim);
+        let parts = attach_claim(vec![Bytes::from(vec![1; 100]), Bytes::from(vec![2; 50])], claim);
         assert_eq!(all.free(), 850, "what was not read is given back at once");
         let [first, last] = parts.try_into().unwrap();
         drop(first);
@@ -284,7 +264,7 @@ mod tests {
         drop(last);
         assert_eq!(all.free(), 1_000);
         let claim = budget.try_claim(600).unwrap();
-        assert!(held(Vec::new(), claim).is_empty());
+        assert!(attach_claim(Vec::new(), claim).is_empty());
         assert_eq!(all.free(), 1_000, "nothing was read");
     }
 }

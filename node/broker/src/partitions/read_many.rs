@@ -2,15 +2,13 @@
 
 use bytes::Bytes;
 use quorate_cluster_config::limits::FETCH_BYTES_DEFAULT;
+use quorate_node_cluster::budget::{Claim, ClientBudget};
 use tokio::time::Instant;
 
-use crate::clients::{
-    Claim, ClientBudget,
-    fetch::{claim_of, held, size},
-};
+use super::read::{Batches, attach_claim, claim_for_fetch, size};
 
 /// A partition that has records.
-pub(super) trait Readable: Send {
+pub trait Readable: Send {
     /// Reads batches of so many bytes at most, but one at least. `None` if they cannot be read.
     fn read(&mut self, bytes_max: usize) -> impl Future<Output = Option<Batches>> + Send;
 
@@ -18,20 +16,12 @@ pub(super) trait Readable: Send {
     fn keep(&mut self, batches: Vec<Bytes>);
 }
 
-/// What was read of a partition.
-#[derive(Debug)]
-pub(super) struct Batches {
-    pub(super) parts: Vec<Bytes>,
-    /// Whether there are more.
-    pub(super) is_cut: bool,
-}
-
 /// What was read of all partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Found {
-    pub(super) bytes: usize,
+pub struct Found {
+    pub bytes: usize,
     /// Whether there is more than fits into the answer.
-    pub(super) is_cut: bool,
+    pub is_cut: bool,
 }
 
 /// Reads the partitions in turn. Each gets an equal share of the room, and what the ones before it have left. A batch may need more
@@ -39,16 +29,11 @@ pub(super) struct Found {
 ///
 /// The bytes are claimed from the budget. An answer waits for those of a usual one only, until `until` at the latest, and takes more if
 /// they are free: clients allow 50 MiB, and hold what they get until they have read it.
-pub(super) async fn fill<P: Readable>(
-    budget: &ClientBudget,
-    parts: Vec<&mut P>,
-    mut room: usize,
-    until: Instant,
-) -> Found {
+pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut room: usize, until: Instant) -> Found {
     let mut found = Found::default();
     let count = parts.len();
     let usual = room.min(FETCH_BYTES_DEFAULT);
-    let Some(mut claim) = claim_of(budget, usual, until).await else { return Found { is_cut: true, ..found } };
+    let Some(mut claim) = claim_for_fetch(budget, usual, until).await else { return Found { is_cut: true, ..found } };
     for (left, part) in (1..=count).rev().zip(parts) {
         if room == 0 {
             found.is_cut = true;
@@ -69,7 +54,7 @@ pub(super) async fn fill<P: Readable>(
         if is_first && !has_room {
             // Keep nothing while waiting: others may wait for it.
             drop((batches, claim));
-            claim = match claim_of(budget, needed, until).await {
+            claim = match claim_for_fetch(budget, needed, until).await {
                 Some(claim) => claim,
                 None => return Found { is_cut: true, ..found },
             };
@@ -82,7 +67,7 @@ pub(super) async fn fill<P: Readable>(
             found.is_cut = true;
             break;
         };
-        part.keep(held(batches.parts, claimed));
+        part.keep(attach_claim(batches.parts, claimed));
         found.is_cut |= batches.is_cut;
         found.bytes += bytes;
         room = room.saturating_sub(bytes);
@@ -100,8 +85,13 @@ fn extend(budget: &ClientBudget, claim: &mut Claim, bytes: usize) -> bool {
 mod tests {
     use std::time::Duration;
 
+    use quorate_node_cluster::budget::Budget;
+
     use super::*;
-    use crate::clients::budget::{Budget, tests::client};
+
+    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
+        std::net::IpAddr::from([10, 0, 0, number]).into()
+    }
 
     /// A partition with batches of one size.
     struct Full {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
+use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ReleaseRequest};
 use tokio::time::Instant;
 
-use super::errors;
-use crate::cluster::{Member, replicas::serving::find_to_change};
+use crate::{errors, locate::find_to_change};
 
-pub(super) async fn release(member: &Arc<Member>, request: ReleaseRequest, deadline: Instant) -> Result<(), ApiError> {
+pub async fn release(member: &Arc<Member>, request: ReleaseRequest, deadline: Instant) -> Result<(), ApiError> {
     let ReleaseRequest { topic, partition, producer, producer_epoch, next_sequence } = request;
     let id = PartitionId { topic, index: partition };
     let replica = find_to_change(member, id)?;

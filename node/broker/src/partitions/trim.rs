@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
+use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, TrimRequest, TrimResponse};
 use tokio::time::Instant;
 
-use super::errors;
 use crate::{
-    access::Access,
-    audit,
-    cluster::{Member, replicas::serving::find_to_change},
+    access::{self, Access},
+    errors,
+    locate::find_to_change,
 };
 
 /// Deletes records, which has its record in the audit.
-pub(crate) async fn trim(
+pub async fn trim(
     member: &Arc<Member>,
     access: &Access,
     request: TrimRequest,
@@ -22,8 +22,8 @@ pub(crate) async fn trim(
 ) -> Result<TrimResponse, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
     let trimmed = trim_partition(member, id, request.before, deadline).await;
-    if let Some(outcome) = audit::outcome(&trimmed) {
-        access.note_trim(&member.metadata.state(), id, request.before, outcome);
+    if let Some(outcome) = access::outcome(&trimmed) {
+        access.audit_trim(&member.metadata.state(), id, request.before, outcome);
     }
     trimmed
 }

@@ -13,14 +13,14 @@ use quorate_cluster_config::{Name, Quota};
 use quorate_metadata::MetadataState;
 use tokio::time::Instant;
 
-use super::rate::Rate;
+use super::rate_limiter::Rate;
 
 /// An answer has at most what the user may read in this part of a second. After a larger one he would have to wait for long.
 const ANSWERS_PER_SECOND: u64 = 4;
 
 /// The account of a user. The default one is that of nobody, and has no quota.
 #[derive(Debug)]
-pub(crate) struct Account {
+pub struct Account {
     user: Option<Name>,
     /// Tells it from all other accounts.
     number: u64,
@@ -42,16 +42,16 @@ struct Used {
 
 /// What a user has used since the node has started. All but the connections is counted only while he has a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Totals {
+pub struct Totals {
     /// Bytes of records that he has written.
-    pub(crate) in_bytes: u64,
+    pub in_bytes: u64,
     /// Bytes of records that he has read.
-    pub(crate) out_bytes: u64,
-    pub(crate) requests: u64,
+    pub out_bytes: u64,
+    pub requests: u64,
     /// How long his connections were held back, all of them together.
-    pub(crate) delayed: Duration,
+    pub delayed: Duration,
     /// His connections now.
-    pub(crate) connections: u64,
+    pub connections: u64,
 }
 
 /// A user has as many connections as his quota allows.
@@ -100,7 +100,7 @@ impl Account {
     }
 
     /// Counts a request, with the bytes of records in it.
-    pub(crate) fn ask(&self, state: &MetadataState, bytes: usize) {
+    pub fn charge_request(&self, state: &MetadataState, bytes: usize) {
         if self.free_at.load(Relaxed) == state.users_revision() {
             return;
         }
@@ -120,7 +120,7 @@ impl Account {
     }
 
     /// Counts records that the user is sent.
-    pub(crate) fn give(&self, bytes: usize) {
+    pub(crate) fn charge_fetch(&self, bytes: usize) {
         if !self.is_limited.load(Relaxed) || bytes == 0 {
             return;
         }
@@ -132,7 +132,7 @@ impl Account {
     }
 
     /// The most bytes of records in an answer to a client that takes so many.
-    pub(crate) fn answer_max(&self, bytes_max: usize) -> usize {
+    pub fn fetch_bytes_max(&self, bytes_max: usize) -> usize {
         if !self.is_limited.load(Relaxed) {
             return bytes_max;
         }
@@ -142,7 +142,7 @@ impl Account {
     }
 
     /// How long the next request will have to wait.
-    pub(crate) fn delay(&self) -> Duration {
+    pub fn delay(&self) -> Duration {
         if !self.is_limited.load(Relaxed) {
             return Duration::ZERO;
         }
@@ -198,9 +198,10 @@ pub(super) mod tests {
     use quorate_metadata::{QuotaRow, Row};
 
     use super::*;
+    use crate::quotas::account;
 
     /// The metadata at a revision, with a quota for clients without a login.
-    pub(in crate::clients::usage) fn state(revision: u64, numbers: &[(QuotaKind, u64)]) -> MetadataState {
+    pub(in crate::quotas) fn state(revision: u64, numbers: &[(QuotaKind, u64)]) -> MetadataState {
         let mut quota = Quota::default();
         numbers.iter().for_each(|(kind, number)| quota.set(*kind, Some(*number)));
         let of = QuotaOf::User(Name::parse(ANONYMOUS).unwrap());
@@ -209,23 +210,23 @@ pub(super) mod tests {
         state
     }
 
-    pub(in crate::clients::usage) fn account() -> Arc<Account> {
+    pub(in crate::quotas) fn account() -> Arc<Account> {
         Arc::new(Account::new(Name::parse(ANONYMOUS).unwrap()))
     }
 
     #[test]
     fn a_quota_counts_from_the_next_request_on_and_until_it_is_removed() {
         let account = account();
-        account.ask(&state(1, &[]), 1 << 30);
+        account.charge_request(&state(1, &[]), 1 << 30);
         assert_eq!((account.hold(), account.totals()), (None, Totals::default()), "without a quota nothing is counted");
         let limited = state(2, &[(QuotaKind::In, 1 << 20)]);
-        account.ask(&limited, 1 << 20);
+        account.charge_request(&limited, 1 << 20);
         assert_eq!(account.hold(), None, "a second's worth is there at once");
-        account.ask(&limited, 1 << 20);
+        account.charge_request(&limited, 1 << 20);
         assert!(account.hold().is_some() && account.delay() > Duration::ZERO);
         let totals = account.totals();
         assert_eq!((totals.requests, totals.in_bytes, totals.delayed.is_zero()), (2, 2 << 20, false));
-        account.ask(&state(3, &[]), 1);
+        account.charge_request(&state(3, &[]), 1);
         assert_eq!((account.hold(), account.delay()), (None, Duration::ZERO));
     }
 
@@ -233,14 +234,14 @@ pub(super) mod tests {
     fn what_is_read_and_each_request_count_on_their_own() {
         let numbers = [(QuotaKind::Out, 4_000), (QuotaKind::Requests, 10)];
         let (account, limited) = (account(), state(1, &numbers));
-        account.ask(&limited, 1 << 30);
-        assert_eq!((account.hold(), account.answer_max(1 << 20), account.answer_max(9)), (None, 1_000, 9));
-        account.give(9_000);
+        account.charge_request(&limited, 1 << 30);
+        assert_eq!((account.hold(), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)), (None, 1_000, 9));
+        account.charge_fetch(9_000);
         assert!(account.hold().is_some());
-        let (account, limited) = (self::account(), state(1, &numbers[1..]));
-        (0..10).for_each(|_| account.ask(&limited, 0));
-        assert_eq!((account.hold(), account.answer_max(1 << 20)), (None, 1 << 20));
-        (0..10).for_each(|_| account.ask(&limited, 0));
+        let (account, limited) = (account::tests::account(), state(1, &numbers[1..]));
+        (0..10).for_each(|_| account.charge_request(&limited, 0));
+        assert_eq!((account.hold(), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
+        (0..10).for_each(|_| account.charge_request(&limited, 0));
         assert!(account.hold().is_some());
     }
 

@@ -4,20 +4,17 @@ use std::{cmp::Reverse, collections::HashMap, net::IpAddr, sync::Arc, time::Dura
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use quorate_metadata::Identity;
+use quorate_node_cluster::Member;
 use quorate_protocol::{AnonymousClient, AnonymousClients, ClientProtocol};
 use quorate_raft::WallClock;
 use tokio::time::{Instant, timeout};
 
-use crate::{
-    clients::{Caller, Channel, Who},
-    cluster::Member,
-    peers::within,
-};
+use super::Usage;
+use crate::caller::{Caller, Channel};
 
 /// How many of them a node remembers.
 const REMEMBERED_MAX: usize = 100;
-/// The first version of the peer protocol in which nodes tell each other.
-const TOLD_SINCE: u16 = 10;
 /// How long another node may take to answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -50,7 +47,7 @@ pub(crate) struct Visit {
 impl Anonymous {
     /// Remembers a client, if it has not logged in.
     pub(crate) fn see(self: &Arc<Self>, caller: &Caller, protocol: ClientProtocol) -> Option<Visit> {
-        if caller.who != Who::Anonymous {
+        if caller.who != Identity::Anonymous {
             return None;
         }
         let is_encrypted = caller.channel != Channel::Plain;
@@ -91,21 +88,18 @@ impl Drop for Visit {
 }
 
 /// The clients without a login that have come to this node.
-pub(crate) fn here(member: &Member) -> Vec<AnonymousClient> {
-    member.usage.anonymous.list(member.clock.now_ms())
+pub fn anonymous_clients(member: &Member, usage: &Usage) -> Vec<AnonymousClient> {
+    usage.anonymous.list(member.clock.now_ms())
 }
 
 /// The clients without a login that have come to any node.
-pub(crate) async fn everywhere(member: &Arc<Member>) -> AnonymousClients {
+pub(crate) async fn all_anonymous_clients(member: &Arc<Member>, usage: &Usage) -> AnonymousClients {
     let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
     let ask = others.map(|node| async move {
-        let asked = timeout(CALL_TIMEOUT, async {
-            let peer = member.rpc.get(node).await.ok().filter(|peer| peer.version >= TOLD_SINCE)?;
-            peer.anonymous_clients(within(CALL_TIMEOUT)).await.ok()?.ok()
-        });
+        let asked = timeout(CALL_TIMEOUT, member.rpc.anonymous_clients(node, CALL_TIMEOUT));
         (node, asked.await.ok().flatten())
     });
-    let (mut clients, mut silent) = (here(member), Vec::new());
+    let (mut clients, mut silent) = (anonymous_clients(member, usage), Vec::new());
     for (node, told) in join_all(ask).await {
         match told {
             Some(told) => clients.extend(told),
@@ -148,7 +142,7 @@ mod tests {
         assert_eq!(listed.len(), REMEMBERED_MAX);
         assert!(has(0) && !has(1) && has(3 * REMEMBERED_MAX - 1), "{listed:?}");
         drop(stays);
-        let known = Caller { who: Who::Owner, ..from(0) };
+        let known = Caller { who: Identity::Owner, ..from(0) };
         assert!(all.see(&known, ClientProtocol::Kafka).is_none());
     }
 

@@ -13,7 +13,7 @@ use super::account::Account;
 
 /// Stands before each request of a connection. What waits there was not read yet.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub struct Gate {
     account: Arc<Account>,
     /// Whether the next request may come.
     is_open: bool,
@@ -21,12 +21,12 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    pub(crate) fn new(account: Arc<Account>) -> Self {
+    pub fn new(account: Arc<Account>) -> Self {
         Self { account, is_open: false, pause: None }
     }
 
     /// Ready once the next request may be read, after a second at the latest. It stays so until [`close`](Self::close).
-    pub(crate) fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.is_open {
             return Poll::Ready(());
         }
@@ -41,12 +41,12 @@ impl Gate {
     }
 
     /// A request was read.
-    pub(crate) fn close(&mut self) {
+    pub fn close(&mut self) {
         self.is_open = false;
     }
 
     /// Waits until one request may be read.
-    pub(crate) async fn pass(&mut self) {
+    pub async fn pass(&mut self) {
         poll_fn(|context| self.poll_open(context)).await;
         self.close();
     }
@@ -61,7 +61,7 @@ mod tests {
     use tokio::task::yield_now;
 
     use super::*;
-    use crate::clients::usage::account::tests::{account, state};
+    use crate::quotas::account::tests::{account, state};
 
     #[tokio::test]
     async fn who_is_over_his_quota_waits_and_each_of_his_connections_gets_its_turn() {
@@ -72,7 +72,7 @@ mod tests {
             let (mut gate, mut turns) = (Gate::new(greedy.clone()), 0);
             while taken.get() < ALL {
                 gate.pass().await;
-                greedy.ask(&limited, 0);
+                greedy.charge_request(&limited, 0);
                 taken.set(taken.get() + 1);
                 turns += 1;
                 yield_now().await;

@@ -10,7 +10,7 @@
 mod account;
 mod anonymous;
 mod gate;
-mod rate;
+mod rate_limiter;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -18,13 +18,18 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{ANONYMOUS, Name, limits::USERS_MAX};
 use quorate_metadata::{Identity, MetadataState};
 
-pub(crate) use account::{Account, Connected, QuotaReached, Totals};
-pub(crate) use anonymous::{Anonymous, everywhere, here};
-pub(crate) use gate::Gate;
+pub use account::Account;
+pub(crate) use account::Connected;
+pub(crate) use account::QuotaReached;
+pub use account::Totals;
+pub(crate) use anonymous::Anonymous;
+pub(crate) use anonymous::all_anonymous_clients;
+pub use anonymous::anonymous_clients;
+pub use gate::Gate;
 
 /// The accounts of all users who have come since the node has started.
 #[derive(Debug, Default)]
-pub(crate) struct Usage {
+pub struct Usage {
     accounts: Mutex<HashMap<Name, Arc<Account>>>,
     pub(crate) anonymous: Arc<Anonymous>,
 }
@@ -52,7 +57,7 @@ impl Usage {
     }
 
     /// What the users with a quota have used, by name.
-    pub(crate) fn totals(&self, state: &MetadataState) -> Vec<(Name, Totals)> {
+    pub fn totals(&self, state: &MetadataState) -> Vec<(Name, Totals)> {
         let accounts = self.accounts.lock();
         let limited = accounts.iter().filter(|(user, _)| !state.quota(user).is_empty());
         let mut totals: Vec<_> = limited.map(|(user, account)| (user.clone(), account.totals())).collect();

@@ -3,10 +3,11 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use quorate_cluster_config::{Address, ListenerConfig, Name};
+use quorate_metadata::Identity;
+use quorate_node_cluster::Member;
 use quorate_protocol::NodeInfo;
 
-use super::{Caller, Guests, Who};
-use crate::cluster::{Cluster, Member};
+use crate::{Broker, caller::Caller, limits::ConnectionTable};
 
 /// Connections at the socket for administrators. They have room when the other clients have taken all of theirs.
 const OWNERS_MAX: usize = 16;
@@ -14,7 +15,7 @@ const OWNERS_MAX: usize = 16;
 /// The listener that a client came by. It decides which addresses of the nodes the client is told, and which topics Kafka's clients
 /// see.
 #[derive(Clone, Debug)]
-pub(crate) enum ClientListener {
+pub enum ClientListener {
     /// The first one, `listen`.
     First,
     /// One of the others.
@@ -25,7 +26,7 @@ pub(crate) enum ClientListener {
 
 impl ClientListener {
     /// The stream to which it is bound.
-    pub(crate) fn stream(&self) -> Option<&Name> {
+    pub fn stream(&self) -> Option<&Name> {
         match self {
             Self::Further(listener) => listener.stream.as_ref(),
             Self::First | Self::Owner => None,
@@ -33,19 +34,19 @@ impl ClientListener {
     }
 
     /// What is known of a client that has just connected.
-    pub(super) fn caller(&self, from: SocketAddr) -> Caller {
+    pub fn caller(&self, from: SocketAddr) -> Caller {
         let anonymous = Caller::anonymous(from);
         match self {
-            Self::Owner => Caller { who: Who::Owner, ..anonymous },
+            Self::Owner => Caller { who: Identity::Owner, ..anonymous },
             Self::First | Self::Further(_) => anonymous,
         }
     }
 
     /// The connections that share their places with those of this listener.
-    pub(super) fn guests(&self, cluster: &Cluster) -> Arc<Guests> {
+    pub fn connections(&self, broker: &Broker) -> Arc<ConnectionTable> {
         match self {
-            Self::Owner => Guests::new(OWNERS_MAX),
-            Self::First | Self::Further(_) => cluster.guests().clone(),
+            Self::Owner => ConnectionTable::new(OWNERS_MAX),
+            Self::First | Self::Further(_) => broker.connections.clone(),
         }
     }
 
@@ -59,7 +60,7 @@ impl ClientListener {
 
     /// The nodes that clients of this listener reach, with the addresses for them. At another listener of the other nodes, topics may
     /// have other names.
-    pub(crate) fn reachable(&self, member: &Member, mut nodes: Vec<NodeInfo>) -> Vec<NodeInfo> {
+    pub fn reachable(&self, member: &Member, mut nodes: Vec<NodeInfo>) -> Vec<NodeInfo> {
         nodes.retain_mut(|node| match self.address(member, node) {
             Some(address) => {
                 node.client_address = address;
@@ -71,7 +72,7 @@ impl ClientListener {
     }
 
     /// Gives all nodes the addresses for clients of this listener. A node without such a listener keeps its first address.
-    pub(crate) async fn readdress(&self, member: &Member, nodes: &mut [NodeInfo]) {
+    pub async fn readdress(&self, member: &Member, nodes: &mut [NodeInfo]) {
         if !matches!(self, Self::Further(_)) {
             return;
         }

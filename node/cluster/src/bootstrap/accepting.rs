@@ -1,18 +1,13 @@
 //! Accepting the formation of a cluster. A seed saves the first one that fits, and never takes another.
 
-use std::collections::BTreeMap;
-
-use quorate_cluster_config::{NodeId, NodeKey};
+use quorate_cluster_config::NodeId;
 use quorate_metadata::{PeerSecurity, PeersRow};
 
 use crate::{
-    cluster::Cluster,
+    Cluster,
     identity::{Formation, Identity},
-    peers::PeerFailure,
+    peers::{PeerFailure, api::SeedKeys},
 };
-
-/// What the nodes of a closed cluster know each other by.
-pub(crate) type SeedKeys = BTreeMap<NodeId, NodeKey>;
 
 impl Cluster {
     /// Accepts a formation durably, unless another was accepted before. With the keys of its nodes, the cluster is a closed one: from

@@ -15,18 +15,16 @@ use quorate_raft::KvError;
 use tokio::time::Instant;
 
 use super::{
-    INVITATION_NEEDED,
-    answers::{self, Answer, Next},
-    introduction::{Introduced, NotIntroduced, introduce, propose},
-    joining,
-    secret_file::SecretFileError,
-    turned_away::TurnedAway,
+    INVITATION_NEEDED, joining,
+    rejections::TurnedAway,
+    seed_auth::{Introduced, NotIntroduced, introduce, propose},
+    seed_responses::{self, Answer, Next},
 };
 use crate::{
-    cluster::Cluster,
+    Cluster,
     identity::{Formation, Identity},
     peers::{PeerFailure, Purpose, RpcPool},
-    service_manager,
+    secrets::secret_file::SecretFileError,
 };
 
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
@@ -120,7 +118,7 @@ fn others(cluster: &Cluster) -> Vec<Address> {
 /// Refuses the start of a node with an identity if a configured node is in another cluster, or if known nodes say that this one was
 /// removed. Nodes that do not answer are ignored. A single node is not believed if another one takes this node for a member: should it
 /// be right, the node hears so from both soon after its start.
-pub(crate) async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
+pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let Some(identity) = cluster.identity() else { return Ok(()) };
     let told_of = others(cluster).into_iter().chain(cluster.config().join.iter().cloned());
     let told_of: Vec<Address> = told_of.chain(identity.first_known().values().cloned()).collect();
@@ -154,12 +152,12 @@ pub(crate) async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError>
 }
 
 /// Reads the secrets with which this node is to enter a cluster, before it listens.
-pub(crate) fn read_secrets(cluster: &Cluster) -> Result<(), FormError> {
+pub fn read_secrets(cluster: &Cluster) -> Result<(), FormError> {
     Ok(cluster.secrets.read(cluster.config(), cluster.identity())?)
 }
 
 /// Returns once this node has an identity: one it proposed or accepted, or that of the cluster it joined.
-pub(crate) async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
+pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let config = cluster.config();
     if cluster.identity().is_some() {
         return Ok(());
@@ -195,11 +193,11 @@ pub(crate) async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
         if let Some(node) = turned_away.note(away, Instant::now()) {
             return Err(FormError::JoinRefused { node, reason: INVITATION_NEEDED.to_owned() });
         }
-        match answers::next(config, &seeds, &answers) {
+        match seed_responses::next(config, &seeds, &answers) {
             Next::Propose => {
                 let formation = Formation::new(ClusterId(rand::random()), &seeds);
                 let own = (address, cluster.keyring().own());
-                let keys = cluster.secrets.forming().map(|_| answers::keys(&formation, own, &answers));
+                let keys = cluster.secrets.forming().map(|_| seed_responses::keys(&formation, own, &answers));
                 if let Err(error) = cluster.accept_formation(formation, keys).await {
                     tracing::warn!(%error, "cannot accept this node's own formation");
                 }
@@ -213,7 +211,7 @@ pub(crate) async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
             Next::Fail(error) => return Err(error),
             Next::Wait(Some(why)) if round % REPORT_EVERY == 0 => {
                 let silent = answers.iter().filter(|(_, answer)| matches!(answer, Answer::Silent(_))).count();
-                service_manager::status(format_args!("waits for {silent} of {} seeds: {why}", seeds.len()));
+                (cluster.report_progress)(format_args!("waits for {silent} of {} seeds: {why}", seeds.len()));
                 tracing::info!(why, "waiting for the seeds to form a cluster");
             }
             Next::Wait(_) => {}

@@ -7,18 +7,10 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::{ChangeUsers, Identity, MetadataCommand, MetadataReply, UserChange};
 use tokio::time::Instant;
 
-use crate::cluster::{LeaderTicks, Member, planner::plan::raise_level};
+use crate::{Member, metadata::leader_ticks::LeaderTicks, planner::plan::raise_level};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-
-impl Member {
-    /// Whether the metadata do not say yet that this cluster has formed closed.
-    pub(crate) fn is_closing(&self) -> bool {
-        // Not whether there are users: the owner may be quicker.
-        self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
-    }
-}
 
 /// On the metadata leader: takes all rights from clients that have not logged in, once.
 pub(crate) async fn close_new_cluster(member: Arc<Member>) {

@@ -14,13 +14,14 @@ use quorate_protocol::{
 use quorate_raft::WallClock;
 
 use super::{
-    INVITATION_VOID, freshness,
+    INVITATION_VOID,
     joining::{CALL_TIMEOUT, NotJoined},
 };
 use crate::{
-    cluster::{Cluster, Member},
+    Cluster, Member, log_limit,
+    metadata::sync,
+    peer_keys::discovery,
     peers::{Admission, Greeting, Joined, PeerFailure, Purpose, Secured},
-    strangers,
 };
 
 /// How long a node that does not know an invitation asks for newer metadata.
@@ -80,18 +81,18 @@ impl Cluster {
         let mut found = find();
         if found.is_none() {
             // It may have been made on another node a moment ago.
-            if !freshness::refresh(member, NEWS_PATIENCE).await {
+            if !sync::refresh(member, NEWS_PATIENCE).await {
                 return Err(PeerFailure::NotReady);
             }
             found = find();
         }
         let Some((invitation, proof)) = found else {
-            strangers::REFUSED_PEER.count("a node wanted to join, and has no invitation that counts");
+            log_limit::REFUSED_PEER.count("a node wanted to join, and has no invitation that counts");
             return Err(refused(INVITATION_VOID));
         };
         let node = InvitedNode { join, invitation, now_ms: member.clock.now_ms() };
         let joined = self.add(&MetadataCommand::AddInvitedNode(node)).await?;
-        crate::peers::register(self, joined.node, secured.peer_key).await?;
+        discovery::register(self, joined.node, secured.peer_key).await?;
         // A cluster that has just formed closed is sealed before its metadata say so.
         let (trusted, present) = (self.keyring().trusted(), member.metadata.state().peers().clone());
         let peers = trusted.updated(&present).map_or(trusted, Arc::new);

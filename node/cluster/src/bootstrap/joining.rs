@@ -11,17 +11,15 @@ use tokio::time::Instant;
 
 use super::{
     INVITATION_NEEDED, INVITATION_VOID,
-    forming::{PAUSE, REPORT_EVERY},
+    forming::{FormError, PAUSE, REPORT_EVERY},
     invited,
-    turned_away::TurnedAway,
+    rejections::TurnedAway,
 };
 use crate::{
-    access::Access,
-    audit,
-    cluster::{Cluster, FormError, Member},
+    Cluster, Member,
     identity::{self, Identity, Origin},
+    metadata::audited_command,
     peers::{ConnectError, Greeting, HandshakeError, Joined, PeerFailure, Purpose},
-    service_manager,
 };
 
 /// How long a node of the cluster may take to answer.
@@ -85,7 +83,7 @@ pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<()
                 }
                 Err(NotJoined::TurnedAway) => away = Some(node),
                 Err(NotJoined::Later(error)) if round % REPORT_EVERY == 0 => {
-                    service_manager::status(format_args!("waits to join the cluster of {node}: {error}"));
+                    (cluster.report_progress)(format_args!("waits to join the cluster of {node}: {error}"));
                     tracing::info!(%node, %error, "waiting to join the cluster");
                 }
                 Err(NotJoined::Later(_)) => {}
@@ -179,7 +177,7 @@ impl Cluster {
     pub(super) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
         let member = self.member().ok_or(PeerFailure::NotReady)?;
         // No client asks for this, but the node itself.
-        let command = audit::signed(member, &Access::default(), command.clone());
+        let command = audited_command::with_audit_record(member, (None, String::new()), command.clone());
         let executed = member.execute(&command, Instant::now() + ADMIT_PATIENCE).await;
         match executed.map_err(|error| PeerFailure::Unknown(error.to_string()))?.0 {
             MetadataReply::NodeAdded { node, metadata_replica } => {
@@ -197,7 +195,7 @@ impl Cluster {
 
 /// Why a node was not added.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InviteError {
+pub enum InviteError {
     /// No node answers at the address.
     #[error("{0}; is the node started, with --standby, and is this its peer address?")]
     Unreachable(String),
@@ -215,7 +213,7 @@ pub(crate) enum InviteError {
 }
 
 /// Invites the node at a peer address to the cluster; returns its id.
-pub(crate) async fn invite(member: &Member, address: &Address) -> Result<NodeId, InviteError> {
+pub async fn invite(member: &Member, address: &Address) -> Result<NodeId, InviteError> {
     let us = member.rpc.us();
     let refused = |reason: String| InviteError::Refused { address: address.clone(), reason };
     if member.keyring().trusted().is_sealed() {

@@ -6,16 +6,13 @@
 //! * `closing` takes the rights of strangers in a new closed cluster, before it serves anybody.
 
 pub(crate) mod accepting;
-mod answers;
-pub(crate) mod closing;
 pub(crate) mod forming;
-pub(crate) mod freshness;
-mod introduction;
+pub(crate) mod initial_auth;
 mod invited;
 pub(crate) mod joining;
-pub(crate) mod secret_file;
-pub(crate) mod secrets;
-mod turned_away;
+mod rejections;
+mod seed_auth;
+mod seed_responses;
 
 /// What to do about a node that has no invitation.
 const INVITATION_NEEDED: &str = "it takes new nodes only with an invitation: save what `quorate node invite` prints to a file, and start the new node with --join and --invitation-file";

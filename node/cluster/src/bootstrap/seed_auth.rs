@@ -5,11 +5,11 @@ use std::sync::Arc;
 use quorate_cluster_config::Address;
 use quorate_protocol::admission::{Proof, Side, knows_cluster_secret, prove_cluster_secret};
 
-use super::{INVITATION_NEEDED, accepting::SeedKeys, forming::CALL_TIMEOUT};
+use super::{INVITATION_NEEDED, forming::CALL_TIMEOUT};
 use crate::{
-    cluster::Cluster,
+    Cluster,
     identity::{Formation, Identity},
-    peers::{ConnectError, Hello, PeerApiClient, PeerFailure, Purpose, Secured},
+    peers::{ConnectError, Hello, PeerApiClient, PeerFailure, Purpose, Secured, api::SeedKeys},
 };
 
 /// A seed that knows the secret.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_cluster_config::{Address, ClusterId, NodeConfig, NodeKey};
 
-use super::{accepting::SeedKeys, forming::FormError};
+use super::forming::FormError;
 use crate::{
     identity::Formation,
-    peers::{ConnectError, HandshakeError, Hello},
+    peers::{ConnectError, HandshakeError, Hello, api::SeedKeys},
 };
 
 /// The answer of another node.

@@ -1,5 +1,10 @@
 //! Bytes, or places, that clients share: whoever claims some gives them back by dropping the claim.
 
+mod origin;
+mod shares;
+
+pub use origin::Origin;
+
 use std::{collections::HashMap, mem, sync::Arc};
 
 use parking_lot::Mutex;
@@ -8,14 +13,11 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{
-    origin::Origin,
-    shares::{Shares, Ticket, WANTS_FOR},
-};
+use self::shares::{Shares, Ticket, WANTS_FOR};
 
 /// What clients share. [`Shares`] decides who gets how much.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub struct Budget {
     state: Mutex<State>,
 }
 
@@ -27,37 +29,37 @@ struct State {
 
 /// What a client may claim of a budget.
 #[derive(Clone, Debug)]
-pub(crate) struct ClientBudget {
+pub struct ClientBudget {
     budget: Arc<Budget>,
     origin: Origin,
 }
 
 /// A part of a budget. It is given back when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Claim {
+pub struct Claim {
     of: ClientBudget,
     units: usize,
 }
 
 impl Budget {
     /// A budget of so many units, of which a user or an address alone gets three quarters. So others find some at once.
-    pub(crate) fn new(units: u64) -> Arc<Self> {
+    pub fn new(units: u64) -> Arc<Self> {
         let units = usize::try_from(units).unwrap_or(usize::MAX);
         Self::with_alone_max(units, units - units / 4)
     }
 
     /// A budget of which a user or an address alone gets so many units.
-    pub(crate) fn with_alone_max(units: usize, alone_max: usize) -> Arc<Self> {
+    pub fn with_alone_max(units: usize, alone_max: usize) -> Arc<Self> {
         Arc::new(Self { state: Mutex::new(State { shares: Shares::new(units, alone_max), waiting: HashMap::new() }) })
     }
 
     /// The same budget for a client of this origin.
-    pub(crate) fn of(self: &Arc<Self>, origin: Origin) -> ClientBudget {
+    pub fn of(self: &Arc<Self>, origin: Origin) -> ClientBudget {
         ClientBudget { budget: self.clone(), origin }
     }
 
     /// The units that nobody has claimed.
-    pub(crate) fn free(&self) -> usize {
+    pub fn free(&self) -> usize {
         self.state.lock().shares.free()
     }
 
@@ -79,13 +81,8 @@ impl Budget {
 }
 
 impl ClientBudget {
-    /// What the same client may claim of another budget.
-    pub(crate) fn of_other(&self, budget: &Arc<Budget>) -> Self {
-        budget.of(self.origin)
-    }
-
     /// Claims units at once, or none.
-    pub(crate) fn try_claim(&self, units: usize) -> Option<Claim> {
+    pub fn try_claim(&self, units: usize) -> Option<Claim> {
         if units == 0 {
             return Some(Claim { of: self.clone(), units });
         }
@@ -97,15 +94,15 @@ impl ClientBudget {
     }
 
     /// The client has got what it wanted. Until somebody of its origin wants more, that leaves the others the parts that they had.
-    pub(crate) fn satisfied(&self) {
+    pub fn satisfied(&self) {
         self.budget.state.lock().shares.is_satisfied(self.origin);
     }
 
     /// Claims units when its turn has come. What is larger than the whole budget gets all of it.
-    pub(crate) async fn claim(&self, units: usize) -> Claim {
+    pub async fn claim(&self, units: usize) -> Claim {
         /// Leaves the queue if nobody waits any more.
-        struct Place<'a>(&'a ClientBudget, Ticket);
-        impl Drop for Place<'_> {
+        struct QueueEntry<'a>(&'a ClientBudget, Ticket);
+        impl Drop for QueueEntry<'_> {
             fn drop(&mut self) {
                 let (client, ticket) = (self.0, self.1);
                 client.budget.change(|state| {
@@ -125,7 +122,7 @@ impl ClientBudget {
             state.waiting.insert(waiting, sender);
             ticket = Some(waiting);
         });
-        let _place = ticket.map(|ticket| Place(self, ticket));
+        let _place = ticket.map(|ticket| QueueEntry(self, ticket));
         let mut granted = granted;
         loop {
             match timeout(WANTS_FOR, &mut granted).await {
@@ -140,18 +137,18 @@ impl ClientBudget {
 }
 
 impl Claim {
-    pub(crate) fn units(&self) -> usize {
+    pub fn units(&self) -> usize {
         self.units
     }
 
     /// Splits off a part; `None` if there is not so much.
-    pub(crate) fn split(&mut self, units: usize) -> Option<Self> {
+    pub fn split(&mut self, units: usize) -> Option<Self> {
         self.units = self.units.checked_sub(units)?;
         Some(Self { of: self.of.clone(), units })
     }
 
     /// Counts it as that of another origin from now on. False if that one would have more than its part.
-    pub(crate) fn hand_to(&mut self, origin: Origin) -> bool {
+    pub fn hand_to(&mut self, origin: Origin) -> bool {
         let (from, units, mut is_handed) = (self.of.origin, self.units, false);
         self.of.budget.change(|state| is_handed = state.shares.hand(from, origin, units, Instant::now()));
         if is_handed {
@@ -161,7 +158,7 @@ impl Claim {
     }
 
     /// Adds another claim of the same client.
-    pub(crate) fn merge(&mut self, mut other: Self) {
+    pub fn merge(&mut self, mut other: Self) {
         debug_assert!(Arc::ptr_eq(&self.of.budget, &other.of.budget) && self.of.origin == other.of.origin);
         self.units += mem::take(&mut other.units);
     }

@@ -7,7 +7,7 @@ use std::{
 
 /// A user, or for clients without a login where they come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// An IPv4 address, or the 2^64 IPv6 addresses of a network: a single machine may use all of them.
     Address(IpAddr),
     /// A user who has logged in, by the number of his account. It does not matter from how many addresses he comes.

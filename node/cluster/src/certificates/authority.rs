@@ -1,6 +1,5 @@
 //! Makes certificate authorities, and certificates that they sign.
 
-use super::new_key;
 use quorate_cluster_config::ClusterId;
 use quorate_metadata::{Authority, FormerAuthority};
 use quorate_protocol::tls::{CertificateProblem, NodeCertificate};
@@ -9,6 +8,8 @@ use rcgen::{
     KeyUsagePurpose, date_time_ymd,
 };
 use time::{OffsetDateTime, error::ComponentRange};
+
+use super::key::new_key;
 
 /// How long an authority lasts: its end comes as a surprise to everybody, so it must be far away.
 const AUTHORITY_DAYS: i64 = 20 * 365;
@@ -21,7 +22,7 @@ const SLACK_DAYS: i64 = 1;
 
 /// Why no certificate was made.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MakeError {
+pub enum MakeError {
     #[error("no certificate can be made: {0}")]
     Make(#[from] rcgen::Error),
     #[error("no certificate can be made at this time: {0}")]
@@ -31,14 +32,14 @@ pub(crate) enum MakeError {
 }
 
 /// Makes the authority of a cluster. Each one needs another `revision`, which becomes part of its name.
-pub(crate) fn make_authority(cluster: ClusterId, revision: u64, now_ms: i64) -> Result<Authority, MakeError> {
+pub fn make_authority(cluster: ClusterId, revision: u64, now_ms: i64) -> Result<Authority, MakeError> {
     let key = new_key()?;
     let certificate = authority_params(cluster, revision, now_ms)?.self_signed(&key)?;
     Ok(Authority { certificate: certificate.der().to_vec(), key: key.serialize_der(), former: None })
 }
 
 /// Makes an authority in place of another one, which vouches for it.
-pub(crate) fn make_successor(
+pub fn make_successor(
     cluster: ClusterId,
     revision: u64,
     now_ms: i64,
@@ -65,7 +66,7 @@ fn authority_params(cluster: ClusterId, revision: u64, now_ms: i64) -> Result<Ce
 }
 
 /// Signs a certificate for a node with these names. It comes with those of the authorities, so that clients can pin one of them.
-pub(super) fn sign(authority: &Authority, names: Vec<String>, now_ms: i64) -> Result<NodeCertificate, MakeError> {
+pub(crate) fn sign(authority: &Authority, names: Vec<String>, now_ms: i64) -> Result<NodeCertificate, MakeError> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = named("Quorate node".to_owned());
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{Name, TlsConfig};
 use quorate_protocol::tls::{ClientAuthorities, ClientCertificate};
 
-use super::{CertificatesError, describe::subject};
+use super::{describe::subject, files::CertificatesError};
 
 /// The file, and what was in it when it was last read.
 #[derive(Debug)]
@@ -51,7 +51,8 @@ mod tests {
         let path = directory.path().join("clients.pem");
         let file = ClientCaFile::of(&TlsConfig { client_ca: Some(path.clone()), ..TlsConfig::default() }).unwrap();
         assert!(file.read().unwrap_err().to_string().contains("tls.client_ca"));
-        let authority = crate::certificates::make_authority(quorate_cluster_config::ClusterId(7), 1, 0).unwrap();
+        let authority =
+            crate::certificates::authority::make_authority(quorate_cluster_config::ClusterId(7), 1, 0).unwrap();
         std::fs::write(&path, pem::encode(&pem::Pem::new("CERTIFICATE", authority.certificate))).unwrap();
         assert_eq!((file.read().unwrap(), file.read().unwrap()), (true, false));
         std::fs::write(&path, "nothing").unwrap();

@@ -10,19 +10,19 @@ const DAY_MS: i64 = 86_400_000;
 
 /// What a certificate says that people want to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Described {
+pub struct CertificateSummary {
     /// Who signed it.
-    pub(crate) issuer: String,
+    pub issuer: String,
     /// The names and addresses for which it is valid.
-    pub(crate) names: Vec<String>,
+    pub names: Vec<String>,
     /// The beginning of its validity, milliseconds since 1970.
     pub(crate) from_ms: i64,
     /// The end of its validity.
-    pub(crate) until_ms: i64,
-    pub(crate) fingerprint: Fingerprint,
+    pub until_ms: i64,
+    pub fingerprint: Fingerprint,
 }
 
-impl Described {
+impl CertificateSummary {
     /// Whole days until it expires, less than 0 after that.
     pub(crate) fn days_left(&self, now_ms: i64) -> i64 {
         self.until_ms.saturating_sub(now_ms).div_euclid(DAY_MS)
@@ -30,12 +30,12 @@ impl Described {
 }
 
 /// Reads a certificate in DER; `None` if it is none.
-pub(crate) fn describe(certificate: &[u8]) -> Option<Described> {
+pub fn describe(certificate: &[u8]) -> Option<CertificateSummary> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let issuer = parsed.issuer();
     let common = issuer.iter_common_name().next().and_then(|name| name.as_str().ok());
     let validity = parsed.validity();
-    Some(Described {
+    Some(CertificateSummary {
         issuer: common.map_or_else(|| issuer.to_string(), str::to_owned),
         names: names(&parsed),
         from_ms: validity.not_before.timestamp().saturating_mul(1_000),

@@ -8,14 +8,12 @@
 //! * `client_ca.rs` has the authorities whose certificates clients may log in with;
 //! * `keeper.rs` has the background loops; `condition.rs` says when an operator is needed.
 
-mod authority;
+pub(crate) mod authority;
 mod client_ca;
-mod condition;
-mod describe;
-mod files;
-mod keeper;
+pub(crate) mod describe;
+pub(crate) mod files;
 mod key;
-mod names;
+pub(crate) mod names;
 
 use std::sync::Arc;
 
@@ -23,35 +21,35 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{Name, NodeConfig};
 use quorate_protocol::tls::{ClientCertificate, NodeCertificate, ShownCertificate, TlsServer};
 
-pub(crate) use authority::{make_authority, make_successor};
-use client_ca::ClientCaFile;
-pub(crate) use condition::condition;
-pub(crate) use describe::{Described, describe};
-use files::CertificateFiles;
+use self::{client_ca::ClientCaFile, files::CertificateFiles};
+
+pub use authority::make_authority;
+pub use authority::make_successor;
+pub use describe::CertificateSummary;
+pub use describe::describe;
 pub use files::CertificatesError;
-pub(crate) use keeper::{keep_authority, keep_certificate, keep_client_authorities};
 pub(crate) use key::new_key;
-pub(crate) use names::names;
+pub use names::names;
 
 /// What HTTP clients may ask for: the port speaks nothing newer.
 const HTTP_PROTOCOLS: &[&str] = &["http/1.1"];
 
 /// The certificate of this node, and the two ports that show it.
 #[derive(Debug)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     shown: Arc<ShownCertificate>,
-    described: Mutex<Option<Described>>,
+    described: Mutex<Option<CertificateSummary>>,
     /// Where the certificate comes from, if the cluster does not make it.
     files: Option<CertificateFiles>,
     /// The authorities that sign for clients.
     client_ca: Option<ClientCaFile>,
-    pub(crate) client_port: TlsServer,
-    pub(crate) http_port: TlsServer,
+    pub client_port: TlsServer,
+    pub http_port: TlsServer,
 }
 
 impl Certificates {
     /// Reads the files, if the settings name any.
-    pub(crate) fn new(config: &NodeConfig) -> Result<Self, CertificatesError> {
+    pub fn new(config: &NodeConfig) -> Result<Self, CertificatesError> {
         let shown = Arc::new(ShownCertificate::default());
         let certificates = Self {
             described: Mutex::new(None),
@@ -67,7 +65,7 @@ impl Certificates {
     }
 
     /// Shows the certificate in the files, if it is another one by now. Blocks.
-    fn renew(&self) -> Result<(), CertificatesError> {
+    pub(crate) fn renew(&self) -> Result<(), CertificatesError> {
         let Some(files) = &self.files else { return Ok(()) };
         if let Some(certificate) = files.read_changed()? {
             tracing::info!(fingerprint = %certificate.fingerprint(), "shows clients a new certificate");
@@ -77,7 +75,7 @@ impl Certificates {
     }
 
     /// Takes up the authorities that sign for clients, if they are others by now. Blocks.
-    fn renew_client_authorities(&self) -> Result<(), CertificatesError> {
+    pub(crate) fn renew_client_authorities(&self) -> Result<(), CertificatesError> {
         if let Some(file) = &self.client_ca
             && file.read()?
         {
@@ -87,23 +85,23 @@ impl Certificates {
     }
 
     /// The user whom the certificate of a client names, if an authority for clients has signed it.
-    pub(crate) fn user(&self, shown: &ClientCertificate) -> Option<Name> {
+    pub fn user(&self, shown: &ClientCertificate) -> Option<Name> {
         self.client_ca.as_ref()?.user(shown)
     }
 
     /// Shows this certificate to new connections.
-    fn show(&self, certificate: NodeCertificate) {
+    pub(crate) fn show(&self, certificate: NodeCertificate) {
         *self.described.lock() = certificate.chain().next().and_then(describe);
         self.shown.set(certificate);
     }
 
     /// What the present certificate says; `None` if there is none.
-    pub(crate) fn described(&self) -> Option<Described> {
+    pub fn described(&self) -> Option<CertificateSummary> {
         self.described.lock().clone()
     }
 
     /// Whether the certificate comes from files.
-    pub(crate) fn are_from_files(&self) -> bool {
+    pub fn are_from_files(&self) -> bool {
         self.files.is_some()
     }
 }

@@ -22,7 +22,7 @@ fn names_on(config: &NodeConfig, machine: Option<&str>) -> Vec<String> {
 }
 
 /// All names and addresses by which clients may reach this node.
-pub(crate) fn names(config: &NodeConfig) -> Vec<String> {
+pub fn names(config: &NodeConfig) -> Vec<String> {
     names_on(config, machine().as_deref())
 }
 

@@ -21,31 +21,19 @@ use tokio::{
     time::Instant,
 };
 
-use crate::cluster::{Member, every};
-
-/// Between two pings to a node.
-const PING_INTERVAL: Duration = Duration::from_millis(150);
 /// A node that has answered no ping for so long is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
 /// A node to which so many pings in a row could not even be sent is suspected sooner: its process is gone.
 const REFUSALS: u32 = 2;
 const SUSPECT_REFUSING_AFTER: Duration = Duration::from_millis(170);
-/// Between two pings to a node that refuses them and is not suspected yet.
-const REFUSED_PAUSE: Duration = Duration::from_millis(40);
-/// A ping that fails this soon was refused; a ping that fails later had no answer.
-const REFUSED_WITHIN: Duration = Duration::from_millis(100);
 /// A node that should ping and has not done so for so long is pinged.
 const PING_OVERDUE: Duration = Duration::from_millis(220);
-/// How long an answer may take.
-const PING_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most unanswered pings to a node. No further ping is sent until one of them has failed.
 const PINGS_MAX: u32 = 5;
 /// How long the list of suspects of another node counts.
 const HEARSAY_MAX: Duration = Duration::from_millis(400);
 /// A node that was suspected is trusted again after so many answers.
 const TRUSTED_AFTER: u32 = 4;
-/// If the last look was so long ago, this node itself was asleep: then it suspects no other node.
-const ASLEEP: Duration = Duration::from_millis(400);
 
 /// What is known of one other node.
 #[derive(Clone, Debug)]
@@ -69,13 +57,13 @@ struct Peer {
 
 /// The nodes that this node suspects, and those that the others suspect.
 #[derive(Debug, Default)]
-pub(crate) struct Detector {
+pub struct FailureDetector {
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     suspects: RwLock<Arc<BTreeSet<NodeId>>>,
     /// Changes whenever the suspects of this node or of another one change, or the other nodes themselves.
     changed: watch::Sender<u64>,
     /// Wakes the loop to ping a node before its time.
-    hurry: Notify,
+    pub(crate) hurry: Notify,
 }
 
 impl Peer {
@@ -99,13 +87,13 @@ impl Peer {
     }
 }
 
-impl Detector {
+impl FailureDetector {
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
         self.peers.lock()
     }
 
     /// The nodes that this node suspects.
-    pub(crate) fn suspects(&self) -> Arc<BTreeSet<NodeId>> {
+    pub fn suspects(&self) -> Arc<BTreeSet<NodeId>> {
         self.suspects.read().clone()
     }
 
@@ -186,7 +174,7 @@ impl Detector {
     }
 
     /// Updates the suspects from the answers since the last look; returns whether they changed.
-    fn look(&self, nodes: &BTreeSet<NodeId>, now: Instant, asleep: bool) -> bool {
+    pub(crate) fn look(&self, nodes: &BTreeSet<NodeId>, now: Instant, asleep: bool) -> bool {
         let mut peers = self.peers();
         let others = !peers.keys().eq(nodes);
         peers.retain(|node, _| nodes.contains(node));
@@ -221,7 +209,7 @@ impl Detector {
 
     /// The nodes to ping now, and whether this node hears them; each counts as pinged. With `in_time`, all nodes that are due,
     /// otherwise only doubted ones.
-    fn to_ping(&self, us: NodeId, now: Instant, in_time: bool) -> Vec<(NodeId, bool)> {
+    pub(crate) fn to_ping(&self, us: NodeId, now: Instant, in_time: bool) -> Vec<(NodeId, bool)> {
         let mut peers = self.peers();
         let ours = |node: NodeId, peer: &Peer| {
             peer.doubted || in_time && (us < node || now.duration_since(peer.pinged) >= PING_OVERDUE)
@@ -235,7 +223,7 @@ impl Detector {
     }
 
     /// Handles the outcome of a ping.
-    fn answered(&self, node: NodeId, answer: Answer, now: Instant) {
+    pub(crate) fn answered(&self, node: NodeId, answer: Answer, now: Instant) {
         let mut peers = self.peers();
         let Some(peer) = peers.get_mut(&node) else { return };
         peer.waiting = peer.waiting.saturating_sub(1);
@@ -253,65 +241,13 @@ impl Detector {
 
 /// The outcome of a ping.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Answer {
+pub(crate) enum Answer {
     /// An answer, with the nodes that the other node suspects.
     Suspects(Vec<NodeId>),
     /// The ping could not be sent.
     Refused,
     /// No answer came.
     None,
-}
-
-/// Pings all other nodes, and looks who answers.
-pub(crate) async fn watch_nodes(member: Arc<Member>) {
-    let mut ticks = every(PING_INTERVAL);
-    let mut looked = Instant::now();
-    loop {
-        let in_time = tokio::select! {
-            _ = ticks.tick() => true,
-            () = member.detector.hurry.notified() => false,
-        };
-        let now = Instant::now();
-        let asleep = now.duration_since(looked) >= ASLEEP;
-        looked = now;
-        let nodes: BTreeSet<NodeId> =
-            member.directory.nodes().into_iter().filter(|node| *node != member.identity.node).collect();
-        if asleep {
-            tracing::debug!("this node was asleep; it suspects no other node for that");
-        }
-        let changed = member.detector.look(&nodes, now, asleep);
-        // The others are told at once of new suspects.
-        for (node, heard) in member.detector.to_ping(member.identity.node, now, in_time || changed) {
-            tokio::spawn(ping(member.clone(), node, heard));
-        }
-    }
-}
-
-async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
-    let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
-    let ask = async {
-        let client = member.rpc.get(node).await.ok()?;
-        match client.ping(crate::peers::within(PING_TIMEOUT), member.identity.node, suspects, heard).await {
-            Ok(suspects) => Some(suspects),
-            Err(_) => {
-                member.rpc.forget(node).await;
-                None
-            }
-        }
-    };
-    let began = Instant::now();
-    let answer = match tokio::time::timeout(PING_TIMEOUT, ask).await {
-        Ok(Some(suspects)) => Answer::Suspects(suspects),
-        Ok(None) if began.elapsed() < REFUSED_WITHIN => Answer::Refused,
-        Ok(None) | Err(_) => Answer::None,
-    };
-    let is_refused = answer == Answer::Refused;
-    member.detector.answered(node, answer, Instant::now());
-    // Until the node is suspected, it is pinged more often.
-    if is_refused && !member.detector.suspects().contains(&node) {
-        tokio::time::sleep(REFUSED_PAUSE).await;
-        member.detector.hurry.notify_one();
-    }
 }
 
 #[cfg(test)]
@@ -329,8 +265,8 @@ mod tests {
     }
 
     /// A detector of node 1 at a time when nodes 2 and 3 have just answered.
-    fn detector() -> (Detector, Instant) {
-        let detector = Detector::default();
+    fn detector() -> (FailureDetector, Instant) {
+        let detector = FailureDetector::default();
         let now = Instant::now();
         detector.look(&nodes(&[2, 3]), now, false);
         (detector, now)
@@ -366,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_node_of_which_a_connection_broke_is_pinged_before_its_time_until_it_answers() {
-        let detector = Detector::default();
+        let detector = FailureDetector::default();
         let now = Instant::now();
         detector.look(&nodes(&[1, 2, 4]), now, false);
         let early = || detector.to_ping(NodeId(3), now, false);
@@ -463,7 +399,7 @@ mod tests {
 
     #[test]
     fn the_lower_id_pings_and_the_other_one_when_that_does_not_come() {
-        let detector = Detector::default();
+        let detector = FailureDetector::default();
         let now = Instant::now();
         detector.look(&nodes(&[1, 2, 4]), now, false);
         assert_eq!(detector.to_ping(NodeId(3), now, true), [(NodeId(4), true)]);

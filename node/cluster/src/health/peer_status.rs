@@ -12,25 +12,13 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
 use parking_lot::RwLock;
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
 use tokio::time::Instant;
 
-use crate::{
-    cluster::{Member, every},
-    peers::{LeaderHint, Listeners, NodeReport, NodeStatus, PeerCalls, VersionedStatus, within},
-};
+use crate::peers::{LeaderHint, NodeReport, NodeStatus, VersionedStatus};
 
-/// The versions of the peer protocol from which on nodes report, tell their listeners, and tell of their machine.
-const REPORTS_SINCE: u16 = 8;
-const LISTENERS_SINCE: u16 = 9;
-const MACHINE_SINCE: u16 = 12;
-/// How often every other node is asked.
-const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a node may take to answer.
-const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node that was silent for so long counts as down.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
 
@@ -61,15 +49,15 @@ pub(crate) struct Reported {
 
 /// The last status and report of each other node, and when they came.
 #[derive(Debug, Default)]
-pub(crate) struct Board {
+pub struct PeerStatusTable {
     said: RwLock<BTreeMap<NodeId, Said>>,
     /// How often a node has reported other leaders than before.
     elected: AtomicU64,
     reports: RwLock<BTreeMap<NodeId, Reported>>,
 }
 
-impl Board {
-    pub(crate) fn is_up(&self, node: NodeId) -> bool {
+impl PeerStatusTable {
+    pub fn is_up(&self, node: NodeId) -> bool {
         self.read().get(&node).is_some_and(Said::is_up)
     }
 
@@ -89,14 +77,14 @@ impl Board {
     }
 
     /// The nodes that are up and report that their disks are nearly full.
-    pub(crate) fn low_on_disk(&self) -> Vec<NodeId> {
+    pub fn low_on_disk(&self) -> Vec<NodeId> {
         let board = self.read();
         let low = board.iter().filter(|(_, said)| said.status.low_on_disk && said.is_up());
         low.map(|(node, _)| *node).collect()
     }
 
     /// The newest leader of a partition that any node now up has reported.
-    pub(crate) fn leader(&self, partition: PartitionId) -> LeaderHint {
+    pub fn leader(&self, partition: PartitionId) -> LeaderHint {
         let board = self.read();
         let up = || board.values().filter(|said| said.is_up()).map(|said| &said.status);
         let replicas = up().flat_map(|status| status.replicas.iter().map(|replica| (status.node, replica)));
@@ -108,7 +96,7 @@ impl Board {
     }
 
     /// The last statuses of the nodes now up.
-    pub(crate) fn up(&self) -> Vec<Arc<NodeStatus>> {
+    pub fn up(&self) -> Vec<Arc<NodeStatus>> {
         self.read().values().filter(|said| said.is_up()).map(|said| said.status.clone()).collect()
     }
 
@@ -119,11 +107,11 @@ impl Board {
         reports
     }
 
-    fn take_report(&self, node: NodeId, reported: Reported) {
+    pub(crate) fn take_report(&self, node: NodeId, reported: Reported) {
         self.reports.write().insert(node, reported);
     }
 
-    fn version(&self, node: NodeId) -> Option<u64> {
+    pub(crate) fn version(&self, node: NodeId) -> Option<u64> {
         self.read().get(&node).map(|said| said.version)
     }
 
@@ -132,7 +120,7 @@ impl Board {
     }
 
     /// Saves the answer of a node: a new status, or that the last one has not changed.
-    fn take(&self, node: NodeId, answer: VersionedStatus) {
+    pub(crate) fn take(&self, node: NodeId, answer: VersionedStatus) {
         let (at, version) = (Instant::now(), answer.version);
         let mut board = self.said.write();
         match answer.status {
@@ -157,52 +145,4 @@ impl Board {
 fn leaders(status: &NodeStatus) -> impl Iterator<Item = (ReplicaId, u64)> {
     let leaders = status.replicas.iter().filter(|replica| replica.role == ReplicaRole::Leader);
     leaders.map(|leader| (leader.replica, leader.term))
-}
-
-async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
-    let (asked, context) = (Instant::now(), within(CALL_TIMEOUT));
-    let (report, listeners, machine) = match client.version {
-        ..REPORTS_SINCE => (None, Listeners::new(), None),
-        REPORTS_SINCE..LISTENERS_SINCE => match client.report(context).await {
-            Ok(Ok(report)) => (Some(report), Listeners::new(), None),
-            _ => return,
-        },
-        LISTENERS_SINCE..MACHINE_SINCE => match client.report_with_listeners(context).await {
-            Ok(Ok((report, listeners))) => (Some(report), listeners, None),
-            _ => return,
-        },
-        _ => match client.report_with_machine(context).await {
-            Ok(Ok((report, listeners, machine))) => (Some(report), listeners, Some(machine)),
-            _ => return,
-        },
-    };
-    member.neighbours.take(node, listeners, machine);
-    if let Some(report) = report {
-        member.board.take_report(node, Reported { asked, came: Instant::now(), report: Arc::new(report) });
-    }
-}
-
-/// Asks all other nodes for their status and report, twice a second. Stops this node if they say that it was removed.
-pub(crate) async fn ask_peers(member: Arc<Member>) {
-    let mut ticks = every(INTERVAL);
-    loop {
-        ticks.tick().await;
-        let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
-        let member = &member;
-        join_all(others.map(|node| async move {
-            let ask = async {
-                let Ok(client) = member.rpc.get(node).await else { return };
-                match client.status(within(CALL_TIMEOUT), member.board.version(node)).await {
-                    Ok(Ok(answer)) => member.board.take(node, answer),
-                    Ok(Err(_)) => {}
-                    Err(error) => return member.rpc.forget_after(&error, node).await,
-                }
-                ask_report(member, node, &client).await;
-            };
-            // A node that hangs must not keep the statuses of the others from coming.
-            drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);
-        }))
-        .await;
-        member.heed_removal();
-    }
 }

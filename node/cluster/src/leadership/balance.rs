@@ -15,8 +15,8 @@ use quorate_metadata::prefer_leaders;
 use quorate_protocol::ReplicaRole;
 use quorate_raft::PartitionReplica;
 
-use super::successors::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::cluster::{Member, every};
+use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
+use crate::{Member, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -107,7 +107,7 @@ fn better_led_elsewhere(
     preferred: &BTreeMap<PartitionId, NodeId>,
 ) -> Vec<(Arc<PartitionReplica>, ReplicaId)> {
     let state = member.metadata.state();
-    let statuses = member.board.up();
+    let statuses = member.peer_statuses.up();
     let ready = |node: NodeId, replica: ReplicaId| {
         let fit = statuses.iter().filter(|status| status.node == node && !status.low_on_disk);
         fit.flat_map(|status| status.replicas.iter())

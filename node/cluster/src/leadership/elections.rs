@@ -19,11 +19,9 @@ use quorate_raft::{Ballot, LogTail, RaftReplica, Role, Watcher};
 use tokio::time::Instant;
 
 use crate::{
-    cluster::{
-        Member, last_tick,
-        replicas::due::{Due, Turns},
-    },
-    metrics::counters,
+    Member,
+    registry::schedule::{Due, Turns},
+    timer::last_tick,
 };
 
 /// The interval of the loop while all partitions have leaders. When the suspects change, it runs at once.
@@ -120,7 +118,7 @@ impl Elections {
 
     /// Finds the replicas whose leaders are gone. Looks only where the answer can have changed since the last look.
     fn look(&mut self, member: &Member) {
-        let outlook = (*member.detector.changed().borrow(), member.board.elected());
+        let outlook = (*member.detector.changed().borrow(), member.peer_statuses.elected());
         let mut due = self.due.take(&member.replicas, std::time::Instant::now()).all();
         due.extend(&self.unsettled);
         if self.outlook.replace(outlook) != Some(outlook) {
@@ -212,7 +210,7 @@ impl Elections {
             let Some(replica) = member.replicas.running(*id) else { continue };
             let ballot = watch.ballot.clone();
             tracing::debug!(replica = %replica.raft().id(), term = ballot.term(), "stands for leader");
-            counters().elections.fetch_add(1, Relaxed);
+            member.elections.fetch_add(1, Relaxed);
             tokio::spawn(async move { replica.raft().stand(&ballot).await });
         }
     }
@@ -322,7 +320,7 @@ fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> 
             false => Report::DoesNotLead,
         }
     };
-    member.board.said(node, report).unwrap_or(Report::Nothing)
+    member.peer_statuses.said(node, report).unwrap_or(Report::Nothing)
 }
 
 /// The greatest term in which a live node leads each partition. Made at most once a look: when many elections are under way, a search
@@ -335,7 +333,7 @@ impl Led {
     fn somebody_leads(&self, member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
         let Some(partition) = member.replicas.partition_of(replica) else { return false };
         let led = self.0.get_or_init(|| {
-            let (suspects, up, mut led) = (member.detector.suspects(), member.board.up(), HashMap::new());
+            let (suspects, up, mut led) = (member.detector.suspects(), member.peer_statuses.up(), HashMap::new());
             let live = up.iter().filter(|status| !suspects.contains(&status.node));
             let replicas = live.flat_map(|status| status.replicas.iter());
             for leader in replicas.filter(|known| known.role == ReplicaRole::Leader) {

@@ -2,4 +2,4 @@
 
 pub(crate) mod balance;
 pub(crate) mod elections;
-pub(crate) mod successors;
+pub(crate) mod transfer;

@@ -14,7 +14,7 @@ use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_protocol::{Condition, ReplicaRole};
 use quorate_raft::{PartitionReplica, RaftReplica, Role};
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// Partitions handed over at once.
 const AT_ONCE: usize = 16;
@@ -48,11 +48,11 @@ impl Member {
         let (state, suspects) = (self.metadata.state(), self.detector.suspects());
         let may_lead = |node: NodeId| {
             state.node(node).is_some_and(|row| !row.drained && row.leaving.is_none())
-                && self.board.is_up(node)
+                && self.peer_statuses.is_up(node)
                 && !suspects.contains(&node)
         };
         let follows = |node: NodeId, voter: ReplicaId| match replica.group_id() {
-            GroupId::Partition(_) => self.board.said(node, |_, status| {
+            GroupId::Partition(_) => self.peer_statuses.said(node, |_, status| {
                 let known = status.replicas.binary_search_by_key(&voter, |known| known.replica);
                 let known = known.ok().map(|at| &status.replicas[at]);
                 !status.low_on_disk
@@ -152,7 +152,7 @@ impl Resignation {
 }
 
 /// Hands over all leadership of a node that is about to stop, as far as there are followers that keep up.
-pub(crate) async fn hand_over_all(member: &Arc<Member>) {
+pub async fn transfer_all_leadership(member: &Arc<Member>) {
     let partitions = member.replicas.all_running();
     let groups = || partitions.iter().map(|replica| replica.raft()).chain([member.metadata.raft()]);
     let led = || groups().filter(|replica| replica.status().role == Role::Leader);

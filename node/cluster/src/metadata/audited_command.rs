@@ -7,7 +7,7 @@ use quorate_metadata::{
 };
 use quorate_raft::WallClock;
 
-use crate::{access::Access, cluster::Member, peers::shortened};
+use crate::{Member, peers::shortened};
 
 /// The most bytes of a detail.
 const DETAIL_BYTES_MAX: usize = 500;
@@ -16,11 +16,16 @@ const DETAIL_BYTES_MAX: usize = 500;
 type Words = (&'static str, String, String);
 
 /// The command of a client with its record. Until all nodes understand that, the command alone.
-pub(crate) fn signed(member: &Member, access: &Access, command: MetadataCommand) -> MetadataCommand {
+///
+/// `by` and `address` identify the client. They are empty if the cluster itself acts.
+pub fn with_audit_record(
+    member: &Member,
+    (by, address): (Option<Identity>, String),
+    command: MetadataCommand,
+) -> MetadataCommand {
     let state = member.metadata.state();
     let words = if state.understands_records() { described(&state, &command) } else { None };
     let Some((action, resource, detail)) = words else { return command };
-    let (by, address) = access.who();
     let record = AuditRecord {
         id: rand::random(),
         at_ms: member.clock.now_ms(),

@@ -2,17 +2,18 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_cluster_config::ProducerId;
 use quorate_metadata::{MetadataCommand, MetadataReply};
 use quorate_raft::{MetadataError, ProposeError};
 use tokio::time::Instant;
 
-use crate::{cluster::Member, peers::PeerFailure};
+use crate::{Member, peers::PeerFailure};
 
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Why a command has no result.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ExecuteError {
+pub enum ExecuteError {
     /// No leader was found in time; nothing happened.
     #[error("the metadata group has no leader; a majority of its nodes must be up")]
     NoLeader,
@@ -69,6 +70,40 @@ pub(crate) async fn anywhere(
             Ok(done) => return Ok(done),
             Err(PeerFailure::Unknown(why)) => return Err(ExecuteError::Unknown(why)),
             Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+/// Producer ids reserved with one metadata command.
+const PRODUCER_IDS_RESERVED: u32 = 1_000;
+
+impl Member {
+    /// Executes a metadata command on the metadata leader, here or on another node.
+    pub async fn execute(
+        self: &Arc<Self>,
+        command: &MetadataCommand,
+        deadline: Instant,
+    ) -> Result<(MetadataReply, u64), ExecuteError> {
+        anywhere(self, command, deadline).await
+    }
+
+    /// A producer id that was never given out before.
+    pub async fn allocate_producer_id(self: &Arc<Self>, deadline: Instant) -> Result<ProducerId, ExecuteError> {
+        let mut ids = self.producer_ids.lock().await;
+        loop {
+            if let Some(id) = ids.next() {
+                return Ok(ProducerId(id));
+            }
+            let command = MetadataCommand::ReserveProducerIds { count: PRODUCER_IDS_RESERVED };
+            match anywhere(self, &command, deadline).await {
+                Ok((MetadataReply::ProducerIds { first }, _)) => {
+                    *ids = first.0..first.0 + u64::from(PRODUCER_IDS_RESERVED);
+                }
+                Ok((reply, _)) => return Err(ExecuteError::Unknown(format!("unexpected reply {reply:?}"))),
+                // Ids reserved by a command whose answer was lost are never given: asking again is safe.
+                Err(ExecuteError::Unknown(_)) if Instant::now() < deadline => {}
+                Err(error) => return Err(error),
+            }
         }
     }
 }

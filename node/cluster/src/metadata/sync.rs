@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::{cluster::Member, peers::PeerFailure};
+use crate::{Member, peers::PeerFailure};
 
 /// How long a starting node waits for a metadata leader. Then it starts its replicas as it last knew them: partitions work without
 /// a metadata leader.
@@ -23,7 +23,7 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> bool {
 }
 
 /// As [`confirm`], with this patience.
-pub(super) async fn refresh(member: &Arc<Member>, patience: Duration) -> bool {
+pub(crate) async fn refresh(member: &Arc<Member>, patience: Duration) -> bool {
     let deadline = Instant::now() + patience;
     while Instant::now() < deadline {
         if let Ok(end) = committed_end(member).await {

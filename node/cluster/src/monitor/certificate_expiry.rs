@@ -4,8 +4,7 @@ use quorate_protocol::Condition;
 use quorate_raft::WallClock;
 use time::OffsetDateTime;
 
-use super::Described;
-use crate::cluster::Member;
+use crate::{Member, certificates::describe::CertificateSummary};
 
 /// From so many days before its end on, a node asks for a new certificate, or in the last third of its time if that is less. Nodes renew those
 /// that they sign long before.
@@ -21,7 +20,7 @@ pub(crate) fn condition(member: &Member) -> Option<Condition> {
 }
 
 /// Whether clients are refused already, and what to do. The message has no number of days: it would change every day.
-fn expiring(described: &Described, from_files: bool, now_ms: i64) -> Option<(bool, String)> {
+fn expiring(described: &CertificateSummary, from_files: bool, now_ms: i64) -> Option<(bool, String)> {
     let left = described.days_left(now_ms);
     let lasts = (described.until_ms - described.from_ms) / DAY_MS;
     if left >= DAYS_LEFT_MIN.min(lasts / 3) {
@@ -46,13 +45,14 @@ mod tests {
     fn a_certificate_is_mentioned_before_it_expires_and_keeps_clients_away_after_that() {
         let until_ms = 20_000 * DAY_MS;
         let fingerprint = Fingerprint::from_bytes([0; 32]);
-        let described = Described { issuer: String::new(), names: Vec::new(), from_ms: 0, until_ms, fingerprint };
+        let described =
+            CertificateSummary { issuer: String::new(), names: Vec::new(), from_ms: 0, until_ms, fingerprint };
         let at = |days_before: i64| expiring(&described, true, until_ms - days_before * DAY_MS);
         assert_eq!(at(21), None);
         let soon =
             "its certificate for clients expires on 2024-10-04; put a new one into the files of tls.cert and tls.key";
         assert_eq!(at(20), Some((false, soon.to_owned())));
-        let short = Described { from_ms: until_ms - 9 * DAY_MS, ..described.clone() };
+        let short = CertificateSummary { from_ms: until_ms - 9 * DAY_MS, ..described.clone() };
         let short = |days_before: i64| expiring(&short, true, until_ms - days_before * DAY_MS).is_some();
         assert_eq!([4, 3, 2].map(short), [false, false, true]);
         assert!(at(-1).is_some_and(|(unhealthy, message)| unhealthy && message.contains("has expired on")));

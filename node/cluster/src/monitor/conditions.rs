@@ -3,43 +3,20 @@
 //! This file has the conditions that keep clients from writing or reading. Their messages contain no figures that change all the
 //! time, since each change is reported to everyone who watches the cluster.
 
-use std::collections::BTreeMap;
-
-use parking_lot::Mutex;
 use quorate_cluster_config::PartitionId;
 use quorate_protocol::Condition;
 
+use super::{certificate_expiry, exposure};
 use crate::{
-    access::open,
-    certificates,
-    cluster::{Member, planner::removals},
-    journal, open_files,
+    Member, open_files,
     peers::{NodeReport, NodeStatus},
+    planner::removals,
 };
 
 /// The kind of condition under which a node takes no records, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
 /// The kinds of conditions that keep a whole node from serving clients. Other nodes may serve them meanwhile.
 const CANNOT_SERVE: [&str; 4] = [DISK_FULL, "metadata_stopped", "all_replicas_failed", "client_connections_full"];
-
-/// Conditions that background loops of this node have set, by kind.
-#[derive(Debug, Default)]
-pub(crate) struct Noted(Mutex<BTreeMap<&'static str, Condition>>);
-
-impl Noted {
-    /// Sets the condition of a kind, or clears it.
-    pub(crate) fn set(&self, kind: &'static str, condition: Option<Condition>) {
-        let mut noted = self.0.lock();
-        match condition {
-            Some(condition) => _ = noted.insert(kind, condition),
-            None => _ = noted.remove(kind),
-        }
-    }
-
-    fn all(&self) -> Vec<Condition> {
-        self.0.lock().values().cloned().collect()
-    }
-}
 
 impl Member {
     /// This node's report to the others.
@@ -49,20 +26,21 @@ impl Member {
     }
 
     /// The conditions of all nodes that are up.
-    pub(crate) fn conditions(&self) -> Vec<Condition> {
+    pub fn conditions(&self) -> Vec<Condition> {
         let mut conditions = self.own_conditions();
-        conditions.extend(self.board.reports().values().flat_map(|reported| reported.report.conditions.clone()));
+        conditions
+            .extend(self.peer_statuses.reports().values().flat_map(|reported| reported.report.conditions.clone()));
         conditions.sort();
         conditions
     }
 
     /// Why clients should use another node; `None` if this one can serve them.
-    pub(crate) fn cannot_serve(&self) -> Option<String> {
+    pub fn cannot_serve(&self) -> Option<String> {
         self.obstacles().next().map(|condition| condition.message)
     }
 
     /// Why even clients that only read and trim should use another node; `None` if this one can serve them.
-    pub(crate) fn cannot_serve_readers(&self) -> Option<String> {
+    pub fn cannot_serve_readers(&self) -> Option<String> {
         self.obstacles().find(|condition| condition.kind != DISK_FULL).map(|condition| condition.message)
     }
 
@@ -71,19 +49,19 @@ impl Member {
     }
 
     /// The current conditions of this node.
-    pub(crate) fn own_conditions(&self) -> Vec<Condition> {
+    pub fn own_conditions(&self) -> Vec<Condition> {
         let found = [
             self.disk_full(),
             self.metadata_stopped(),
             self.replicas_failed(),
             self.connections_full(),
             open_files::condition(self),
-            journal::condition(self),
+            self.journal_failed(),
             self.clock_wrong(),
             self.listener_missing(),
             removals::condition(self),
-            open::condition(self),
-            certificates::condition(self),
+            exposure::condition(self),
+            certificate_expiry::condition(self),
         ];
         found.into_iter().flatten().chain(self.noted.all()).collect()
     }
@@ -113,6 +91,13 @@ impl Member {
         let failure = status.failure.filter(|_| !status.storage_full)?;
         let message = format!("its replica of the metadata has stopped: {failure}; restart the node");
         Some(self.unhealthy("metadata_stopped", message))
+    }
+
+    /// Reports that every log syncs its own file because the journal has failed.
+    fn journal_failed(&self) -> Option<Condition> {
+        let has_failed = self.replicas.environment().engine.stats().writers.journals_out_of_use > 0;
+        let message = "after a failed write or sync, its logs cannot share their syncs any more, so writes take longer; check its disk and restart it";
+        has_failed.then(|| Condition { unhealthy: false, ..self.unhealthy("journal", message.to_owned()) })
     }
 
     fn clock_wrong(&self) -> Option<Condition> {
@@ -148,7 +133,7 @@ impl Member {
     }
 
     fn connections_full(&self) -> Option<Condition> {
-        self.guests.are_full().then(|| {
+        (self.client_slots.free() == 0).then(|| {
             let most = self.config.limits.client_connections;
             let message = format!(
                 "it has {most} connections of clients and refuses others; close some, or raise limits.client_connections"

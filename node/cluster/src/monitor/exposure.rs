@@ -3,7 +3,7 @@
 use quorate_cluster_config::{Address, NodeConfig};
 use quorate_protocol::Condition;
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// The address at which somebody on another machine can do everything: as an administrator without a login, or as a node.
 fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&Address> {
@@ -12,7 +12,7 @@ fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&
 }
 
 /// The same for this node, as things are.
-pub(crate) fn open_address_of(member: &Member) -> Option<&Address> {
+pub fn open_address_of(member: &Member) -> Option<&Address> {
     // Until a new cluster is closed, it serves no clients.
     let is_open = member.metadata.state().is_open() && !member.is_closing();
     open_address(&member.config, is_open, member.keyring().trusted().is_sealed())

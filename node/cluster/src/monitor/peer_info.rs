@@ -1,54 +1,18 @@
 //! The further listeners and the machines of the other nodes, and whether this node has heard from all of them since it started.
 
-use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed, time::Duration};
 
-use parking_lot::RwLock;
 use quorate_cluster_config::{Address, Name, NodeId, version_text};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::{
-    cluster::{Cluster, Member},
+    Cluster, Member,
     peers::{Listeners, Machine},
 };
 
 /// How long after its start a node waits for the others, before it tells clients of the cluster. Nodes that are down never answer.
 const MET_WITHIN: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
-
-/// What the other nodes have said of themselves.
-#[derive(Debug)]
-pub(crate) struct Neighbours {
-    listeners: RwLock<BTreeMap<NodeId, Listeners>>,
-    /// Nodes of older builds do not tell.
-    machines: RwLock<BTreeMap<NodeId, Machine>>,
-    begun: Instant,
-    /// Whether there is nothing to wait for any more.
-    met: AtomicBool,
-}
-
-impl Neighbours {
-    pub(crate) fn new() -> Self {
-        Self {
-            listeners: RwLock::default(),
-            machines: RwLock::default(),
-            begun: Instant::now(),
-            met: AtomicBool::new(false),
-        }
-    }
-
-    /// Saves what a node has said.
-    pub(crate) fn take(&self, node: NodeId, listeners: Listeners, machine: Option<Machine>) {
-        self.listeners.write().insert(node, listeners);
-        match machine {
-            Some(machine) => self.machines.write().insert(node, machine),
-            None => self.machines.write().remove(&node),
-        };
-    }
-}
 
 impl Cluster {
     /// The machine of this node.
@@ -62,9 +26,9 @@ impl Cluster {
     }
 
     /// The machines of all nodes that are up.
-    pub(crate) fn machines(&self, member: &Member) -> BTreeMap<NodeId, Machine> {
-        let mut machines = member.neighbours.machines.read().clone();
-        machines.retain(|node, _| member.board.is_up(*node));
+    pub fn machines(&self, member: &Member) -> BTreeMap<NodeId, Machine> {
+        let mut machines = member.peer_details.machines.read().clone();
+        machines.retain(|node, _| member.peer_statuses.is_up(*node));
         machines.insert(member.identity.node, self.machine(member));
         machines
     }
@@ -78,28 +42,28 @@ impl Member {
     }
 
     /// The advertised address of a node's listener of this name.
-    pub(crate) fn listener_address(&self, node: NodeId, name: &Name) -> Option<Address> {
+    pub fn listener_address(&self, node: NodeId, name: &Name) -> Option<Address> {
         if node == self.identity.node {
             let listener = self.config.listeners.iter().find(|listener| listener.name == *name)?;
             return Some(listener.advertised().clone());
         }
-        self.neighbours.listeners.read().get(&node)?.get(name).cloned()
+        self.peer_details.listeners.read().get(&node)?.get(name).cloned()
     }
 
     /// A node that is up and has a listener which this node lacks, and the name of that listener.
     pub(crate) fn lacking_listener(&self) -> Option<(NodeId, Name)> {
         let is_lacking = |name: &&Name| self.config.listeners.iter().all(|own| own.name != **name);
-        let others = self.neighbours.listeners.read();
-        let mut up = others.iter().filter(|(node, _)| self.board.is_up(**node));
+        let others = self.peer_details.listeners.read();
+        let mut up = others.iter().filter(|(node, _)| self.peer_statuses.is_up(**node));
         up.find_map(|(node, listeners)| Some((*node, listeners.keys().find(is_lacking)?.clone())))
     }
 
     /// Returns once this node knows which others are up, a few seconds after its start at the latest. Before, it would tell clients
     /// that it is alone.
-    pub(crate) async fn meet_others(&self) {
-        while !self.neighbours.met.load(Relaxed) {
-            if self.has_met_others() || self.neighbours.begun.elapsed() >= MET_WITHIN {
-                self.neighbours.met.store(true, Relaxed);
+    pub async fn meet_others(&self) {
+        while !self.peer_details.met.load(Relaxed) {
+            if self.has_met_others() || self.peer_details.begun.elapsed() >= MET_WITHIN {
+                self.peer_details.met.store(true, Relaxed);
             } else {
                 sleep(LOOK_INTERVAL).await;
             }
@@ -109,7 +73,8 @@ impl Member {
     fn has_met_others(&self) -> bool {
         let state = self.metadata.state();
         let is_met = |node: NodeId| {
-            node == self.identity.node || self.board.is_up(node) && self.neighbours.listeners.read().contains_key(&node)
+            node == self.identity.node
+                || self.peer_statuses.is_up(node) && self.peer_details.listeners.read().contains_key(&node)
         };
         // Nodes that form a cluster know each other before they are registered, and nodes that restart have old metadata.
         self.is_current.load(Relaxed)

@@ -1,5 +1,8 @@
 //! The cluster as clients see it: the metadata, joined with what the nodes report of their replicas.
 
+#[cfg(test)]
+mod tests;
+
 use std::{
     collections::{BTreeMap, HashSet},
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -16,8 +19,9 @@ use quorate_protocol::{
 };
 
 use crate::{
-    cluster::{Member, planner::plan},
+    Member,
     peers::{LeaderHint, NodeStatus, ReplicaStatus, shortened},
+    planner::plan,
 };
 
 /// Topics that take more bytes come in several pages.
@@ -42,7 +46,7 @@ impl Snapshot {
     /// What is known of the replicas of some partitions. Clients look a new topic up again and again until it has leaders, which must
     /// not cost more the more other topics there are.
     fn of(member: &Member, is_wanted: impl Fn(PartitionId) -> bool) -> Self {
-        let mut statuses: Vec<Arc<NodeStatus>> = member.board.up();
+        let mut statuses: Vec<Arc<NodeStatus>> = member.peer_statuses.up();
         statuses.push(Arc::new(member.status()));
         let up: Vec<NodeId> = statuses.iter().map(|status| status.node).collect();
         let mut leaders: BTreeMap<PartitionId, LeaderHint> = BTreeMap::new();
@@ -215,7 +219,7 @@ fn is_failed(replica: &ReplicaInfo) -> bool {
 
 impl Member {
     /// The cluster as this node sees it, with the numbers of topics and replicas that somebody sees.
-    pub(crate) fn cluster_info(&self, is_seen: impl Fn(&MetadataState, &TopicRow) -> bool) -> ClusterInfo {
+    pub fn cluster_info(&self, is_seen: impl Fn(&MetadataState, &TopicRow) -> bool) -> ClusterInfo {
         let state = self.metadata.state();
         let seen: Vec<&TopicRow> = state.topics().filter(|topic| is_seen(&state, topic)).collect();
         let snapshot = Snapshot::take(self);
@@ -243,7 +247,7 @@ impl Member {
     }
 
     /// [`Member::tasks`] for a client that may wait for their end. Old metadata could tell it that there are none.
-    pub(crate) async fn current_tasks(
+    pub async fn current_tasks(
         &self,
         min_metadata_index: u64,
         is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
@@ -257,7 +261,7 @@ impl Member {
     }
 
     /// What the cluster is changing by itself: moves of topics that a client sees, leaving nodes, balancing.
-    pub(crate) async fn tasks(
+    pub async fn tasks(
         &self,
         min_metadata_index: u64,
         is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
@@ -325,7 +329,7 @@ impl Member {
     }
 
     /// One page of the topics that a client sees, by name.
-    pub(crate) async fn topics_page(
+    pub async fn topics_page(
         &self,
         request: &TopicsPageRequest,
         is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
@@ -338,7 +342,7 @@ impl Member {
     }
 
     /// The topics that a client asks for and sees.
-    pub(crate) async fn topics(
+    pub async fn topics(
         &self,
         request: &TopicsRequest,
         is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
@@ -373,7 +377,7 @@ impl Member {
     }
 
     /// All nodes, and the wanted topics by name.
-    pub(crate) fn look_at_topics(
+    pub fn look_at_topics(
         &self,
         state: &MetadataState,
         is_wanted: impl Fn(TopicId) -> bool,
@@ -384,6 +388,3 @@ impl Member {
         (snapshot.nodes(state, &topics), topics)
     }
 }
-
-#[cfg(test)]
-mod tests;

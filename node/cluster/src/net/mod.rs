@@ -1,5 +1,9 @@
 //! The network as byte streams: one of the seams where tests inject faults.
 
+mod prefixed;
+
+pub use prefixed::Prefixed;
+
 use std::{fmt::Debug, io, net::SocketAddr, time::Duration};
 
 use quorate_cluster_config::Address;

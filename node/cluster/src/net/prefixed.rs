@@ -10,20 +10,20 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Gives out the first bytes once more, then the rest.
 #[derive(Debug)]
-pub(crate) struct Begun<S, const N: usize> {
+pub struct Prefixed<S, const N: usize> {
     first: [u8; N],
     /// How many of them were given out.
     given: usize,
     rest: S,
 }
 
-impl<S, const N: usize> Begun<S, N> {
-    pub(crate) fn new(first: [u8; N], rest: S) -> Self {
+impl<S, const N: usize> Prefixed<S, N> {
+    pub fn new(first: [u8; N], rest: S) -> Self {
         Self { first, given: 0, rest }
     }
 }
 
-impl<S: AsyncRead + Unpin, const N: usize> AsyncRead for Begun<S, N> {
+impl<S: AsyncRead + Unpin, const N: usize> AsyncRead for Prefixed<S, N> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let left = &this.first[this.given..];
@@ -37,7 +37,7 @@ impl<S: AsyncRead + Unpin, const N: usize> AsyncRead for Begun<S, N> {
     }
 }
 
-impl<S: AsyncWrite + Unpin, const N: usize> AsyncWrite for Begun<S, N> {
+impl<S: AsyncWrite + Unpin, const N: usize> AsyncWrite for Prefixed<S, N> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().rest).poll_write(context, bytes)
     }
@@ -73,7 +73,7 @@ mod tests {
     #[tokio::test]
     async fn nothing_of_the_stream_is_lost_whatever_the_reader_asks_for() {
         for piece in 1..=9 {
-            let mut stream = Begun::new(*b"1234", &b"56789"[..]);
+            let mut stream = Prefixed::new(*b"1234", &b"56789"[..]);
             let mut read = Vec::new();
             let mut buffer = vec![0; piece];
             loop {

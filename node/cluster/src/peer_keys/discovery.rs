@@ -6,40 +6,23 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use parking_lot::Mutex;
 use quorate_cluster_config::{NodeId, NodeKey};
 use quorate_metadata::{MetadataCommand, MetadataReply, PeersRow};
 use tokio::time::Instant;
 
-use super::{api::PeerFailure, keyring::Keyring, rpc::within};
-use crate::cluster::Cluster;
+use crate::{
+    Cluster,
+    peers::{Keyring, PeerFailure, within},
+};
 
 /// The version of the peer protocol from which on nodes tell the keys that they know.
 const KEYS_SINCE: u16 = 10;
-/// Strangers can make a node ask, but not more often.
-const PAUSE: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_millis(800);
 /// How long the metadata may take to note the key of a node that joins.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// When this node last asked the others.
-#[derive(Debug, Default)]
-pub(crate) struct Asked(Mutex<Option<Instant>>);
-
-impl Asked {
-    /// Whether it is time to ask. Then it counts as asked.
-    fn is_due(&self) -> bool {
-        let mut last = self.0.lock();
-        let is_due = last.is_none_or(|last| last.elapsed() >= PAUSE);
-        if is_due {
-            *last = Some(Instant::now());
-        }
-        is_due
-    }
-}
-
 /// Asks all nodes that this one knows for newer keys than it has.
-pub(super) async fn learn(cluster: &Cluster) {
+pub(crate) async fn learn(cluster: &Cluster) {
     let Some(member) = cluster.member().filter(|_| cluster.asked_for_keys().is_due()) else { return };
     let known = cluster.keyring().trusted();
     let others = known.keys.keys().filter(|node| **node != member.identity.node);

@@ -9,8 +9,7 @@ use quorate_cluster_config::NodeId;
 use quorate_metadata::{Leaving, MetadataState, PeerSecurity};
 use tokio::time::sleep;
 
-use super::rpc::within;
-use crate::cluster::Member;
+use crate::{Member, peers::within};
 
 /// The version of the peer protocol from which on nodes tell whom they reach without TLS.
 const TOLD_SINCE: u16 = 10;
@@ -52,7 +51,7 @@ fn others(member: &Member) -> Vec<NodeId> {
 }
 
 /// The nodes with which this one does not yet speak with TLS alone.
-pub(super) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
+pub(crate) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
     let mut found = Vec::new();
     for node in others(member) {
         if !member.transport.is_secured(node).await {
@@ -63,7 +62,7 @@ pub(super) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
 }
 
 /// Why the cluster cannot be sealed yet, in words; nothing if it can.
-pub(crate) async fn obstacles(member: &Arc<Member>) -> Vec<String> {
+pub async fn obstacles(member: &Arc<Member>) -> Vec<String> {
     let state = member.metadata.state();
     let nodes = state.nodes().filter(|row| row.leaving != Some(Leaving::Dead)).map(|row| row.id);
     let said = join_all(nodes.map(|node| async move { (node, ask(member, node).await) })).await;

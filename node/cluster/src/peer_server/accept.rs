@@ -6,13 +6,17 @@ use quorate_cluster_config::NodeKey;
 use quorate_protocol::tls::is_tls;
 use tokio::{io::AsyncReadExt, time::timeout};
 
-use super::{
-    handshake::{self, Caller, DEADLINE, Greeting, HandshakeError},
-    link::{PeerLink, Secured},
-    newcomers,
-    trust::{Standing, judge},
+use crate::{
+    Cluster,
+    net::{Prefixed, Stream},
+    peer_keys::discovery,
+    peers::{
+        Greeting, HandshakeError, Secured,
+        handshake::{self, Caller, DEADLINE},
+        link::PeerLink,
+        trust::{Standing, judge},
+    },
 };
-use crate::{clients::Begun, cluster::Cluster, net::Stream};
 
 /// How long a sealed node may ask the others about a key that it does not know.
 const ASKING_MAX: Duration = Duration::from_secs(1);
@@ -23,10 +27,10 @@ pub(super) async fn receive(cluster: &Cluster, mut stream: Stream) -> Result<(Pe
     let mut first = [0; 4];
     timeout(DEADLINE, stream.read_exact(&mut first)).await.map_err(|_| HandshakeError::Timeout)??;
     let (mut link, begun) = if is_tls(first[0]) {
-        let accepting = timeout(DEADLINE, keyring.tls().accept(Begun::new(first, stream)));
+        let accepting = timeout(DEADLINE, keyring.tls().accept(Prefixed::new(first, stream)));
         let (stream, secured) = accepting.await.map_err(|_| HandshakeError::Timeout)??;
         if keyring.trusted().is_sealed() && keyring.trusted().owner(secured.peer_key).is_none() {
-            drop(timeout(ASKING_MAX, newcomers::learn(cluster)).await);
+            drop(timeout(ASKING_MAX, discovery::learn(cluster)).await);
         }
         (PeerLink { stream: Box::new(stream), secured: Some(secured) }, &[][..])
     } else if keyring.trusted().is_sealed() {

@@ -1,14 +1,17 @@
 //! The peer port: handshakes, tarpc and lanes that others open.
 
+mod accept;
+
 use std::{
     collections::{HashMap, hash_map::Entry},
+    fmt::Debug,
     io,
     sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use quorate_cluster_config::{Address, NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{AuditRecord, Join, MetadataCommand, MetadataReply, PeersRow};
 use quorate_protocol::{AnonymousClient, MessageTransport, admission::Proof};
@@ -19,25 +22,24 @@ use tarpc::{
 };
 use tokio::{sync::OwnedSemaphorePermit, task::JoinSet, time::Instant};
 
-use super::{
-    api::{
-        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerApi, PeerApiRequest, PeerFailure,
-        StepRequest, VersionedStatus,
-    },
-    arrival,
-    frame::{FrameReader, LaneFrameKind, SessionKey},
-    handshake::{Caller, Purpose},
-    link::Secured,
-    moving, newcomers,
-    outbox::Outbox,
-};
 use crate::{
-    audit,
-    clients::{Budget, Claim, serve_introduced, usage},
-    cluster::{AnyReplica, Cluster, Member, SeedKeys},
+    Cluster, Member,
+    budget::{Budget, Claim},
     identity::Formation,
+    log_limit,
+    metadata::{execute, sync},
     net::{Listener, Stream},
-    strangers,
+    peer_keys::{discovery, tls_migration},
+    peers::{
+        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerFailure, Purpose, Secured, StepRequest,
+        VersionedStatus,
+        api::{PeerApi, PeerApiRequest, SeedKeys},
+        frame::{FrameReader, LaneFrameKind, SessionKey},
+        handshake::Caller,
+        outbox::Outbox,
+    },
+    planner::mover,
+    registry::AnyReplica,
 };
 
 /// Connections from peers, handshakes included: four a node, with room for reconnects.
@@ -63,16 +65,35 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Takes requests to a session, each with its claim on the node's byte budget.
 type Requests = Sender<(Bytes, Option<OwnedSemaphorePermit>)>;
 
+/// The requests on the peer port that concern clients. The layers above implement them.
+pub trait ClientServices: Debug + Send + Sync {
+    /// Serves a client that another node has authenticated and forwards.
+    fn serve_forwarded(&self, stream: Stream) -> BoxFuture<'static, ()>;
+
+    /// Returns the unauthenticated clients that this node has seen.
+    fn anonymous_clients(&self, member: &Member) -> Vec<AnonymousClient>;
+
+    /// Appends the audit records of another node to the audit topic, which this node must lead.
+    fn append_audit<'a>(
+        &self,
+        member: &'a Member,
+        records: &'a [AuditRecord],
+    ) -> BoxFuture<'a, Result<(), PeerFailure>>;
+}
+
 /// Serves the peer port.
 #[derive(Clone, Debug)]
-pub(crate) struct PeerServer {
-    pub(crate) cluster: Arc<Cluster>,
+pub struct PeerServer {
+    cluster: Arc<Cluster>,
+    clients: Arc<dyn ClientServices>,
     /// What TLS proves about the connection that is served; `None` without TLS.
-    pub(crate) secured: Option<Secured>,
+    secured: Option<Secured>,
 }
 
 impl PeerServer {
-    pub(crate) async fn run(self, mut listener: Box<dyn Listener>) {
+    /// Accepts connections until the task is cancelled.
+    pub async fn run(cluster: Arc<Cluster>, clients: Arc<dyn ClientServices>, mut listener: Box<dyn Listener>) {
+        let server = Self { cluster, clients, secured: None };
         // One address alone cannot keep the nodes from reaching each other.
         let places = Budget::new(CONNECTIONS_MAX);
         loop {
@@ -80,11 +101,10 @@ impl PeerServer {
                 Ok((stream, from)) => {
                     // Without a place, a node tries again soon.
                     let Some(place) = places.of(from.into()).try_claim(1) else { continue };
-                    let server = self.clone();
-                    tokio::spawn(server.connection(stream, place));
+                    tokio::spawn(server.clone().connection(stream, place));
                 }
                 Err(error) => {
-                    strangers::CANNOT_ACCEPT.count(format_args!("peer port: {error}"));
+                    log_limit::CANNOT_ACCEPT.count(format_args!("peer port: {error}"));
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -92,9 +112,9 @@ impl PeerServer {
     }
 
     async fn connection(mut self, stream: Stream, place: Claim) {
-        let (link, Caller { who: from, to, purpose, is_guest }) = match arrival::receive(&self.cluster, stream).await {
+        let (link, Caller { who: from, to, purpose, is_guest }) = match accept::receive(&self.cluster, stream).await {
             Ok(accepted) => accepted,
-            Err(error) => return strangers::REFUSED_PEER.count(error),
+            Err(error) => return log_limit::REFUSED_PEER.count(error),
         };
         self.secured = link.secured;
         let (cluster, secured) = (self.cluster.clone(), link.secured);
@@ -103,7 +123,7 @@ impl PeerServer {
         let serve = async {
             match purpose {
                 Purpose::Rpc => self.rpc(link.stream, is_guest).await,
-                Purpose::Client => serve_introduced(self.cluster, link.stream).await,
+                Purpose::Client => self.clients.serve_forwarded(link.stream).await,
                 lane => self.lane(link.stream, from.node, lane).await,
             }
         };
@@ -114,13 +134,13 @@ impl PeerServer {
                 }
             }
             () = until_shunned(&cluster, from.node) => {
-                strangers::CLOSED_PEER.count(format_args!("node {:?} was removed", from.node));
+                log_limit::CLOSED_PEER.count(format_args!("node {:?} was removed", from.node));
             }
-            () = arrival::until_unwelcome(&cluster, secured, &from) => {
-                strangers::CLOSED_PEER.count(format_args!("the cluster does not know the key of node {:?}", from.node));
+            () = accept::until_unwelcome(&cluster, secured, &from) => {
+                log_limit::CLOSED_PEER.count(format_args!("the cluster does not know the key of node {:?}", from.node));
             }
             () = until_another(&cluster, to) => {
-                strangers::CLOSED_PEER.count(format_args!("it was meant for node {to:?}, and came from {:?}", from.node));
+                log_limit::CLOSED_PEER.count(format_args!("it was meant for node {to:?}, and came from {:?}", from.node));
             }
         }
     }
@@ -131,7 +151,7 @@ impl PeerServer {
         let mut requests = std::pin::pin!(channel.requests());
         while let Some(Ok(request)) = requests.next().await {
             if is_guest && !is_open_to_guests(&request.get().message) {
-                strangers::CLOSED_PEER.count("it has asked for what only nodes of the cluster may");
+                log_limit::CLOSED_PEER.count("it has asked for what only nodes of the cluster may");
                 return;
             }
             tokio::spawn(request.execute(self.clone().serve()));
@@ -191,7 +211,7 @@ impl PeerServer {
                         Ok(()) => {}
                         Err(error) => {
                             if error == NotSent::Full {
-                                strangers::GREEDY_PEER.count(format_args!("{:?} from {from:?}", frame.session));
+                                log_limit::GREEDY_PEER.count(format_args!("{:?} from {from:?}", frame.session));
                             }
                             sessions.insert(frame.session, None);
                         }
@@ -215,6 +235,10 @@ impl PeerServer {
             }
             tokio::time::sleep(REPLICA_POLL).await;
         }
+    }
+
+    fn member(&self) -> Result<&Arc<Member>, PeerFailure> {
+        self.cluster.member().ok_or(PeerFailure::NotReady)
     }
 
     fn open_session(&self, key: SessionKey, answers: &Arc<Outbox>) -> Option<Requests> {
@@ -298,7 +322,7 @@ impl PeerApi for PeerServer {
     async fn join(self, _: Context, join: Join) -> Result<Joined, PeerFailure> {
         let joined = self.cluster.admit(join).await?;
         if let Some(secured) = self.secured {
-            newcomers::register(&self.cluster, joined.node, secured.peer_key).await?;
+            discovery::register(&self.cluster, joined.node, secured.peer_key).await?;
         }
         Ok(joined)
     }
@@ -318,11 +342,11 @@ impl PeerApi for PeerServer {
         command: MetadataCommand,
         patience: Duration,
     ) -> Result<(MetadataReply, u64), PeerFailure> {
-        self.cluster.execute_here(&command, patience).await
+        execute::here(self.member()?, &command, patience).await
     }
 
     async fn take_step(self, _: Context, request: StepRequest) -> Result<StepProgress, PeerFailure> {
-        self.cluster.take_step(&request).await
+        mover::take_step(self.member()?, &request).await
     }
 
     async fn ping(self, _: Context, from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId> {
@@ -339,36 +363,36 @@ impl PeerApi for PeerServer {
     }
 
     async fn metadata_end(self, _: Context) -> Result<u64, PeerFailure> {
-        self.cluster.metadata_end().await
+        sync::here(self.member()?).await
     }
 
     async fn survey(self, _: Context, partitions: Vec<PartitionId>) -> Result<Findings, PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
+        let member = self.member()?;
         Ok(member.survey(&partitions))
     }
 
     async fn status(self, _: Context, known: Option<u64>) -> Result<VersionedStatus, PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
+        let member = self.member()?;
         Ok(member.versioned_status(known))
     }
 
     async fn report(self, _: Context) -> Result<NodeReport, PeerFailure> {
-        Ok(self.cluster.member().ok_or(PeerFailure::NotReady)?.report())
+        Ok(self.member()?.report())
     }
 
     async fn report_with_listeners(self, _: Context) -> Result<(NodeReport, Listeners), PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
+        let member = self.member()?;
         Ok((member.report(), member.own_listeners()))
     }
 
     async fn report_with_machine(self, _: Context) -> Result<(NodeReport, Listeners, Machine), PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
+        let member = self.member()?;
         Ok((member.report(), member.own_listeners(), self.cluster.machine(member)))
     }
 
     async fn anonymous_clients(self, _: Context) -> Result<Vec<AnonymousClient>, PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
-        Ok(usage::here(member))
+        let member = self.member()?;
+        Ok(self.clients.anonymous_clients(member))
     }
 
     async fn newer_keys(self, _: Context, revision: u64) -> Option<PeersRow> {
@@ -377,7 +401,7 @@ impl PeerApi for PeerServer {
     }
 
     async fn reached_without_tls(self, _: Context) -> Result<Vec<NodeId>, PeerFailure> {
-        Ok(moving::reached_without_tls(self.cluster.member().ok_or(PeerFailure::NotReady)?).await)
+        Ok(tls_migration::reached_without_tls(self.member()?).await)
     }
 
     async fn introduce(self, _: Context, proof: Proof) -> Result<(Hello, Proof), PeerFailure> {
@@ -399,8 +423,8 @@ impl PeerApi for PeerServer {
     }
 
     async fn record(self, _: Context, records: Vec<AuditRecord>) -> Result<(), PeerFailure> {
-        let member = self.cluster.member().ok_or(PeerFailure::NotReady)?;
-        audit::append_here(member, &records).await
+        let member = self.member()?;
+        self.clients.append_audit(member, &records).await
     }
 }
 
@@ -412,7 +436,7 @@ mod tests {
     use quorate_cluster_config::GroupKind;
 
     use super::*;
-    use crate::peers::counted::counted;
+    use crate::peers::counting_stream::counted;
 
     const GROUPS: u64 = 100;
 

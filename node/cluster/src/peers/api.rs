@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use quorate_cluster_config::{Address, ClusterId, Name, NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId};
 use quorate_metadata::{AuditRecord, Join, Levels, MetadataCommand, MetadataReply, MoveRow, PeersRow};
 use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, ReplicaRole, admission::Proof};
 use quorate_raft::{LogTail, Members, StepProgress};
 use serde::{Deserialize, Serialize};
 
-use crate::{cluster::SeedKeys, identity::Formation};
+use crate::identity::Formation;
 
 /// How a node introduces itself while clusters form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub(crate) struct Hello {
 
 /// The answer to a node that joined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Joined {
+pub struct Joined {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node's id.
@@ -39,7 +39,7 @@ pub(crate) struct Joined {
 
 /// The answer to an invited node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Admission {
+pub struct Admission {
     /// Its ids, and the other nodes.
     pub joined: Joined,
     /// What the nodes know each other by.
@@ -50,7 +50,7 @@ pub(crate) struct Admission {
 
 /// One replica as its node sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReplicaStatus {
+pub struct ReplicaStatus {
     /// The replica.
     pub replica: ReplicaId,
     /// Its partition.
@@ -79,7 +79,7 @@ pub(crate) struct ReplicaStatus {
 
 /// One running replica, as surveyed before the recovery of a partition without a majority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Survey {
+pub struct Survey {
     /// The replica.
     pub replica: ReplicaId,
     /// Its partition.
@@ -115,7 +115,7 @@ pub(crate) struct Findings {
 
 /// The status of a node. Every other node asks for it twice a second.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeStatus {
+pub struct NodeStatus {
     /// The node.
     pub node: NodeId,
     /// Whether its disk has less free space than the reserve: then its leaders refuse batches.
@@ -147,7 +147,7 @@ impl NodeStatus {
 }
 
 /// The beginning of a text, at most so many bytes.
-pub(crate) fn shortened(text: &str, bytes_max: usize) -> String {
+pub fn shortened(text: &str, bytes_max: usize) -> String {
     const MORE: &str = "…";
     match text.len() <= bytes_max {
         true => text.to_owned(),
@@ -157,7 +157,7 @@ pub(crate) fn shortened(text: &str, bytes_max: usize) -> String {
 
 /// The status of a node with its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VersionedStatus {
+pub struct VersionedStatus {
     /// A new random number for each new status. Never reused, not even after a restart.
     pub version: u64,
     /// `None` if the caller has this version.
@@ -180,7 +180,7 @@ pub(crate) type Listeners = BTreeMap<Name, Address>;
 
 /// What a node runs, and how much room it has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Machine {
+pub struct Machine {
     /// The version of its program, with the commit if that is known.
     pub version: String,
     /// Bytes free on the disk of its logs; none before it has looked.
@@ -189,7 +189,7 @@ pub(crate) struct Machine {
 
 /// The leader of a partition, and its term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LeaderHint {
+pub struct LeaderHint {
     /// The term. A greater one is newer.
     pub epoch: u64,
     /// The node.
@@ -208,7 +208,7 @@ pub(crate) struct StepRequest {
 
 /// Why a peer did not do what it was asked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum PeerFailure {
+pub enum PeerFailure {
     /// It is not part of a cluster yet, or about to stop.
     #[error("the node is not ready")]
     NotReady,
@@ -323,6 +323,9 @@ impl Carrier for PeerApiResponse {
         true
     }
 }
+
+/// What the nodes of a closed cluster know each other by.
+pub(crate) type SeedKeys = BTreeMap<NodeId, NodeKey>;
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]

@@ -17,13 +17,13 @@ const BUFFER: usize = 1 << 22;
 
 /// Counts the calls that write to a stream in memory.
 #[derive(Debug)]
-pub(super) struct Counted {
+pub(crate) struct Counted {
     stream: DuplexStream,
     writes: Arc<AtomicUsize>,
 }
 
 /// Both ends of a stream, and how often the first one has written.
-pub(super) fn counted() -> (Counted, DuplexStream, Arc<AtomicUsize>) {
+pub(crate) fn counted() -> (Counted, DuplexStream, Arc<AtomicUsize>) {
     let (stream, far) = duplex(BUFFER);
     let writes = Arc::new(AtomicUsize::new(0));
     (Counted { stream, writes: writes.clone() }, far, writes)

@@ -9,7 +9,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     handshake::{ConnectError, HandshakeError},
-    hearsay::Hearsay,
+    removal_reports::Hearsay,
 };
 
 /// Why a node has to stop.
@@ -25,7 +25,7 @@ pub enum Expulsion {
 
 /// Peer addresses by node id.
 #[derive(Debug, Default)]
-pub(crate) struct Directory {
+pub struct Directory {
     addresses: RwLock<BTreeMap<NodeId, Address>>,
     removal: Mutex<Hearsay>,
     expelled: watch::Sender<Option<Expulsion>>,
@@ -33,17 +33,17 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// The peer address of a node.
-    pub(crate) fn get(&self, node: NodeId) -> Option<Address> {
+    pub fn get(&self, node: NodeId) -> Option<Address> {
         self.addresses.read().get(&node).cloned()
     }
 
     /// All nodes known.
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+    pub fn nodes(&self) -> Vec<NodeId> {
         self.addresses.read().keys().copied().collect()
     }
 
     /// Sets new addresses; nodes that are not named keep theirs.
-    pub(crate) fn update(&self, addresses: impl IntoIterator<Item = (NodeId, Address)>) {
+    pub fn update(&self, addresses: impl IntoIterator<Item = (NodeId, Address)>) {
         self.addresses.write().extend(addresses);
     }
 
@@ -77,7 +77,7 @@ impl Directory {
     }
 
     /// Returns once this node has to stop.
-    pub(crate) async fn expelled(&self) -> Expulsion {
+    pub async fn expelled(&self) -> Expulsion {
         let mut expelled = self.expelled.subscribe();
         let why = expelled.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
         match why {

@@ -28,11 +28,11 @@ pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 12 };
 /// The first version in which a node takes clients whom another one has let in.
 const CLIENTS_SINCE: u16 = 11;
 /// How long TLS, and after it the handshake, may take.
-pub(super) const DEADLINE: Duration = Duration::from_secs(2);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(2);
 
 /// What a connection between nodes is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// tarpc.
     Rpc,
     /// The lane of AppendEntries.
@@ -79,11 +79,11 @@ impl Default for PeerVersions {
 
 /// How a node introduces itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Greeting {
-    pub(crate) cluster: Option<ClusterId>,
-    pub(crate) node: Option<NodeId>,
+pub struct Greeting {
+    pub cluster: Option<ClusterId>,
+    pub node: Option<NodeId>,
     /// The versions it speaks; in an answer, the chosen version as `min` and `max`.
-    pub(crate) versions: PeerVersions,
+    pub versions: PeerVersions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ enum Status {
 
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum HandshakeError {
+pub enum HandshakeError {
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("no handshake within {DEADLINE:?}")]
@@ -212,17 +212,17 @@ pub(crate) async fn greet(
 /// The node that has connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
-    pub(crate) who: Greeting,
+    pub who: Greeting,
     /// The node it expects here, if it knows.
     pub(crate) to: Option<NodeId>,
     pub(crate) purpose: Purpose,
     /// Whether it may do only what it takes to join the cluster.
-    pub(super) is_guest: bool,
+    pub(crate) is_guest: bool,
 }
 
 /// Shakes hands as the side that listens. Only members of the same cluster may open lanes; tarpc also serves forming and joining.
 /// `begun` are the bytes that were read to find out whether the other side speaks TLS. `judge` decides by what it says about itself.
-pub(super) async fn answer(
+pub(crate) async fn answer(
     stream: &mut Stream,
     begun: &[u8],
     us: Greeting,
@@ -269,14 +269,15 @@ pub(super) async fn answer(
 /// A failed connection and its address, for the log.
 #[derive(Debug, thiserror::Error)]
 #[error("{address}: {source}")]
-pub(crate) struct ConnectError {
+pub struct ConnectError {
     pub(crate) address: Address,
-    pub(crate) source: HandshakeError,
+    pub source: HandshakeError,
 }
 
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use super::*;
 
     async fn shake(

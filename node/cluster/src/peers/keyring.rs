@@ -6,20 +6,20 @@
 //! The row of the metadata is saved here once more. The peer port is open before the metadata are, and a node that joins a sealed
 //! cluster has none yet.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_cluster_config::NodeKey;
 use quorate_metadata::PeersRow;
 use quorate_protocol::tls::PeerTls;
 use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 const KEY: &[u8] = &[FAMILY_NODE, b'p'];
 
 /// What this node proves itself with, and whom it trusts.
 #[derive(Debug)]
-pub(crate) struct Keyring {
+pub struct Keyring {
     tls: PeerTls,
     store: Arc<dyn KvStore>,
     trusted: watch::Sender<Arc<PeersRow>>,
@@ -29,7 +29,7 @@ pub(crate) struct Keyring {
 
 impl Keyring {
     /// Trusts whom this node trusted when it stopped. Blocks.
-    pub(crate) fn open(tls: PeerTls, store: Arc<dyn KvStore>) -> Result<Self, KvError> {
+    pub fn open(tls: PeerTls, store: Arc<dyn KvStore>) -> Result<Self, KvError> {
         let malformed = |error| KvError(format!("the keys of the other nodes are malformed: {error}"));
         let row = match store.get(KEY)? {
             Some(value) => bincode::deserialize(&value).map_err(malformed)?,
@@ -48,7 +48,7 @@ impl Keyring {
     }
 
     /// The newest row that this node has heard of.
-    pub(crate) fn trusted(&self) -> Arc<PeersRow> {
+    pub fn trusted(&self) -> Arc<PeersRow> {
         self.trusted.borrow().clone()
     }
 
@@ -94,7 +94,8 @@ pub(super) mod tests {
 
     fn open(directory: &tempfile::TempDir, store: &Arc<MemoryStore>) -> Keyring {
         let store = store.mount();
-        let tls = crate::node_key::open(&directory.path().join("node.key"), &store).unwrap();
+        let tls =
+            crate::node_key::open::<Box<dyn std::error::Error>>(&directory.path().join("node.key"), &store).unwrap();
         Keyring::open(tls, store).unwrap()
     }
 
@@ -116,5 +117,24 @@ pub(super) mod tests {
         keyring.adopt(&PeersRow { revision: 6, security: Some(PeerSecurity::Open), ..sealed.clone() }).unwrap();
         store.crash();
         assert_eq!(*open(&directory, &store).trusted(), sealed);
+    }
+}
+
+/// Strangers can make a node ask, but not more often.
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// When this node last asked the others.
+#[derive(Debug, Default)]
+pub(crate) struct Asked(Mutex<Option<Instant>>);
+
+impl Asked {
+    /// Whether it is time to ask. Then it counts as asked.
+    pub(crate) fn is_due(&self) -> bool {
+        let mut last = self.0.lock();
+        let is_due = last.is_none_or(|last| last.elapsed() >= ASK_INTERVAL);
+        if is_due {
+            *last = Some(Instant::now());
+        }
+        is_due
     }
 }

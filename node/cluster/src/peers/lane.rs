@@ -182,7 +182,7 @@ mod tests {
     use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
 
     use super::*;
-    use crate::peers::{counted::counted, keyring::tests::keyring};
+    use crate::peers::{counting_stream::counted, keyring::tests::keyring};
 
     const GROUPS: u64 = 100;
 

@@ -3,7 +3,6 @@
 use std::{io, sync::Arc};
 
 use quorate_cluster_config::{Address, NodeId};
-pub(crate) use quorate_protocol::tls::Secured;
 use tokio::time::timeout;
 
 use super::{
@@ -13,22 +12,24 @@ use super::{
 };
 use crate::net::{CONNECT_TIMEOUT, Net, Stream};
 
+pub(crate) use quorate_protocol::tls::Secured;
+
 /// A connection to another node, after the handshake.
-pub(crate) struct PeerLink {
-    pub(crate) stream: Stream,
+pub struct PeerLink {
+    pub stream: Stream,
     /// What TLS proves about the other side; `None` without TLS.
     pub(crate) secured: Option<Secured>,
 }
 
 /// Opens connections to other nodes.
 #[derive(Clone, Debug)]
-pub(crate) struct Dialer {
-    pub(crate) net: Arc<dyn Net>,
-    pub(crate) keyring: Arc<Keyring>,
+pub struct Dialer {
+    pub net: Arc<dyn Net>,
+    pub keyring: Arc<Keyring>,
 }
 
 /// Connects to a peer as the cluster wants it, and shakes hands.
-pub(crate) async fn connect(
+pub async fn connect(
     dialer: &Dialer,
     address: &Address,
     us: Greeting,

@@ -2,38 +2,54 @@
 //!
 //! Below all of it there may be TLS (`link`). `trust` decides who may speak, by the keys that the node knows (`keyring`).
 
-mod api;
-mod arrival;
+pub(crate) mod api;
 mod backoff;
+mod client_calls;
 #[cfg(test)]
-mod counted;
+pub(crate) mod counting_stream;
 mod directory;
-mod frame;
-mod handshake;
-mod hearsay;
-mod incoming;
-mod keyring;
+pub(crate) mod frame;
+pub(crate) mod handshake;
+pub(crate) mod keyring;
 mod lane;
-mod link;
-mod moving;
-mod newcomers;
-mod outbox;
+pub(crate) mod link;
+pub(crate) mod outbox;
+mod removal_reports;
 mod rpc;
 mod transport;
-mod trust;
+pub(crate) mod trust;
 
-pub(crate) use api::{
-    Admission, Findings, Hello, Joined, LeaderHint, Listeners, Machine, NodeReport, NodeStatus, PeerApiClient,
-    PeerFailure, ReplicaStatus, StepRequest, Survey, VersionedStatus, shortened,
-};
-pub(crate) use directory::Directory;
+pub use api::Admission;
+pub(crate) use api::Findings;
+pub(crate) use api::Hello;
+pub use api::Joined;
+pub(crate) use api::LeaderHint;
+pub(crate) use api::Listeners;
+pub use api::Machine;
+pub(crate) use api::NodeReport;
+pub use api::NodeStatus;
+pub(crate) use api::PeerApiClient;
+pub use api::PeerFailure;
+pub use api::ReplicaStatus;
+pub(crate) use api::StepRequest;
+pub(crate) use api::Survey;
+pub(crate) use api::VersionedStatus;
+pub use api::shortened;
+pub use directory::Directory;
 pub use directory::Expulsion;
-pub(crate) use handshake::{ConnectError, Greeting, HandshakeError, Purpose};
-pub use handshake::{PEER_VERSIONS, PeerVersions};
-pub(crate) use incoming::PeerServer;
-pub(crate) use keyring::Keyring;
-pub(crate) use link::{Dialer, Secured, connect, connect_with_tls};
-pub(crate) use moving::{move_links, obstacles};
-pub(crate) use newcomers::{Asked, adopt, register};
-pub(crate) use rpc::{PeerCalls, RpcPool, client, within};
-pub(crate) use transport::NodeTransport;
+pub(crate) use handshake::ConnectError;
+pub use handshake::Greeting;
+pub use handshake::HandshakeError;
+pub use handshake::PEER_VERSIONS;
+pub use handshake::PeerVersions;
+pub use handshake::Purpose;
+pub use keyring::Keyring;
+pub use link::Dialer;
+pub(crate) use link::Secured;
+pub use link::connect;
+pub(crate) use link::connect_with_tls;
+pub(crate) use rpc::PeerCalls;
+pub(crate) use rpc::RpcPool;
+pub(crate) use rpc::client;
+pub(crate) use rpc::within;
+pub use transport::NodeTransport;

@@ -4,6 +4,9 @@
 //! share one write. On an idle node nothing else is ready, and a frame leaves at once. The bytes of one write are
 //! bounded, too, so that large frames never wait for others.
 
+#[cfg(test)]
+mod tests;
+
 use std::{
     future::poll_fn,
     io,
@@ -161,6 +164,3 @@ impl Outbox {
         std::mem::take(&mut frames.claimed)
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -77,7 +77,7 @@ struct Slot {
 
 /// The connections from this node to the others.
 #[derive(Debug)]
-pub(crate) struct RpcPool {
+pub struct RpcPool {
     dialer: Dialer,
     us: Greeting,
     directory: Arc<Directory>,
@@ -90,7 +90,7 @@ impl RpcPool {
     }
 
     /// How this node introduces itself.
-    pub(crate) fn us(&self) -> Greeting {
+    pub fn us(&self) -> Greeting {
         self.us
     }
 
@@ -182,8 +182,8 @@ mod tests {
     use crate::{
         net::{Listener, Net, Stream},
         peers::{
-            Expulsion,
             api::{PeerApiRequest, PeerApiResponse},
+            directory::Expulsion,
             handshake,
             keyring::{Keyring, tests::keyring},
             trust::Standing,

@@ -28,7 +28,7 @@ type Slots = HashMap<(NodeId, LaneKind), Arc<Mutex<Slot>>>;
 
 /// The lanes and calls from this node to the others.
 #[derive(Debug)]
-pub(crate) struct NodeTransport {
+pub struct NodeTransport {
     dialer: Dialer,
     us: Greeting,
     pub(crate) directory: Arc<Directory>,
@@ -37,7 +37,7 @@ pub(crate) struct NodeTransport {
 }
 
 impl NodeTransport {
-    pub(crate) fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
+    pub fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
         let rpc = Arc::new(RpcPool::new(dialer.clone(), us, directory.clone()));
         Self { dialer, us, directory, rpc, lanes: parking_lot::Mutex::default() }
     }

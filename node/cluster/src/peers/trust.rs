@@ -49,7 +49,7 @@ pub(super) fn ways(trusted: &PeersRow, to: Option<NodeId>) -> Vec<Way> {
 
 /// What somebody who connects to this node may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(crate) enum Standing {
     /// Everything, as a node of the cluster.
     Member,
     /// Only what it takes to become one.
@@ -63,7 +63,7 @@ pub(super) enum Standing {
 /// Judges a caller by the key that it has proved to have, and by the id that it claims.
 ///
 /// `is_shunned` tells which nodes were removed. `are_welcome` is whether the cluster takes new nodes with unknown keys now.
-pub(super) fn judge(
+pub(crate) fn judge(
     trusted: &PeersRow,
     key: Option<NodeKey>,
     claims: Option<NodeId>,

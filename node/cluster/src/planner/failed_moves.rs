@@ -16,7 +16,7 @@ use quorate_metadata::{Assignment, MetadataCommand, MetadataState, MoveRow, Move
 use quorate_protocol::ReplicaRole;
 use tokio::time::Instant;
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// How long a new replica must have failed before its move is cancelled: its node may just be starting it again.
 const FAILED_FOR: Duration = Duration::from_secs(5);
@@ -146,12 +146,13 @@ fn has_failed(member: &Member, replica: Assignment) -> bool {
         let known = status.replicas.binary_search_by_key(&replica.replica, |known| known.replica);
         known.is_ok_and(|at| status.replicas[at].role == ReplicaRole::Failed)
     };
-    member.board.said(replica.node, failed).unwrap_or_default()
+    member.peer_statuses.said(replica.node, failed).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use quorate_cluster_config::{Address, PartitionId, TopicConfig, TopicId, TopicName};
     use quorate_metadata::{Change, LEVELS, NodePlace};
 

@@ -3,11 +3,11 @@
 //!
 //! The goal and the step of each move are rows of the metadata, so the next metadata leader goes on from there.
 
-pub(crate) mod arrivals;
-pub(crate) mod doubts;
+pub(crate) mod failed_moves;
 pub(crate) mod mover;
-pub(crate) mod own_topics;
+pub(crate) mod mutual_tls;
 pub(crate) mod plan;
 pub(crate) mod removals;
-pub(crate) mod sealing;
+pub(crate) mod suspect_replicas;
+pub(crate) mod system_topics;
 pub(crate) mod voters;

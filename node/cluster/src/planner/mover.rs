@@ -16,7 +16,8 @@ use quorate_raft::{PartitionReplica, Role, StepError, StepProgress};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
-    cluster::{Member, tasks::LeaderTicks},
+    Member,
+    metadata::leader_ticks::LeaderTicks,
     peers::{PeerFailure, StepRequest},
 };
 
@@ -111,7 +112,7 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
     if here {
         return take_step(member, request).await;
     }
-    let leader = member.board.leader(partition).node.ok_or(PeerFailure::NotPartitionLeader(None))?;
+    let leader = member.peer_statuses.leader(partition).node.ok_or(PeerFailure::NotPartitionLeader(None))?;
     if leader == member.identity.node {
         return Err(PeerFailure::NotPartitionLeader(None));
     }

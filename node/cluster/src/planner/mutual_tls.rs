@@ -5,10 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState, PeerSecurity, PeersRow};
 use tokio::time::Instant;
 
-use crate::{
-    cluster::{LeaderTicks, Member},
-    peers::obstacles,
-};
+use crate::{Member, metadata::leader_ticks::LeaderTicks, peer_keys::tls_migration::obstacles};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);

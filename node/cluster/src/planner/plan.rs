@@ -9,10 +9,10 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{Change, Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, plan_at_most};
 use tokio::time::Instant;
 
-use super::{arrivals::Arrivals, doubts::Doubts, own_topics};
-use crate::cluster::{
+use super::{failed_moves::Arrivals, suspect_replicas::Doubts, system_topics};
+use crate::{
     Member,
-    tasks::{LeaderTicks, Leadership},
+    metadata::leader_ticks::{LeaderTicks, Leadership},
 };
 
 /// The interval of the loop.
@@ -34,7 +34,7 @@ pub(crate) async fn plan_moves(member: Arc<Member>) {
     let (mut doubts, mut arrivals) = (Doubts::default(), Arrivals::default());
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        if ticks.tick(&member).await == Leadership::Begun {
+        if ticks.tick(&member).await == Leadership::Gained {
             planned = None;
         }
         let state = member.metadata.state();
@@ -67,7 +67,7 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
         (MoveStep::Adding | MoveStep::CatchingUp, Some(add)) => is_leaving(add.node),
         // If the leaving node is up, the move may finish: the replica is moved on from there.
         (MoveStep::Switching, Some(add)) => {
-            is_leaving(add.node) && !member.board.is_up(add.node) && asked_back.insert(add.replica)
+            is_leaving(add.node) && !member.peer_statuses.is_up(add.node) && asked_back.insert(add.replica)
         }
         _ => false,
     });
@@ -83,7 +83,7 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
         .into_iter()
         .chain(forgotten)
         .chain(level)
-        .chain(own_topics::due(state, &member.answering_nodes()))
+        .chain(system_topics::due(state, &member.answering_nodes()))
         .collect()
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn raise_level(member: &Member, state: &MetadataState) -> Option<Meta
 /// Whether all nodes are up and report that they understand a level. Their registration is not enough: a node that is down may come
 /// back as an older build.
 fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool {
-    let statuses = member.board.up();
+    let statuses = member.peer_statuses.up();
     let says_so = |node: NodeId| {
         let said = statuses.iter().find(|status| status.node == node).map(|status| status.levels);
         let ours = (node == member.identity.node).then(|| member.replicas.environment().levels);
@@ -161,7 +161,7 @@ async fn end_evening(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
 impl Member {
     /// The partitions whose only replica is damaged. They get no other replica until the records up to the damage are trimmed.
     fn damaged_alone(&self, state: &MetadataState) -> BTreeSet<PartitionId> {
-        let statuses = self.board.up().into_iter().chain([Arc::new(self.status())]);
+        let statuses = self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]);
         let damaged = statuses.flat_map(|status| {
             let damaged = status.replicas.iter().filter(|replica| replica.failure.is_some());
             damaged.map(|replica| (replica.partition, replica.replica)).collect::<Vec<_>>()

@@ -7,7 +7,7 @@ use quorate_metadata::{Leaving, MetadataState, TopicRow};
 use quorate_protocol::Condition;
 use quorate_raft::Role;
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// The condition that the metadata leader reports if a removal waits.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {

@@ -12,7 +12,7 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{Change, MetadataCommand, MetadataState};
 use tokio::time::Instant;
 
-use crate::cluster::Member;
+use crate::Member;
 
 /// A replica whose log is in doubt is replaced after so long.
 const REPLACE_AFTER: Duration = Duration::from_secs(10);
@@ -36,7 +36,7 @@ pub(crate) struct Doubts {
 impl Doubts {
     /// The command that replaces replicas which have been in doubt for a while, if the partition has another replica that leads.
     pub(crate) fn replacements(&mut self, member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
-        let statuses = member.board.up();
+        let statuses = member.peer_statuses.up();
         let of_others = statuses.iter().flat_map(|status| {
             let doubted = status.replicas.iter().filter(|replica| replica.in_doubt);
             doubted.map(|replica| (status.node, replica.partition, replica.replica))
@@ -65,7 +65,7 @@ impl Doubts {
             }
             let is_placed = state.places(*partition, *replica);
             let stays = state.node(*node).is_some_and(|row| row.leaving.is_none());
-            let is_led = member.board.leader(*partition).node.is_some_and(|leader| leader != *node)
+            let is_led = member.peer_statuses.leader(*partition).node.is_some_and(|leader| leader != *node)
                 || member.replicas.leads(*partition);
             if is_placed && stays && is_led && !self.replaced.contains_key(&(*node, *partition)) {
                 changes.push(Change { partition: *partition, add: Some(*node), drop: Some(*node) });

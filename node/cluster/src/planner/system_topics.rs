@@ -10,13 +10,13 @@ use quorate_cluster_config::{NodeId, TopicConfig, TopicName, limits};
 use quorate_metadata::{MetadataCommand, MetadataRefusal, MetadataReply, MetadataState, TopicAlteration, TopicRow};
 use tokio::time::Instant;
 
-use crate::cluster::{ExecuteError, Member};
+use crate::{Member, metadata::execute::ExecuteError};
 
 /// How often a removal lowers the replication factor: the metadata leader may raise it again in between.
 const LOWERED_MAX: u32 = 5;
 
 /// The least replication factor of the cluster's own topics with so many nodes.
-pub(crate) fn replication_factor(nodes: usize) -> u32 {
+pub fn replication_factor(nodes: usize) -> u32 {
     u32::try_from(nodes).unwrap_or(u32::MAX).clamp(1, limits::REPLICATION_FACTOR_DEFAULT)
 }
 
@@ -61,7 +61,7 @@ fn set_factor(topic: &TopicRow, replication_factor: u32, live: &[NodeId]) -> Met
 ///
 /// # Errors
 /// As [`Member::execute`]. A refusal is a reply.
-pub(crate) async fn set_leaving(
+pub async fn set_leaving(
     member: &Arc<Member>,
     command: &MetadataCommand,
     deadline: Instant,
@@ -88,6 +88,7 @@ pub(crate) async fn set_leaving(
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use quorate_cluster_config::{Address, Name, ReplicaId};
     use quorate_metadata::{ChangeUsers, Identity, LEVELS, NodePlace, UserChange};
 

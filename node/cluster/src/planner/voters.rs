@@ -12,9 +12,9 @@ use quorate_metadata::{Leaving, MetadataState, NodeLoad, choose_voters};
 use quorate_raft::{GroupMembers, Replacement, ReplacementStep, StepProgress};
 use tokio::time::Instant;
 
-use crate::cluster::{
+use crate::{
     Member,
-    tasks::{LeaderTicks, Leadership},
+    metadata::leader_ticks::{LeaderTicks, Leadership},
 };
 
 /// The interval of the loop.
@@ -27,12 +27,12 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
     let mut leads_since = Instant::now();
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        if ticks.tick(&member).await == Leadership::Begun {
+        if ticks.tick(&member).await == Leadership::Gained {
             leads_since = Instant::now();
         }
         let group = member.metadata.raft();
         let heard = |node: NodeId| {
-            let last = member.board.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
+            let last = member.peer_statuses.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
             node == member.identity.node || last.elapsed() < GONE_AFTER
         };
         let Some((step, replacement)) = next_step(&group.members(), &member.metadata.state(), heard) else { continue };
@@ -119,6 +119,7 @@ fn wanted(members: &GroupMembers, state: &MetadataState) -> BTreeMap<NodeId, Rep
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
     use quorate_cluster_config::Address;
     use quorate_metadata::{Join, LEVELS, MetadataCommand, NodePlace};
 

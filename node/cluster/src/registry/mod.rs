@@ -1,5 +1,11 @@
 //! The partition replicas on this node.
 
+pub(crate) mod schedule;
+mod statuses;
+#[cfg(test)]
+mod tests;
+mod ticks;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -16,11 +22,11 @@ use quorate_raft::{
     ReplicaRecords, Role, go_on_alone,
 };
 
-use super::{statuses::Statuses, ticks::Ticks};
+use self::{statuses::Statuses, ticks::Ticks};
 
 /// A running replica, of the metadata or of a partition.
 #[derive(Clone, Debug)]
-pub(crate) enum AnyReplica {
+pub enum AnyReplica {
     Metadata(Arc<MetadataReplica>),
     Partition(Arc<PartitionReplica>),
 }
@@ -36,24 +42,24 @@ impl AnyReplica {
 
 /// The state of a partition replica on this node.
 #[derive(Clone, Debug)]
-pub(crate) enum Slot {
+pub enum Slot {
     /// Its log is being opened.
     Starting,
     /// It runs.
     Running(Arc<PartitionReplica>),
     /// It was refused at start, and its files were left as they are.
-    Refused(Refusal),
+    Refused(StartFailure),
 }
 
 /// Why a replica is not started.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub struct StartFailure {
     pub(crate) reason: String,
     /// Whether the content of its log is in doubt: then only a new replica can take its place.
     pub(super) in_doubt: bool,
 }
 
-impl From<&ReplicaOpenError> for Refusal {
+impl From<&ReplicaOpenError> for StartFailure {
     fn from(error: &ReplicaOpenError) -> Self {
         // A log of another build, or one that cannot be read just now, may still be sound.
         let in_doubt = match error {
@@ -73,7 +79,7 @@ type Slots = BTreeMap<ReplicaId, (PartitionId, Slot)>;
 
 /// All partition replicas of this node, by id.
 #[derive(Debug)]
-pub(crate) struct Replicas {
+pub struct Replicas {
     environment: Environment,
     records: ReplicaRecords,
     slots: RwLock<Slots>,
@@ -100,7 +106,7 @@ impl Replicas {
         }
     }
 
-    pub(crate) fn environment(&self) -> &Environment {
+    pub fn environment(&self) -> &Environment {
         &self.environment
     }
 
@@ -108,7 +114,7 @@ impl Replicas {
         &self.records
     }
 
-    pub(crate) fn slot(&self, replica: ReplicaId) -> Option<Slot> {
+    pub fn slot(&self, replica: ReplicaId) -> Option<Slot> {
         self.read().get(&replica).map(|(_, slot)| slot.clone())
     }
 
@@ -129,7 +135,7 @@ impl Replicas {
         self.started.store(true, Relaxed);
     }
 
-    pub(crate) fn all_started(&self) -> bool {
+    pub fn all_started(&self) -> bool {
         self.started.load(Relaxed)
     }
 
@@ -139,7 +145,7 @@ impl Replicas {
     }
 
     /// How many replicas are still being opened.
-    pub(crate) fn starting(&self) -> usize {
+    pub fn starting(&self) -> usize {
         self.read().values().filter(|(_, slot)| matches!(slot, Slot::Starting)).count()
     }
 
@@ -168,7 +174,7 @@ impl Replicas {
     }
 
     /// All running replicas, by id.
-    pub(crate) fn all_running(&self) -> Running {
+    pub fn all_running(&self) -> Running {
         let running = |(_, slot): &(PartitionId, Slot)| match slot {
             Slot::Running(replica) => Some(replica.clone()),
             Slot::Starting | Slot::Refused(_) => None,
@@ -181,14 +187,14 @@ impl Replicas {
     pub(crate) async fn start(&self, record: &ReplicaRecord) -> Slot {
         let GroupId::Partition(partition) = record.group else {
             let reason = "it is not a replica of a partition".to_owned();
-            return Slot::Refused(Refusal { reason, in_doubt: false });
+            return Slot::Refused(StartFailure { reason, in_doubt: false });
         };
         self.change(record.replica, |slots| slots.insert(record.replica, (partition, Slot::Starting)));
         let slot = match PartitionReplica::open(&self.environment, record).await {
             Ok(replica) => Slot::Running(Arc::new(replica)),
             Err(error) => {
                 tracing::error!(replica = %record.replica, %partition, %error, "a replica is not started; its files are left as they are");
-                Slot::Refused(Refusal::from(&error))
+                Slot::Refused(StartFailure::from(&error))
             }
         };
         let unwanted = self.change(record.replica, |slots| match slots.get_mut(&record.replica) {
@@ -225,7 +231,7 @@ impl Replicas {
             }
             other => {
                 tracing::error!(%replica, ?other, "the creation record of a stopped replica cannot be read");
-                let refusal = Refusal { reason: "its creation record cannot be read".to_owned(), in_doubt: false };
+                let refusal = StartFailure { reason: "its creation record cannot be read".to_owned(), in_doubt: false };
                 self.set(replica, Slot::Refused(refusal));
                 self.environment.space.postpone(replica, Shortage::Room);
             }
@@ -256,7 +262,7 @@ impl Replicas {
 
     /// Records why a replica that is assigned to this node does not run.
     pub(crate) fn refuse(&self, replica: ReplicaId, partition: PartitionId, reason: String) {
-        let refused = Slot::Refused(Refusal { reason, in_doubt: false });
+        let refused = Slot::Refused(StartFailure { reason, in_doubt: false });
         self.change(replica, |slots| slots.insert(replica, (partition, refused)));
     }
 

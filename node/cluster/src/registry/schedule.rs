@@ -12,7 +12,7 @@ use std::{
 use quorate_cluster_config::ReplicaId;
 use quorate_raft::Watcher;
 
-use super::held::Replicas;
+use super::Replicas;
 
 /// How long it takes until each replica has had its turn.
 const ROUND: Duration = Duration::from_secs(30);

@@ -6,10 +6,7 @@ use quorate_cluster_config::{PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{PartitionReplica, Role, Watcher};
 
-use super::{
-    due::Due,
-    held::{Refusal, Replicas, Slot},
-};
+use super::{Replicas, Slot, StartFailure, schedule::Due};
 use crate::peers::ReplicaStatus;
 
 /// The last known statuses, by replica.
@@ -27,7 +24,7 @@ impl Default for Statuses {
 
 impl Replicas {
     /// The present statuses of all replicas, by id. While nothing changes, these are the same in memory, too.
-    pub(crate) fn statuses(&self) -> Arc<Vec<ReplicaStatus>> {
+    pub fn statuses(&self) -> Arc<Vec<ReplicaStatus>> {
         let mut statuses = self.known_statuses();
         for replica in statuses.due.take(self, Instant::now()).all() {
             renew(&mut statuses.known, replica, self.status(replica));
@@ -97,7 +94,7 @@ fn status(replica: ReplicaId, partition: PartitionId, slot: &Slot) -> ReplicaSta
     };
     match slot {
         Slot::Starting => idle,
-        Slot::Refused(Refusal { reason, in_doubt }) => {
+        Slot::Refused(StartFailure { reason, in_doubt }) => {
             ReplicaStatus { role: ReplicaRole::Failed, failure: Some(reason.clone()), in_doubt: *in_doubt, ..idle }
         }
         Slot::Running(replica) => {

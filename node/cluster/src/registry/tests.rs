@@ -17,10 +17,7 @@ use quorate_raft::{
     PeerUnreachable, ReplicaPhase, ReplicaRecord, Route, Session, SystemClock, Watcher,
 };
 
-use super::{
-    due::Due,
-    held::{Replicas, Slot},
-};
+use super::{Replicas, Slot, schedule::Due};
 
 const IDLE: u64 = 1_000;
 const PATIENCE: Duration = Duration::from_secs(60);

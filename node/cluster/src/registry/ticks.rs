@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::ReplicaId;
 use quorate_raft::{KvError, MetadataReplica, PartitionReplica, Watcher};
 
-use super::{due::Due, held::Replicas};
+use super::{Replicas, schedule::Due};
 
 /// How many ticks a replica gets after a change: a later one goes on with what an earlier one has begun in the background.
 const AFTER_CHANGE: u8 = 4;
@@ -54,7 +54,7 @@ impl Replicas {
     }
 
     /// As [`Replicas::tick`], for all replicas, whether they have changed or not.
-    pub(crate) fn tick_all(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
+    pub fn tick_all(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
         let all = self.all_running();
         self.ticks().waiting.lock().1.extend(all.iter().map(|replica| (replica.raft().id(), AFTER_CHANGE)));
         self.tick(metadata)

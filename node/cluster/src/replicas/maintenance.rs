@@ -9,7 +9,7 @@ use quorate_cluster_config::GroupId;
 use quorate_raft::{PartitionReplica, Retention};
 use tokio::runtime::Handle;
 
-use crate::cluster::{AnyReplica, Member, every};
+use crate::{Member, peers::Expulsion, registry::AnyReplica, timer::every};
 
 /// Between two looks at the free disk space. Batches written in between are counted.
 const SPACE_INTERVAL: Duration = Duration::from_millis(500);
@@ -125,6 +125,25 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
             if tokio::task::spawn_blocking(mend).await.is_err() {
                 return;
             }
+        }
+    }
+}
+
+const MARK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Once a second: marks idle logs as durable, gives up trimmed segments, and saves how far each log is committed. Stops the node if
+/// its build does not understand the metadata.
+pub(crate) async fn write_committed_marks(member: Arc<Member>) {
+    let mut ticks = every(MARK_INTERVAL);
+    loop {
+        ticks.tick().await;
+        let ticking = member.clone();
+        let ticked = tokio::task::spawn_blocking(move || ticking.replicas.tick(&ticking.metadata)).await;
+        if let Some(reason) = member.metadata.not_understood() {
+            member.directory.expel(Expulsion::NotUnderstood(reason.to_owned()));
+        }
+        if let Ok(Err(error)) = ticked {
+            tracing::error!(%error, "the committed marks could not be written");
         }
     }
 }

@@ -7,7 +7,7 @@ use quorate_cluster_config::GroupId;
 use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Replacement, ReplacementStep};
 
-use crate::cluster::{Member, every};
+use crate::{Member, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(10);

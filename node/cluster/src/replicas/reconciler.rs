@@ -16,7 +16,7 @@ use quorate_log_engine::Shortage;
 use quorate_metadata::{Assignment, MetadataState, MoveRow, MoveStep, RecoveryRow};
 use quorate_raft::{Members, PartitionReplica, ReplicaPhase, ReplicaRecord};
 
-use crate::cluster::{Member, Slot, entry::freshness};
+use crate::{Member, metadata::sync, registry::Slot};
 
 /// Replicas opened at the same time.
 const OPENED_AT_ONCE: usize = 4;
@@ -32,7 +32,7 @@ const BEGIN_STAGGER: Duration = Duration::from_millis(1500);
 /// First it waits until its metadata are up to date. Otherwise replicas that were replaced while their nodes were down could start
 /// again and elect a leader among themselves.
 pub(crate) async fn reconcile(member: Arc<Member>) {
-    member.is_current.store(freshness::confirm(&member).await, Relaxed);
+    member.is_current.store(sync::confirm(&member).await, Relaxed);
     let records = loop {
         let records = member.replicas.records().clone();
         match tokio::task::spawn_blocking(move || records.all()).await {

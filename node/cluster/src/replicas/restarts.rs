@@ -9,10 +9,7 @@ use quorate_cluster_config::{GroupId, ReplicaId};
 use quorate_log_engine::Shortage;
 use quorate_raft::{PartitionReplica, ReplicaRecord};
 
-use crate::{
-    cluster::{Member, Slot, every},
-    open_files,
-};
+use crate::{Member, open_files, registry::Slot, timer::every};
 
 /// Between two tries.
 const INTERVAL: Duration = Duration::from_secs(3);

@@ -12,7 +12,7 @@ use quorate_metadata::MetadataCommand;
 use quorate_raft::KvError;
 use tokio::time::Instant;
 
-use crate::cluster::{Member, every};
+use crate::{Member, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -1,11 +1,13 @@
 //! The secrets with which this node enters a closed cluster.
 
+pub(crate) mod secret_file;
+
 use std::{fmt, sync::OnceLock};
 
 use quorate_cluster_config::NodeConfig;
 use quorate_protocol::scram::Secret;
 
-use super::secret_file::{self, Purpose, SecretFileError};
+use self::secret_file::{Purpose, SecretFileError};
 use crate::identity::{Identity, Origin};
 
 /// What was in the files that the settings name. Nothing once this node is in its cluster: the files may be gone by then.

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use quorate_metadata::{MetadataCommand, TopicAlteration, TopicRow};
+use quorate_node_broker::{access::Access, admin};
+use quorate_node_cluster::Member;
 use quorate_protocol::AlterTopicRequest;
 use tokio::time::Instant;
 
-use super::{dry_run::dry_run, refusal::Refusal};
-use crate::{access::Access, clients::admin, cluster::Member};
+use super::validate_only::dry_run;
+use crate::wire::error::KafkaError;
 
 /// Changes a topic. With `validate_only`, only finds out whether that would be refused.
 pub(super) async fn alter(
@@ -17,7 +19,7 @@ pub(super) async fn alter(
     alteration: TopicAlteration,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     let (id, name) = (topic.id, topic.name.clone());
     let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration.clone();
     let request = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };

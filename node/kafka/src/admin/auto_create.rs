@@ -4,16 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::{TopicConfig, TopicId, TopicName, limits::PARTITIONS_ON_FIRST_USE};
 use quorate_metadata::TopicAccess;
+use quorate_node_broker::{access::Access, admin};
+use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
 use quorate_protocol::{ApiError, CreateTopicRequest, ErrorCode, TopicInfo};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{names::Names, requests::default_deadline};
-use crate::{
-    access::Access,
-    clients::admin,
-    cluster::{Member, own_replication_factor},
-    strangers,
-};
+use crate::{log, session::names::Names, wire::request_limits::default_deadline};
 
 /// How long a client that has created a topic waits for its leaders. They come within moments, and clients that hear of none wait
 /// longer than that.
@@ -42,10 +38,12 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, asked: impl Iter
         match create_with_leaders(member, names.access(), CreateTopicRequest { name: name.clone(), config }, deadline)
             .await
         {
-            Ok(_) => tracing::info!(topic = %name, "created a topic because a Kafka client asked for it"),
+            Ok(_) => {
+                tracing::info!(target: log::TARGET, topic = %name, "created a topic because a Kafka client asked for it")
+            }
             // Another client was faster.
             Err(error) if error.code == ErrorCode::TopicExists => {}
-            Err(error) => strangers::TOPIC_NOT_CREATED.count(format_args!("topic {name}: {error}")),
+            Err(error) => log::TOPIC_NOT_CREATED.count(format_args!("topic {name}: {error}")),
         }
     }
 }

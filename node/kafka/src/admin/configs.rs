@@ -16,18 +16,24 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::{TopicAlteration, TopicRow};
+use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
 
 use super::{
-    alteration::alter,
-    connection::{Answer, Session},
-    frames::Frame,
-    names::{Names, broker},
-    partitions::{self, distinct},
-    refusal::Refusal,
-    requests::default_deadline,
+    alter_topic::alter,
     topic_configs::{self, Setting},
 };
-use crate::cluster::{Member, own_replication_factor};
+use crate::{
+    session::{
+        Session,
+        names::{Names, broker},
+    },
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, default_deadline, distinct},
+    },
+};
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;
@@ -46,10 +52,10 @@ const DELETE: i8 = 1;
 const RESOURCE_BYTES: usize = 1 << 10;
 
 /// Describes configurations, and encodes the answer.
-pub(super) async fn describe(session: &Session, member: &Member, frame: Frame) -> Answer {
+pub(crate) async fn describe(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeConfigsRequest>()?;
-    partitions::check_count(request.resources.iter().map(|_| 0))?;
+    request_limits::check_count(request.resources.iter().map(|_| 0))?;
     let resources = distinct(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()));
     let claim = session.memory().extend(claim, resources.len() * RESOURCE_BYTES).await?;
     let response = described(member, &session.names, DescribeConfigsRequest { resources, ..request });
@@ -75,7 +81,7 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
                 configs.retain(|config| configuration_keys.as_ref().is_none_or(|keys| keys.contains(&config.name)));
                 DescribeConfigsResponseResource { configs, ..response }
             }
-            Err(Refusal { code, message }) => {
+            Err(KafkaError { code, message }) => {
                 DescribeConfigsResponseResource { error_code: code, error_message: message, ..response }
             }
         }
@@ -83,8 +89,8 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
-fn not_known() -> Refusal {
-    Refusal::new(ErrorCode::INVALID_REQUEST, "only topics and brokers have configurations here")
+fn not_known() -> KafkaError {
+    KafkaError::new(ErrorCode::INVALID_REQUEST, "only topics and brokers have configurations here")
 }
 
 fn describe_topic(
@@ -93,7 +99,7 @@ fn describe_topic(
     name: &str,
     synonyms: bool,
     documentation: bool,
-) -> Result<Vec<DescribeConfigsResponseConfig>, Refusal> {
+) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
     let state = member.metadata.state();
     let own = topic_configs::list(&names.find(&state, name, 0, ApiKey::DescribeConfigs)?.config);
     let described = |(own, default): (Setting, Setting)| {
@@ -120,12 +126,16 @@ fn describe_topic(
 }
 
 /// The settings of this node that clients ask brokers for. They are changed in the node's own configuration.
-fn describe_broker(member: &Member, names: &Names, name: &str) -> Result<Vec<DescribeConfigsResponseConfig>, Refusal> {
+fn describe_broker(
+    member: &Member,
+    names: &Names,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
     names.check_cluster(&member.metadata.state(), ApiKey::DescribeConfigs)?;
     let own = broker(member.identity.node).map(|number| number.to_string());
     if own.as_deref() != Some(name) {
         let message = format!("this is node {}: ask each node for its own configurations", member.identity.node);
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let replicas = own_replication_factor(member.metadata.state().staying());
     let settings = [
@@ -145,7 +155,7 @@ fn describe_broker(member: &Member, names: &Names, name: &str) -> Result<Vec<Des
 }
 
 /// Replaces all settings: those that are not named get their defaults.
-pub(super) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
+pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let change = |topic: &TopicRow| {
@@ -167,7 +177,7 @@ pub(super) async fn replace(member: &Arc<Member>, names: &Names, request: AlterC
 }
 
 /// Changes the settings that are named.
-pub(super) async fn change(
+pub(crate) async fn change(
     member: &Arc<Member>,
     names: &Names,
     request: IncrementalAlterConfigsRequest,
@@ -185,9 +195,9 @@ pub(super) async fn change(
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
 
-fn change_one(config: &mut TopicConfig, setting: &IncrementalAlterConfigsRequestConfig) -> Result<(), Refusal> {
+fn change_one(config: &mut TopicConfig, setting: &IncrementalAlterConfigsRequestConfig) -> Result<(), KafkaError> {
     let name = &setting.name;
-    let invalid = |message: String| Refusal::new(ErrorCode::INVALID_CONFIG, message);
+    let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_CONFIG, message);
     match (setting.config_operation, &setting.value) {
         (SET, Some(value)) => topic_configs::set(config, name, value),
         (SET, None) => Err(invalid(format!("{name} has no value"))),
@@ -205,13 +215,13 @@ async fn change_resource(
     member: &Arc<Member>,
     names: &Names,
     (resource_type, resource_name): (i8, String),
-    change: impl FnOnce(&TopicRow) -> Result<TopicConfig, Refusal>,
+    change: impl FnOnce(&TopicRow) -> Result<TopicConfig, KafkaError>,
     validate_only: bool,
 ) -> AlterConfigsResponseResource {
     let changed = change_topic(member, names, (resource_type, &resource_name), change, validate_only).await;
     let (error_code, error_message) = match changed {
         Ok(()) => (ErrorCode::NONE, None),
-        Err(Refusal { code, message }) => (code, message),
+        Err(KafkaError { code, message }) => (code, message),
     };
     AlterConfigsResponseResource { error_code, error_message, resource_type, resource_name }
 }
@@ -220,14 +230,14 @@ async fn change_topic(
     member: &Arc<Member>,
     names: &Names,
     (resource_type, name): (i8, &str),
-    change: impl FnOnce(&TopicRow) -> Result<TopicConfig, Refusal>,
+    change: impl FnOnce(&TopicRow) -> Result<TopicConfig, KafkaError>,
     validate_only: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     match resource_type {
         TOPIC => {}
         BROKER => {
             let message = "a node's settings are changed in its own configuration, not by clients";
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
         }
         _ => return Err(not_known()),
     }
@@ -236,9 +246,9 @@ async fn change_topic(
     let wanted = change(topic)?;
     if wanted.segment_bytes != topic.config.segment_bytes {
         let message = "segment.bytes is set when a topic is created, and cannot be changed";
-        return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_CONFIG, message));
     }
-    wanted.validate().map_err(|error| Refusal::new(ErrorCode::INVALID_CONFIG, error.to_string()))?;
+    wanted.validate().map_err(|error| KafkaError::new(ErrorCode::INVALID_CONFIG, error.to_string()))?;
     let alteration = TopicAlteration {
         retention_time: Some(wanted.retention_time),
         retention_bytes: Some(wanted.retention_bytes),

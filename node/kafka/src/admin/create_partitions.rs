@@ -9,12 +9,16 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::TopicAlteration;
+use quorate_node_cluster::Member;
 use tokio::time::Instant;
 
-use super::{alteration::alter, names::Names, refusal::Refusal, requests::deadline};
-use crate::cluster::Member;
+use super::alter_topic::alter;
+use crate::{
+    session::names::Names,
+    wire::{error::KafkaError, request_limits::deadline},
+};
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     member: &Arc<Member>,
     names: &Names,
     request: CreatePartitionsRequest,
@@ -24,7 +28,7 @@ pub(super) async fn answer(
     for topic in request.topics {
         let (error_code, error_message) = match create(member, names, &topic, request.validate_only, deadline).await {
             Ok(()) => (ErrorCode::NONE, None),
-            Err(Refusal { code, message }) => (code, message),
+            Err(KafkaError { code, message }) => (code, message),
         };
         results.push(CreatePartitionsResponseTopic { name: topic.name, error_code, error_message });
     }
@@ -37,10 +41,10 @@ async fn create(
     asked: &CreatePartitionsRequestTopic,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     if asked.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {
         let message = "the cluster itself places replicas: give the number of partitions only";
-        return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     let state = member.metadata.state();
     let topic = names.find(&state, &asked.name, 0, ApiKey::CreatePartitions)?;
@@ -48,12 +52,12 @@ async fn create(
     if wanted <= now {
         let message =
             format!("the topic has {now} partitions, and their number can only grow; {} is no more", asked.count);
-        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let alteration = TopicAlteration { partitions: Some(wanted), ..TopicAlteration::default() };
     alter(member, names.access(), topic, alteration, validate_only, deadline).await.map_err(|refusal| {
         match refusal.code {
-            ErrorCode::INVALID_REQUEST => Refusal { code: ErrorCode::INVALID_PARTITIONS, ..refusal },
+            ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..refusal },
             _ => refusal,
         }
     })

@@ -12,25 +12,26 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataCommand;
+use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
 use quorate_protocol::CreateTopicRequest;
 use tokio::time::Instant;
 
 use super::{
-    dry_run::dry_run,
-    first_use::create_with_leaders,
-    names::{self, Names},
-    refusal::Refusal,
-    requests::deadline,
+    auto_create::create_with_leaders,
     topic_configs::{self, Setting},
+    validate_only::dry_run,
 };
-use crate::cluster::{Member, own_replication_factor};
+use crate::{
+    session::names::{self, Names},
+    wire::{error::KafkaError, request_limits::deadline},
+};
 
 /// A configuration that is set for the topic.
 const SOURCE_TOPIC: i8 = 1;
 /// Topics of one request that are created side by side. Most of the time goes by until they have leaders.
 const CREATED_AT_ONCE: usize = 32;
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let validate_only = request.validate_only;
     let answers = stream::iter(request.topics).map(|topic| async move {
@@ -43,7 +44,7 @@ pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: CreateT
                 configs: Some(configs(&config)),
                 ..CreateTopicsResponseTopic::default()
             },
-            Err(Refusal { code, message }) => CreateTopicsResponseTopic {
+            Err(KafkaError { code, message }) => CreateTopicsResponseTopic {
                 name: topic.name,
                 error_code: code,
                 error_message: message,
@@ -64,7 +65,7 @@ async fn create(
     topic: &CreateTopicsRequestTopic,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(u128, TopicConfig), Refusal> {
+) -> Result<(u128, TopicConfig), KafkaError> {
     let name = names.parse(&topic.name)?;
     let state = member.metadata.state();
     names.check_name(&state, &name, ApiKey::CreateTopics)?;
@@ -77,10 +78,10 @@ async fn create(
     Ok((names::uuid(created.id), created.config))
 }
 
-fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, Refusal> {
+fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {
     if !topic.assignments.is_empty() {
         let message = "the cluster itself places replicas: give numbers of partitions and replicas instead";
-        return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     let mut config = TopicConfig {
         partitions: PARTITIONS_ON_FIRST_USE,
@@ -105,7 +106,7 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
             "replication_factor" => ErrorCode::INVALID_REPLICATION_FACTOR,
             _ => ErrorCode::INVALID_CONFIG,
         };
-        Refusal::new(code, error.to_string())
+        KafkaError::new(code, error.to_string())
     })?;
     Ok(config)
 }

@@ -6,17 +6,17 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{DeleteTopicsRequest, DeleteTopicsRequestTopic, DeleteTopicsResponse, DeleteTopicsResponseTopic},
 };
+use quorate_node_broker::admin;
+use quorate_node_cluster::Member;
 use quorate_protocol::DeleteTopicRequest;
 use tokio::time::Instant;
 
-use super::{
-    names::{self, Names},
-    refusal::Refusal,
-    requests::deadline,
+use crate::{
+    session::names::{self, Names},
+    wire::{error::KafkaError, request_limits::deadline},
 };
-use crate::{clients::admin, cluster::Member};
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
     // Older versions have a list of names only.
@@ -28,7 +28,7 @@ pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteT
             Ok((name, topic_id)) => {
                 DeleteTopicsResponseTopic { name: Some(name), topic_id, ..DeleteTopicsResponseTopic::default() }
             }
-            Err(Refusal { code, message }) => DeleteTopicsResponseTopic {
+            Err(KafkaError { code, message }) => DeleteTopicsResponseTopic {
                 name: topic.name,
                 topic_id: topic.topic_id,
                 error_code: code,
@@ -45,7 +45,7 @@ async fn delete(
     names: &Names,
     asked: &DeleteTopicsRequestTopic,
     deadline: Instant,
-) -> Result<(String, u128), Refusal> {
+) -> Result<(String, u128), KafkaError> {
     let state = member.metadata.state();
     let topic = names.find(&state, asked.name.as_deref().unwrap_or_default(), asked.topic_id, ApiKey::DeleteTopics)?;
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };

@@ -6,15 +6,15 @@ use quorate_kafka_protocol::{
     messages::{DescribeClusterRequest, DescribeClusterResponse, DescribeClusterResponseBroker},
 };
 use quorate_metadata::MetadataState;
+use quorate_node_cluster::Member;
 use quorate_protocol::{NodeInfo, NodeState, ReplicaInfo, ReplicaRole, TopicInfo};
 
-use super::{connection::Session, names::broker};
-use crate::cluster::Member;
+use crate::session::{Session, names::broker};
 
 /// The endpoints of brokers, in contrast to those of controllers.
 const BROKERS: i8 = 1;
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     session: &Session,
     member: &Member,
     request: DescribeClusterRequest,
@@ -49,7 +49,7 @@ pub(super) async fn answer(
 /// The others may serve on without a node that sees no majority. Clients forget the brokers that an answer does not name, and would
 /// never find them. So such a node names all brokers. It also names any replica as the leader of a partition of which it sees no majority
 /// either: that one knows more, and clients that have heard of a newer leader stay with it.
-pub(super) fn look(
+pub(crate) fn look(
     session: &Session,
     member: &Member,
     state: &MetadataState,
@@ -66,7 +66,7 @@ pub(super) fn look(
             partition.leader = partition.replicas.get(any).map(|replica| replica.node);
         }
     }
-    (session.server.listener.reachable(member, nodes), topics)
+    (session.client.listener.reachable(member, nodes), topics)
 }
 
 fn has_majority(replicas: &[ReplicaInfo]) -> bool {
@@ -75,7 +75,7 @@ fn has_majority(replicas: &[ReplicaInfo]) -> bool {
 }
 
 /// The nodes with their numbers.
-pub(super) fn brokers(nodes: &[NodeInfo]) -> impl Iterator<Item = (&NodeInfo, i32)> {
+pub(crate) fn brokers(nodes: &[NodeInfo]) -> impl Iterator<Item = (&NodeInfo, i32)> {
     nodes.iter().filter_map(|node| Some((node, broker(node.id)?)))
 }
 

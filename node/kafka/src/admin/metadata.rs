@@ -13,19 +13,20 @@ use quorate_kafka_protocol::{
         MetadataResponseTopic,
     },
 };
+use quorate_node_broker::limits::MemoryTimeout;
+use quorate_node_cluster::{Member, budget::Claim};
 use quorate_protocol::{PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
 
 use super::{
-    cluster::{brokers, controller, look},
-    connection::{Answer, Session},
-    first_use,
-    frames::Frame,
-    names::{self, broker},
-    partitions::distinct,
+    auto_create,
+    describe_cluster::{brokers, controller, look},
 };
 use crate::{
-    clients::{Claim, Crowded},
-    cluster::Member,
+    session::{
+        Session,
+        names::{self, broker},
+    },
+    wire::{EncodedResponse, frames::Frame, request_limits::distinct},
 };
 
 /// From this version on, clients know that the leader may lack their listener.
@@ -35,7 +36,7 @@ const PARTITION_BYTES: usize = 64;
 const TOPIC_BYTES: usize = 64;
 
 /// Looks at the topics, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<MetadataRequest>()?;
     let (response, claim) = answer(session, member, header.version, request, claim).await?;
@@ -48,7 +49,7 @@ async fn answer(
     version: i16,
     request: MetadataRequest,
     claim: Claim,
-) -> Result<(MetadataResponse, Claim), Crowded> {
+) -> Result<(MetadataResponse, Claim), MemoryTimeout> {
     let names = &session.names;
     member.meet_others().await;
     // Version 0 asks for all topics with an empty list.
@@ -57,7 +58,7 @@ async fn answer(
     if let Some(asked) = &asked
         && request.allow_auto_topic_creation
     {
-        first_use::create(member, names, asked.iter().filter_map(|topic| topic.name.as_deref())).await;
+        auto_create::create(member, names, asked.iter().filter_map(|topic| topic.name.as_deref())).await;
     }
     let state = member.metadata.state();
     let find = |topic: &MetadataRequestTopic| {

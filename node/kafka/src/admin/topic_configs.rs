@@ -5,15 +5,15 @@ use std::time::Duration;
 use quorate_cluster_config::TopicConfig;
 use quorate_kafka_protocol::ErrorCode;
 
-use super::refusal::Refusal;
+use crate::wire::error::KafkaError;
 
 /// Settings of Kafka's that have one value here. A client may name it.
 const FIXED: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("compression.type", "producer"), ("message.timestamp.type", "CreateTime")];
 
 /// Takes over a setting that a client has given.
-pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(), Refusal> {
-    let invalid = |message: String| Refusal::new(ErrorCode::INVALID_CONFIG, message);
+pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(), KafkaError> {
+    let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_CONFIG, message);
     if let Some((_, fixed)) = FIXED.iter().find(|(known, _)| *known == name) {
         return match value == *fixed {
             true => Ok(()),
@@ -30,7 +30,7 @@ pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(
     Ok(())
 }
 
-fn unlimited(value: &str, number: impl Fn() -> Result<u64, Refusal>) -> Result<Option<u64>, Refusal> {
+fn unlimited(value: &str, number: impl Fn() -> Result<u64, KafkaError>) -> Result<Option<u64>, KafkaError> {
     if value == "-1" { Ok(None) } else { number().map(Some) }
 }
 

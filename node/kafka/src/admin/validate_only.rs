@@ -2,22 +2,22 @@
 
 use quorate_kafka_protocol::ErrorCode;
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState};
+use quorate_node_broker::errors;
 use tokio::{task::yield_now, time::Instant};
 
-use super::refusal::Refusal;
-use crate::clients::errors;
+use crate::wire::error::KafkaError;
 
 /// Finds out whether a command would be refused: decides on a copy, which is dropped.
 ///
 /// The copy of a large cluster's metadata takes milliseconds, and a request may have thousands of commands. So others go on in between.
-pub(super) async fn dry_run(
+pub(crate) async fn dry_run(
     state: &MetadataState,
     command: &MetadataCommand,
     deadline: Instant,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     yield_now().await;
     if Instant::now() > deadline {
-        return Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, "there was no time left to check this"));
+        return Err(KafkaError::new(ErrorCode::REQUEST_TIMED_OUT, "there was no time left to check this"));
     }
     match state.clone().apply(command, u64::MAX).0 {
         MetadataReply::Refused(refusal) => Err(errors::of_refusal(&refusal).into()),

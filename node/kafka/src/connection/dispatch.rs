@@ -1,42 +1,36 @@
 //! Finds who answers a request. Appends are not here: they need their place in the order first.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use quorate_kafka_protocol::{ApiKey, Request};
-use tokio::time::Instant;
+use quorate_node_cluster::budget::Claim;
 
-use super::{
-    alter_scram_users, apis, client_quotas,
-    closing::Closing,
-    cluster, configs,
-    connection::{Answer, Session},
-    consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions, create_topics, delete_acls,
-    delete_groups, delete_records, delete_topics, describe_acls, describe_groups, describe_scram_users, epoch_ends,
-    fetch, find_coordinator,
-    frames::Frame,
-    heartbeat, join_group, leave_group, list_groups, list_offsets, metadata, offset_commit, offset_delete,
-    offset_fetch, producer_ids, renewal, sync_group,
+use crate::{
+    admin::{configs, create_partitions, create_topics, delete_topics, describe_cluster, metadata},
+    groups::{
+        consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, find_coordinator, heartbeat,
+        join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
+    },
+    records::{delete_records, fetch, init_producer_id, list_offsets, offset_for_leader_epoch},
+    security::{alter_scram_users, client_quotas, create_acls, delete_acls, describe_acls, describe_scram_users},
+    session::{Session, reauthentication},
+    wire::{EncodedResponse, api_versions, close_reason::CloseReason, frames::Frame},
 };
-use crate::clients::Claim;
 
-/// The bounds of how long a client may make the node work on a request.
-const WORK_MIN: Duration = Duration::from_secs(1);
-const WORK_MAX: Duration = Duration::from_secs(60);
-/// For requests that do not say how long their client waits.
-const WORK_DEFAULT: Duration = Duration::from_secs(10);
-
-pub(super) async fn answer(session: Arc<Session>, frame: Frame) -> Answer {
+pub(super) async fn answer(session: Arc<Session>, frame: Frame) -> EncodedResponse {
     let (api, version) = (frame.header.api, frame.header.version);
     if api == ApiKey::ApiVersions {
-        return apis::answer(frame);
+        return api_versions::answer(frame);
     }
     let (session, member, names) = (&*session, session.allowed()?, &session.names);
     match api {
         ApiKey::Metadata => metadata::reply(session, member, frame).await,
-        ApiKey::DescribeCluster => reply(session, frame, |request| cluster::answer(session, member, request)).await,
+        ApiKey::DescribeCluster => {
+            reply(session, frame, |request| describe_cluster::answer(session, member, request)).await
+        }
         ApiKey::Fetch => fetch::reply(session, member, frame).await,
         ApiKey::ListOffsets => list_offsets::reply(session, member, frame).await,
-        ApiKey::OffsetForLeaderEpoch => epoch_ends::reply(session, member, frame).await,
+        ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::reply(session, member, frame).await,
         ApiKey::CreateTopics => reply(session, frame, |request| create_topics::answer(member, names, request)).await,
         ApiKey::DeleteTopics => reply(session, frame, |request| delete_topics::answer(member, names, request)).await,
         ApiKey::DeleteRecords => delete_records::reply(session, member, frame).await,
@@ -57,7 +51,7 @@ pub(super) async fn answer(session: Arc<Session>, frame: Frame) -> Answer {
         ApiKey::AlterUserScramCredentials => {
             reply(session, frame, |request| alter_scram_users::answer(session, member, request)).await
         }
-        ApiKey::InitProducerId => reply(session, frame, |request| producer_ids::answer(member, request)).await,
+        ApiKey::InitProducerId => reply(session, frame, |request| init_producer_id::answer(member, request)).await,
         ApiKey::FindCoordinator => {
             reply(session, frame, |request| find_coordinator::answer(session, member, version, request)).await
         }
@@ -66,23 +60,27 @@ pub(super) async fn answer(session: Arc<Session>, frame: Frame) -> Answer {
                 .await
         }
         ApiKey::SyncGroup => {
-            reply_later(session, frame, |request, claim| sync_group::answer(member, names, request, claim)).await
+            reply_later(session, frame, |request, claim| sync_group::answer(member, session, request, claim)).await
         }
-        ApiKey::Heartbeat => reply(session, frame, |request| heartbeat::answer(member, names, request)).await,
+        ApiKey::Heartbeat => reply(session, frame, |request| heartbeat::answer(member, session, request)).await,
         ApiKey::LeaveGroup => {
-            reply(session, frame, |request| leave_group::answer(member, names, version, request)).await
+            reply(session, frame, |request| leave_group::answer(member, session, version, request)).await
         }
-        ApiKey::OffsetCommit => reply(session, frame, |request| offset_commit::answer(member, names, request)).await,
+        ApiKey::OffsetCommit => reply(session, frame, |request| offset_commit::answer(member, session, request)).await,
         ApiKey::OffsetFetch => offset_fetch::reply(session, member, frame).await,
-        ApiKey::OffsetDelete => reply(session, frame, |request| offset_delete::answer(member, names, request)).await,
+        ApiKey::OffsetDelete => reply(session, frame, |request| offset_delete::answer(member, session, request)).await,
         ApiKey::DescribeGroups => describe_groups::reply(session, member, frame).await,
         ApiKey::ConsumerGroupHeartbeat => {
             let client = session.client_name();
-            reply(session, frame, |request| consumer_group_heartbeat::answer(member, names, client, request)).await
+            reply(session, frame, |request| consumer_group_heartbeat::answer(member, session, client, request)).await
         }
         ApiKey::ConsumerGroupDescribe => consumer_group_describe::reply(session, member, frame).await,
-        ApiKey::SaslHandshake => reply(session, frame, |request| renewal::begin(session, version, request)).await,
-        ApiKey::SaslAuthenticate => reply(session, frame, |request| renewal::go_on(session, member, request)).await,
+        ApiKey::SaslHandshake => {
+            reply(session, frame, |request| reauthentication::begin(session, version, request)).await
+        }
+        ApiKey::SaslAuthenticate => {
+            reply(session, frame, |request| reauthentication::advance(session, member, request)).await
+        }
         ApiKey::DescribeClientQuotas => {
             reply(session, frame, |request| client_quotas::describe(session, member, request)).await
         }
@@ -90,8 +88,8 @@ pub(super) async fn answer(session: Arc<Session>, frame: Frame) -> Answer {
             reply(session, frame, |request| client_quotas::alter(session, member, request)).await
         }
         ApiKey::ListGroups => list_groups::reply(session, member, frame).await,
-        ApiKey::DeleteGroups => reply(session, frame, |request| delete_groups::answer(member, names, request)).await,
-        other => Err(Closing::NotServed(other)),
+        ApiKey::DeleteGroups => reply(session, frame, |request| delete_groups::answer(member, session, request)).await,
+        other => Err(CloseReason::NotServed(other)),
     }
 }
 
@@ -99,7 +97,7 @@ async fn reply<R: Request, F: Future<Output = R::Response>>(
     session: &Session,
     frame: Frame,
     answer: impl FnOnce(R) -> F,
-) -> Answer {
+) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<R>()?;
     let response = answer(request).await;
@@ -112,19 +110,9 @@ async fn reply_later<R: Request, F: Future<Output = R::Response>>(
     session: &Session,
     frame: Frame,
     answer: impl FnOnce(R, Claim) -> F,
-) -> Answer {
+) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<R>()?;
     let response = answer(request, claim).await;
     session.encode(&header, response, 0).await
-}
-
-/// When the work for a client that waits for so long must be done.
-pub(super) fn deadline(timeout_ms: i32) -> Instant {
-    let wanted = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-    Instant::now() + wanted.clamp(WORK_MIN, WORK_MAX)
-}
-
-pub(super) fn default_deadline() -> Instant {
-    Instant::now() + WORK_DEFAULT
 }

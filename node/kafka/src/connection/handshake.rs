@@ -8,21 +8,22 @@ use quorate_kafka_protocol::{
     ApiKey, encode_response,
     messages::{SaslAuthenticateRequest, SaslHandshakeRequest},
 };
+use quorate_metadata::Identity;
+use quorate_node_broker::{
+    auth::LoggedIn,
+    session::{AdmissionGuard, ClientSession},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::{Instant, timeout},
 };
 
-use super::{
-    apis,
-    closing::Closing,
-    connection::send,
+use super::send;
+use crate::wire::{
+    api_versions,
+    close_reason::CloseReason,
     frames::{Announced, Frames},
-    sasl::{self, Login, Progress, Refused},
-};
-use crate::{
-    clients::{ClientServer, Stay, Who},
-    logins::{LoggedIn, is_open_to_strangers},
+    sasl::{self, Login, Progress, SaslError},
 };
 
 /// How long a client may take to log in where it must.
@@ -36,57 +37,51 @@ pub(super) struct Greeted {
     /// When the client must have logged in again.
     pub(super) expires: Option<Instant>,
     /// What the client has as long as it is connected.
-    pub(super) stay: Option<Stay>,
+    pub(super) stay: Option<AdmissionGuard>,
 }
 
-/// Answers a client until it is known who it is, and notes that in `server`. `None` if the client leaves before.
+/// Answers a client until it is known who it is, and notes that in `client`. `None` if the client leaves before.
 pub(super) async fn greet(
-    server: &mut ClientServer,
+    client: &mut ClientSession,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<Option<Greeted>, Closing> {
-    if is_welcome(server) {
-        server.guest.enter();
-        return answer(server, frames, to).await;
+) -> Result<Option<Greeted>, CloseReason> {
+    if !client.needs_login() {
+        client.activity.enter();
+        return answer(client, frames, to).await;
     }
-    timeout(LOGIN_MAX, answer(server, frames, to)).await.map_err(|_| Closing::NoLogin(LOGIN_MAX))?
-}
-
-/// Whether the client may ask for anything. Until this node has metadata, it answers nobody, and so it refuses nobody either.
-pub(super) fn is_welcome(server: &ClientServer) -> bool {
-    server.caller.who != Who::Anonymous
-        || server.member().ok().is_none_or(|member| is_open_to_strangers(&member.metadata.state()))
+    timeout(LOGIN_MAX, answer(client, frames, to)).await.map_err(|_| CloseReason::NoLogin(LOGIN_MAX))?
 }
 
 async fn answer(
-    server: &mut ClientServer,
+    client: &mut ClientSession,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<Option<Greeted>, Closing> {
+) -> Result<Option<Greeted>, CloseReason> {
     let mut login = Login::default();
     loop {
         let Some(announced) = frames.announced().await? else { return Ok(None) };
         if !matches!(announced.api, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
-            if !is_welcome(server) {
-                server.cluster.audit().count_stranger("connect", server.caller.from.ip());
-                return Err(Closing::LoginNeeded(announced.api));
+            if client.needs_login() {
+                client.broker.audit.count_unauthenticated("connect", client.caller.from.ip());
+                return Err(CloseReason::LoginNeeded(announced.api));
             }
-            let stay = Some(server.let_in(server.caller.who.clone())?);
+            let stay = Some(client.admit_as(client.caller.who.clone())?);
             return Ok(Some(Greeted { next: Some(announced), expires: None, stay }));
         }
-        let frame = frames.read(announced.of_a_stranger()?, &server.memory()).await?;
+        let frame = frames.read(announced.of_a_stranger()?, &client.memory()).await?;
         let header = frame.header.clone();
         let user = match announced.api {
             ApiKey::SaslHandshake => {
-                let response = login.choose(server, &frame.decode::<SaslHandshakeRequest>()?.0);
+                let response = login.choose(client, &frame.decode::<SaslHandshakeRequest>()?.0);
                 let is_old = header.version == 0 && login.is_begun();
                 send(to, encode_response(&header, &response)?).await?;
-                if is_old { Some(log_in_without_headers(server, &mut login, frames, to).await?) } else { None }
+                if is_old { Some(log_in_without_headers(client, &mut login, frames, to).await?) } else { None }
             }
             ApiKey::SaslAuthenticate => {
                 let request = frame.decode::<SaslAuthenticateRequest>()?.0;
-                let outcome = login.go_on(server, server.member()?, &request.auth_bytes).await;
-                let (outcome, user) = match outcome.and_then(|progress| let_in(server, progress)) {
+                let outcome = login.advance(client, client.member()?, &request.auth_bytes).await;
+                let (outcome, user) = match outcome.and_then(|progress| admit_as(client, progress)) {
                     Ok((progress, user)) => (Ok(progress), user),
                     Err(refused) => (Err(refused), None),
                 };
@@ -95,7 +90,7 @@ async fn answer(
                 user
             }
             _ => {
-                send(to, apis::answer(frame)?).await?;
+                send(to, api_versions::answer(frame)?).await?;
                 None
             }
         };
@@ -107,27 +102,27 @@ async fn answer(
 }
 
 /// A user who was let in, and how long his password or token counts yet.
-type LetIn = (Stay, Option<Duration>);
+type LetIn = (AdmissionGuard, Option<Duration>);
 
 /// Lets the client in once it has proved who it is.
-fn let_in(server: &mut ClientServer, progress: Progress) -> Result<(Progress, Option<LetIn>), Refused> {
+fn admit_as(client: &mut ClientSession, progress: Progress) -> Result<(Progress, Option<LetIn>), SaslError> {
     let Some(LoggedIn { login, expires_in }) = &progress.user else { return Ok((progress, None)) };
-    let stay = server.let_in(Who::User(login.clone()))?;
-    let let_in = (stay, *expires_in);
-    Ok((progress, Some(let_in)))
+    let stay = client.admit_as(Identity::User(login.clone()))?;
+    let admit_as = (stay, *expires_in);
+    Ok((progress, Some(admit_as)))
 }
 
 /// After version 0 of SaslHandshake, the messages of the login come without headers, and without a word for a refusal.
 async fn log_in_without_headers(
-    server: &mut ClientServer,
+    client: &mut ClientSession,
     login: &mut Login,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<LetIn, Closing> {
+) -> Result<LetIn, CloseReason> {
     loop {
         let message = frames.message_of_login().await?;
-        let progress = login.go_on(server, server.member()?, &message).await?;
-        let (Progress { reply, .. }, user) = let_in(server, progress)?;
+        let progress = login.advance(client, client.member()?, &message).await?;
+        let (Progress { reply, .. }, user) = admit_as(client, progress)?;
         let size = u32::try_from(reply.len()).map_err(std::io::Error::other)?;
         send(to, vec![Bytes::copy_from_slice(&size.to_be_bytes()), reply]).await?;
         if let Some(user) = user {

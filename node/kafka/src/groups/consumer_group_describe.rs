@@ -12,34 +12,33 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
+use quorate_node_cluster::Member;
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
+use crate::{
     groups,
-    memory::Growing,
-    names::{self, Names},
-    partitions::distinct,
-    refusal::Refusal,
+    session::{
+        Session,
+        names::{self, Names},
+    },
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
 };
-use crate::cluster::Member;
 
 /// The type of members that use the newer protocol.
 const MODERN: i8 = 1;
 
 /// Describes the groups, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ConsumerGroupDescribeRequest>()?;
     let mut memory = session.memory().growing();
-    let response = answer(member, &session.names, &mut memory, header.version, request).await;
+    let response = answer(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
 async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     memory: &mut Growing<'_>,
     version: i16,
     request: ConsumerGroupDescribeRequest,
@@ -47,13 +46,13 @@ async fn answer(
     let mut groups = Vec::new();
     for group_id in distinct(request.group_ids, String::clone) {
         let described = async {
-            let info = describe(member, names, &group_id).await?;
-            let described = group(&member.metadata.state(), names, version, info);
+            let info = describe(member, session, &group_id).await?;
+            let described = group(&member.metadata.state(), &session.names, version, info);
             memory.take(size(&described)).await.map(|()| described)
         };
         let described = match described.await {
             Ok(described) => described,
-            Err(Refusal { code: error_code, message: error_message }) => {
+            Err(KafkaError { code: error_code, message: error_message }) => {
                 ConsumerGroupDescribeGroup { error_code, error_message, ..ConsumerGroupDescribeGroup::default() }
             }
         };
@@ -62,9 +61,9 @@ async fn answer(
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
 }
 
-async fn describe(member: &Arc<Member>, names: &Names, group: &str) -> Result<ModernGroupInfo, Refusal> {
-    let group = groups::parse(member, names, ApiKey::ConsumerGroupDescribe, group)?;
-    match groups::ask(member, names, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
+async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<ModernGroupInfo, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::ConsumerGroupDescribe, group)?;
+    match groups::ask(member, session, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
         KafkaAnswer::ModernGroup(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }

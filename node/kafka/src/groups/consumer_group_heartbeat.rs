@@ -13,21 +13,24 @@ use quorate_kafka_protocol::{
         ConsumerGroupHeartbeatTopic,
     },
 };
+use quorate_node_cluster::Member;
 
-use super::{
+use crate::{
     groups,
-    names::{self, Names},
-    refusal::Refusal,
+    session::{
+        Session,
+        names::{self, Names},
+    },
+    wire::error::KafkaError,
 };
-use crate::cluster::Member;
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     client: String,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    beat(member, names, client, request).await.unwrap_or_else(|refusal| ConsumerGroupHeartbeatResponse {
+    beat(member, session, client, request).await.unwrap_or_else(|refusal| ConsumerGroupHeartbeatResponse {
         error_code: refusal.code,
         error_message: refusal.message,
         ..ConsumerGroupHeartbeatResponse::default()
@@ -36,14 +39,19 @@ pub(super) async fn answer(
 
 async fn beat(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     client: String,
     request: ConsumerGroupHeartbeatRequest,
-) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
-    let group = groups::parse(member, names, ApiKey::ConsumerGroupHeartbeat, &request.group_id)?;
+) -> Result<ConsumerGroupHeartbeatResponse, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::ConsumerGroupHeartbeat, &request.group_id)?;
     let subscribed: Option<Vec<String>> =
-        request.subscribed_topic_names.map(|topics| topics.iter().map(|name| names.full_name(name)).collect());
-    check_topics(member, names, subscribed.as_deref().unwrap_or_default(), request.subscribed_topic_regex.as_deref())?;
+        request.subscribed_topic_names.map(|topics| topics.iter().map(|name| session.names.full_name(name)).collect());
+    check_topics(
+        member,
+        &session.names,
+        subscribed.as_deref().unwrap_or_default(),
+        request.subscribed_topic_regex.as_deref(),
+    )?;
     let rebalance_timeout = u64::try_from(request.rebalance_timeout_ms).ok().map(Duration::from_millis);
     let bounds = REBALANCE_TIMEOUT_BOUNDS;
     let heartbeat = ModernHeartbeat {
@@ -57,11 +65,11 @@ async fn beat(
         // Some programs mean for ever, and there is no error for that.
         rebalance_timeout: rebalance_timeout.map(|timeout| timeout.clamp(*bounds.start(), *bounds.end())),
         topics: subscribed,
-        pattern: request.subscribed_topic_regex.map(|pattern| names.full_pattern(pattern)).transpose()?,
+        pattern: request.subscribed_topic_regex.map(|pattern| session.names.full_pattern(pattern)).transpose()?,
         assignor: request.server_assignor,
         owned: request.topic_partitions.map(partitions).transpose()?,
     };
-    match groups::ask(member, names, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
+    match groups::ask(member, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
         KafkaAnswer::Heartbeat { member, epoch, interval, assignment } => Ok(ConsumerGroupHeartbeatResponse {
             member_id: Some(member),
             member_epoch: epoch,
@@ -75,7 +83,7 @@ async fn beat(
 }
 
 /// The assignment tells a member which topics exist, so it may only ask for those that it may read.
-fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Option<&str>) -> Result<(), Refusal> {
+fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Option<&str>) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     for name in topics.iter().filter_map(|name| TopicName::parse(name).ok()) {
         names.check_name(&state, &name, ApiKey::ConsumerGroupHeartbeat)?;
@@ -84,12 +92,12 @@ fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Opti
     let all = Grant::Topics(TopicRight::Read, TopicPattern { stream, topic: NamePattern::Any });
     if pattern.is_some_and(|pattern| !pattern.is_empty()) && !names.access().holds(&state, &all) {
         let message = format!("a regular expression needs the right '{all}': name the topics instead");
-        return Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, message));
+        return Err(KafkaError::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, message));
     }
     Ok(())
 }
 
-fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionId>, Refusal> {
+fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionId>, KafkaError> {
     let mut partitions = Vec::new();
     for ConsumerGroupHeartbeatTopic { topic_id, partitions: numbers } in topics {
         // Ids that are not of this cluster, or numbers below 0, were never assigned to anybody.

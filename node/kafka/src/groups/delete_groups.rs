@@ -7,21 +7,25 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{DeleteGroupsRequest, DeleteGroupsResponse, DeleteGroupsResponseGroup},
 };
+use quorate_node_cluster::Member;
 
-use super::{groups, names::Names, refusal::Refusal};
-use crate::cluster::Member;
+use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+pub(crate) async fn answer(
+    member: &Arc<Member>,
+    session: &Session,
+    request: DeleteGroupsRequest,
+) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
         let error_code =
-            delete(member, names, &group_id).await.map_or_else(|refusal| refusal.code, |()| ErrorCode::NONE);
+            delete(member, session, &group_id).await.map_or_else(|refusal| refusal.code, |()| ErrorCode::NONE);
         results.push(DeleteGroupsResponseGroup { group_id, error_code });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
 
-async fn delete(member: &Arc<Member>, names: &Names, group: &str) -> Result<(), Refusal> {
-    let group = groups::parse(member, names, ApiKey::DeleteGroups, group)?;
-    groups::ask(member, names, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
+async fn delete(member: &Arc<Member>, session: &Session, group: &str) -> Result<(), KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::DeleteGroups, group)?;
+    groups::ask(member, session, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
 }

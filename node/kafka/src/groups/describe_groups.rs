@@ -9,35 +9,31 @@ use quorate_kafka_protocol::{
         DescribeGroupsRequest, DescribeGroupsResponse, DescribeGroupsResponseGroup, DescribeGroupsResponseMember,
     },
 };
+use quorate_node_cluster::Member;
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
-    group_names::{CONSUMERS, Renaming},
+use super::topic_renaming::{CONSUMERS, Renaming};
+use crate::{
     groups,
-    memory::Growing,
-    names::Names,
-    partitions::distinct,
-    refusal::Refusal,
+    session::{Session, names::Names},
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
 };
-use crate::cluster::Member;
 
 /// The state of a group that does not exist.
 const DEAD: &str = "Dead";
 
 /// Describes the groups, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeGroupsRequest>()?;
     let mut memory = session.memory().growing();
-    let response = answer(member, &session.names, &mut memory, header.version, request).await;
+    let response = answer(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
 async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     memory: &mut Growing<'_>,
     version: i16,
     request: DescribeGroupsRequest,
@@ -45,11 +41,11 @@ async fn answer(
     let mut groups = Vec::new();
     for group_id in distinct(request.groups, String::clone) {
         let info = async {
-            let info = describe(member, names, &group_id).await?;
+            let info = describe(member, session, &group_id).await?;
             memory.take(size(&info)).await.map(|()| info)
         };
         let response = match info.await {
-            Ok(info) => described(names, info),
+            Ok(info) => described(&session.names, info),
             Err(refusal) => {
                 // Before version 6, the state alone says that there is no such group.
                 let is_told = version >= 6 || refusal.code != ErrorCode::GROUP_ID_NOT_FOUND;
@@ -66,9 +62,9 @@ async fn answer(
     DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
 }
 
-async fn describe(member: &Arc<Member>, names: &Names, group: &str) -> Result<KafkaGroupInfo, Refusal> {
-    let group = groups::parse(member, names, ApiKey::DescribeGroups, group)?;
-    match groups::ask(member, names, &group, KafkaRequest::Describe { group: group.clone() }).await? {
+async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<KafkaGroupInfo, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::DescribeGroups, group)?;
+    match groups::ask(member, session, &group, KafkaRequest::Describe { group: group.clone() }).await? {
         KafkaAnswer::Group(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }

@@ -7,23 +7,25 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{FindCoordinatorRequest, FindCoordinatorResponse, FindCoordinatorResponseCoordinator},
 };
+use quorate_node_broker::coordinators;
+use quorate_node_cluster::Member;
 use quorate_protocol::coordinator_of;
 
-use super::{
-    cluster::{self, brokers},
-    connection::Session,
+use crate::{
+    admin::describe_cluster::{self, brokers},
     groups,
-    partitions::distinct,
-    refusal::Refusal,
-    requests::default_deadline,
+    session::Session,
+    wire::{
+        error::KafkaError,
+        request_limits::{default_deadline, distinct},
+    },
 };
-use crate::{cluster::Member, coordinators};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
 /// Up to version 3, the request has one key, and the response one coordinator.
-pub(super) async fn answer(
+pub(crate) async fn answer(
     session: &Session,
     member: &Arc<Member>,
     version: i16,
@@ -33,14 +35,14 @@ pub(super) async fn answer(
     let groups: Vec<_> = keys.iter().map(|key| group(session, member, request.key_type, key)).collect();
     // One look for all of them: it goes through all replicas.
     let known = if groups.iter().any(Result::is_ok) { look(session, member).await } else { Ok(HashMap::new()) };
-    let find = |(key, group): (String, Result<Name, Refusal>)| {
+    let find = |(key, group): (String, Result<Name, KafkaError>)| {
         let found = group.and_then(|group| {
             let coordinator = known.as_ref()?.get(&coordinator_of(&group));
             coordinator.cloned().ok_or_else(|| {
-                Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group has no coordinator at the moment")
+                KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group has no coordinator at the moment")
             })
         });
-        let found = found.unwrap_or_else(|Refusal { code, message }| FindCoordinatorResponseCoordinator {
+        let found = found.unwrap_or_else(|KafkaError { code, message }| FindCoordinatorResponseCoordinator {
             node_id: -1,
             port: -1,
             error_code: code,
@@ -65,14 +67,14 @@ pub(super) async fn answer(
 }
 
 /// The group that a key stands for.
-fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name, Refusal> {
+fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name, KafkaError> {
     match kind {
         GROUP => groups::parse(member, &session.names, ApiKey::FindCoordinator, key),
         // The one code after which all clients stop, instead of asking again for ever.
         TRANSACTION => {
-            Err(Refusal::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported"))
+            Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported"))
         }
-        _ => Err(Refusal::new(ErrorCode::INVALID_REQUEST, "only consumer groups have coordinators")),
+        _ => Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "only consumer groups have coordinators")),
     }
 }
 
@@ -80,11 +82,11 @@ fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name
 async fn look(
     session: &Session,
     member: &Arc<Member>,
-) -> Result<HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>, Refusal> {
+) -> Result<HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>, KafkaError> {
     member.meet_others().await;
     member.metadata.state().kafka_batches().map_err(groups::not_yet)?;
     let groups = coordinators::topic(member, default_deadline()).await.map_err(groups::unavailable)?;
-    let (nodes, topics) = cluster::look(session, member, &member.metadata.state(), |topic| topic == groups);
+    let (nodes, topics) = describe_cluster::look(session, member, &member.metadata.state(), |topic| topic == groups);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions.filter_map(|partition| {
         let (node, node_id) = brokers(&nodes).find(|(node, _)| Some(node.id) == partition.leader)?;

@@ -7,20 +7,20 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{HeartbeatRequest, HeartbeatResponse},
 };
+use quorate_node_cluster::Member;
 
-use super::{groups, names::Names, refusal::Refusal};
-use crate::cluster::Member;
+use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: HeartbeatRequest) -> HeartbeatResponse {
-    match beat(member, names, request).await {
+pub(crate) async fn answer(member: &Arc<Member>, session: &Session, request: HeartbeatRequest) -> HeartbeatResponse {
+    match beat(member, session, request).await {
         Ok(()) => HeartbeatResponse::default(),
         Err(refusal) => HeartbeatResponse { error_code: refusal.code, ..HeartbeatResponse::default() },
     }
 }
 
-async fn beat(member: &Arc<Member>, names: &Names, request: HeartbeatRequest) -> Result<(), Refusal> {
-    let group = groups::parse(member, names, ApiKey::Heartbeat, &request.group_id)?;
+async fn beat(member: &Arc<Member>, session: &Session, request: HeartbeatRequest) -> Result<(), KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::Heartbeat, &request.group_id)?;
     let caller =
         Caller { member: request.member_id, instance: request.group_instance_id, generation: request.generation_id };
-    groups::ask(member, names, &group, KafkaRequest::Heartbeat { group: group.clone(), caller }).await.map(drop)
+    groups::ask(member, session, &group, KafkaRequest::Heartbeat { group: group.clone(), caller }).await.map(drop)
 }

@@ -9,21 +9,17 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember},
 };
+use quorate_node_cluster::{Member, budget::Claim};
 
-use super::{
-    connection::Session,
-    group_names::{CONSUMERS, Renaming},
-    groups,
-    refusal::Refusal,
-};
-use crate::{clients::Claim, cluster::Member};
+use super::topic_renaming::{CONSUMERS, Renaming};
+use crate::{groups, session::Session, wire::error::KafkaError};
 
 /// From this version on, clients join in two steps, so that an answer that got lost leaves no member behind.
 const IN_TWO_STEPS: i16 = 4;
 /// From this version on, leaders can be told to leave the assignment as it is.
 const MAY_SKIP: i16 = 9;
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     session: &Session,
     member: &Arc<Member>,
     version: i16,
@@ -50,7 +46,7 @@ async fn join(
     version: i16,
     request: JoinGroupRequest,
     claim: Claim,
-) -> Result<JoinGroupResponse, (Refusal, Option<String>)> {
+) -> Result<JoinGroupResponse, (KafkaError, Option<String>)> {
     let group = groups::parse(member, &session.names, ApiKey::JoinGroup, &request.group_id);
     let group = group.map_err(|refusal| (refusal, None))?;
     let milliseconds = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -84,11 +80,10 @@ async fn join(
         in_two_steps: version >= IN_TWO_STEPS,
         may_skip: version >= MAY_SKIP,
     };
-    let joined =
-        groups::wait(member, &session.names, &group, KafkaRequest::Join(join), claim).await.map_err(|refusal| {
-            let id = (refusal.code == ErrorCode::MEMBER_ID_REQUIRED).then_some(new_member);
-            (refusal, id)
-        })?;
+    let joined = groups::wait(member, session, &group, KafkaRequest::Join(join), claim).await.map_err(|refusal| {
+        let id = (refusal.code == ErrorCode::MEMBER_ID_REQUIRED).then_some(new_member);
+        (refusal, id)
+    })?;
     let KafkaAnswer::Joined { generation, kind, protocol, leader, skip_assignment, member, members } = joined else {
         return Err((groups::unexpected(&joined), None));
     };

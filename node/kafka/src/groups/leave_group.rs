@@ -7,13 +7,13 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{LeaveGroupRequest, LeaveGroupRequestMember, LeaveGroupResponse, LeaveGroupResponseMember},
 };
+use quorate_node_cluster::Member;
 
-use super::{groups, names::Names, refusal::Refusal};
-use crate::cluster::Member;
+use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
@@ -22,12 +22,13 @@ pub(super) async fn answer(
         ..3 => vec![LeaveGroupRequestMember { member_id: request.member_id, ..LeaveGroupRequestMember::default() }],
         _ => request.members,
     };
-    let left = match leave(member, names, &request.group_id, &leaving).await {
+    let left = match leave(member, session, &request.group_id, &leaving).await {
         Ok(left) => left,
         Err(refusal) => return LeaveGroupResponse { error_code: refusal.code, ..LeaveGroupResponse::default() },
     };
-    let code =
-        |left: Result<(), KafkaRefusal>| left.map_or_else(|refusal| Refusal::from(refusal).code, |()| ErrorCode::NONE);
+    let code = |left: Result<(), KafkaRefusal>| {
+        left.map_or_else(|refusal| KafkaError::from(refusal).code, |()| ErrorCode::NONE)
+    };
     let mut codes = left.into_iter().map(code);
     if version < 3 {
         return LeaveGroupResponse { error_code: codes.next().unwrap_or_default(), ..LeaveGroupResponse::default() };
@@ -45,13 +46,13 @@ pub(super) async fn answer(
 
 async fn leave(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     group: &str,
     leaving: &[LeaveGroupRequestMember],
-) -> Result<Vec<Result<(), KafkaRefusal>>, Refusal> {
-    let group = groups::parse(member, names, ApiKey::LeaveGroup, group)?;
+) -> Result<Vec<Result<(), KafkaRefusal>>, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::LeaveGroup, group)?;
     let members = leaving.iter().map(|member| (member.member_id.clone(), member.group_instance_id.clone())).collect();
-    match groups::ask(member, names, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
+    match groups::ask(member, session, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
         KafkaAnswer::Left(left) => Ok(left),
         other => Err(groups::unexpected(&other)),
     }

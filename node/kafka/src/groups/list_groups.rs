@@ -10,16 +10,13 @@ use quorate_kafka_protocol::{
     messages::{ListGroupsRequest, ListGroupsResponse, ListGroupsResponseGroup},
 };
 use quorate_metadata::GroupAccess;
+use quorate_node_cluster::Member;
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
+use crate::{
     groups,
-    names::Names,
-    refusal::Refusal,
-    requests::default_deadline,
+    session::Session,
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, request_limits::default_deadline},
 };
-use crate::cluster::Member;
 
 /// Kafka's tools ask for the details of a group in the protocol that its type names. All groups can be described in this one.
 const CLASSIC: &str = "classic";
@@ -33,25 +30,25 @@ fn type_of(group: &KafkaGroupSummary) -> &'static str {
 const GROUP_BYTES: usize = 64;
 
 /// Lists the groups, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListGroupsRequest>()?;
-    let groups = usize::try_from(member.coordinators.census(member).groups).unwrap_or(usize::MAX);
+    let groups = usize::try_from(session.client.broker.coordinators.counts(member).groups).unwrap_or(usize::MAX);
     let claim = session.memory().extend(claim, groups.saturating_mul(GROUP_BYTES)).await?;
-    let response = answer(member, &session.names, request).await;
+    let response = answer(member, session, request).await;
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
-async fn answer(member: &Arc<Member>, names: &Names, request: ListGroupsRequest) -> ListGroupsResponse {
+async fn answer(member: &Arc<Member>, session: &Session, request: ListGroupsRequest) -> ListGroupsResponse {
     let is_wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
-    let summaries = match list(member).await {
+    let summaries = match list(member, session).await {
         Ok(summaries) => summaries,
         Err(refusal) => return ListGroupsResponse { error_code: refusal.code, ..ListGroupsResponse::default() },
     };
     let state = member.metadata.state();
-    let is_seen = |group: &KafkaGroupSummary| names.access().on_group(&state, &group.name) >= GroupAccess::See;
+    let is_seen = |group: &KafkaGroupSummary| session.names.access().on_group(&state, &group.name) >= GroupAccess::See;
     let wanted = summaries.into_iter().filter(is_seen).filter(|group| {
         is_wanted(&request.states_filter, group.state) && is_wanted(&request.types_filter, type_of(group))
     });
@@ -64,10 +61,11 @@ async fn answer(member: &Arc<Member>, names: &Names, request: ListGroupsRequest)
     ListGroupsResponse { groups: wanted.map(listed).collect(), ..ListGroupsResponse::default() }
 }
 
-async fn list(member: &Arc<Member>) -> Result<Vec<KafkaGroupSummary>, Refusal> {
+async fn list(member: &Arc<Member>, session: &Session) -> Result<Vec<KafkaGroupSummary>, KafkaError> {
     let deadline = default_deadline();
     let list = || (Requester::default(), KafkaRequest::List);
-    let lists = (0..COORDINATOR_GROUPS).map(|index| groups::ask_coordinator(member, index, list(), deadline, None));
+    let lists =
+        (0..COORDINATOR_GROUPS).map(|index| groups::ask_coordinator(member, session, index, list(), deadline, None));
     let mut all = Vec::new();
     for list in join_all(lists).await {
         match list {

@@ -12,25 +12,32 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
+use quorate_node_cluster::Member;
 
-use super::{
+use crate::{
     groups,
-    names::{self, Names},
-    refusal::Refusal,
+    session::{
+        Session,
+        names::{self, Names},
+    },
+    wire::error::KafkaError,
 };
-use crate::cluster::Member;
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: OffsetCommitRequest) -> OffsetCommitResponse {
+pub(crate) async fn answer(
+    member: &Arc<Member>,
+    session: &Session,
+    request: OffsetCommitRequest,
+) -> OffsetCommitResponse {
     let state = member.metadata.state();
     let mut offsets = Vec::new();
     let mut topics: Vec<OffsetCommitResponseTopic> =
-        request.topics.into_iter().map(|topic| check(names, &state, topic, &mut offsets)).collect();
+        request.topics.into_iter().map(|topic| check(&session.names, &state, topic, &mut offsets)).collect();
     let caller = Caller {
         member: request.member_id,
         instance: request.group_instance_id,
         generation: request.generation_id_or_member_epoch,
     };
-    if let Err(refusal) = commit(member, names, &request.group_id, caller, offsets).await {
+    if let Err(refusal) = commit(member, session, &request.group_id, caller, offsets).await {
         // What was not refused by itself shares the fate of the whole.
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions
@@ -42,13 +49,13 @@ pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: OffsetC
 
 async fn commit(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     group: &str,
     caller: Caller,
     offsets: Vec<(PartitionId, KafkaOffset)>,
-) -> Result<(), Refusal> {
-    let group = groups::parse(member, names, ApiKey::OffsetCommit, group)?;
-    groups::ask(member, names, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets }).await.map(drop)
+) -> Result<(), KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::OffsetCommit, group)?;
+    groups::ask(member, session, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets }).await.map(drop)
 }
 
 /// Collects the offsets of a topic that can be committed, and says why others cannot.

@@ -11,16 +11,20 @@ use quorate_kafka_protocol::{
         OffsetDeleteResponseTopic,
     },
 };
+use quorate_node_cluster::Member;
 
-use super::{
+use crate::{
     groups,
-    names::{self, Names},
-    refusal::Refusal,
+    session::{Session, names},
+    wire::error::KafkaError,
 };
-use crate::cluster::Member;
 
-pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
-    match delete(member, names, &request).await {
+pub(crate) async fn answer(
+    member: &Arc<Member>,
+    session: &Session,
+    request: OffsetDeleteRequest,
+) -> OffsetDeleteResponse {
+    match delete(member, session, &request).await {
         Ok(topics) => OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() },
         Err(refusal) => OffsetDeleteResponse { error_code: refusal.code, ..OffsetDeleteResponse::default() },
     }
@@ -28,14 +32,14 @@ pub(super) async fn answer(member: &Arc<Member>, names: &Names, request: OffsetD
 
 async fn delete(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     request: &OffsetDeleteRequest,
-) -> Result<Vec<OffsetDeleteResponseTopic>, Refusal> {
-    let group = groups::parse(member, names, ApiKey::OffsetDelete, &request.group_id)?;
+) -> Result<Vec<OffsetDeleteResponseTopic>, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::OffsetDelete, &request.group_id)?;
     let state = member.metadata.state();
     let id = |topic: &OffsetDeleteRequestTopic, number: i32| -> Result<PartitionId, ErrorCode> {
         Ok(PartitionId {
-            topic: names.find(&state, &topic.name, 0, ApiKey::OffsetDelete)?.id,
+            topic: session.names.find(&state, &topic.name, 0, ApiKey::OffsetDelete)?.id,
             index: names::partition(number)?,
         })
     };
@@ -46,7 +50,7 @@ async fn delete(
     let ids: Vec<Vec<Result<PartitionId, ErrorCode>>> = request.topics.iter().map(of_topic).collect();
     let partitions = ids.iter().flatten().filter_map(|id| id.ok()).collect();
     let asked = KafkaRequest::DeleteOffsets { group: group.clone(), partitions };
-    let mut deleted = match groups::ask(member, names, &group, asked).await? {
+    let mut deleted = match groups::ask(member, session, &group, asked).await? {
         KafkaAnswer::OffsetsDeleted(deleted) => deleted.into_iter(),
         other => return Err(groups::unexpected(&other)),
     };

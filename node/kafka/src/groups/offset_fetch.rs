@@ -12,24 +12,23 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
+use quorate_node_cluster::Member;
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
+use crate::{
     groups,
-    memory::Growing,
-    names::{self, Names},
-    partitions::distinct,
-    refusal::Refusal,
+    session::{
+        Session,
+        names::{self, Names},
+    },
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
 };
-use crate::cluster::Member;
 
 /// Looks up the offsets, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetFetchRequest>()?;
     let mut memory = session.memory().growing();
-    let response = answer(member, &session.names, &mut memory, header.version, request).await;
+    let response = answer(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
@@ -37,7 +36,7 @@ pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
 /// Up to version 7, request and response are about one group.
 async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     memory: &mut Growing<'_>,
     version: i16,
     request: OffsetFetchRequest,
@@ -54,7 +53,7 @@ async fn answer(
     for OffsetFetchRequestGroup { group_id, member_id, member_epoch, topics } in asked {
         let reader = member_id.map(|id| (id, member_epoch));
         let found = async {
-            let found = of_group(member, names, &group_id, reader, topics.as_deref()).await?;
+            let found = of_group(member, session, &group_id, reader, topics.as_deref()).await?;
             memory.take(size(&found)).await.map(|()| found)
         };
         let response = match found.await {
@@ -101,29 +100,30 @@ fn refused(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -> Offse
 
 async fn of_group(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     group: &str,
     reader: Option<(String, i32)>,
     asked: Option<&[OffsetFetchRequestTopic]>,
-) -> Result<Vec<OffsetFetchResponseTopic>, Refusal> {
-    let group = groups::parse(member, names, ApiKey::OffsetFetch, group)?;
+) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::OffsetFetch, group)?;
     let request = KafkaRequest::Committed { group: group.clone(), reader, partitions: None };
-    let committed: BTreeMap<PartitionId, KafkaOffset> = match groups::ask(member, names, &group, request).await? {
+    let committed: BTreeMap<PartitionId, KafkaOffset> = match groups::ask(member, session, &group, request).await? {
         KafkaAnswer::Committed(committed) => committed.into_iter().collect(),
         other => return Err(groups::unexpected(&other)),
     };
     let state = member.metadata.state();
     // The offsets may be those of a topic that this node has not heard of yet. A consumer that was told of none would skip records.
     let is_unheard = |id: &PartitionId| state.topic(id.topic).is_none() && !state.was_deleted(id.topic);
-    let is_unknown =
-        |topic: &OffsetFetchRequestTopic| names.find(&state, &topic.name, topic.topic_id, ApiKey::OffsetFetch).is_err();
+    let is_unknown = |topic: &OffsetFetchRequestTopic| {
+        session.names.find(&state, &topic.name, topic.topic_id, ApiKey::OffsetFetch).is_err()
+    };
     if committed.keys().any(is_unheard) && asked.is_some_and(|asked| asked.iter().any(is_unknown)) {
         let message = "this node has not heard yet of a topic with committed offsets";
-        return Err(Refusal::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
+        return Err(KafkaError::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
     }
     Ok(match asked {
-        Some(asked) => asked.iter().map(|topic| of_topic(names, &state, topic, &committed)).collect(),
-        None => all(names, &state, &committed),
+        Some(asked) => asked.iter().map(|topic| of_topic(&session.names, &state, topic, &committed)).collect(),
+        None => all(&session.names, &state, &committed),
     })
 }
 

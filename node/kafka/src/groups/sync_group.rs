@@ -8,33 +8,29 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{SyncGroupRequest, SyncGroupResponse},
 };
+use quorate_node_cluster::{Member, budget::Claim};
 
-use super::{
-    group_names::{CONSUMERS, Renaming},
-    groups,
-    names::Names,
-    refusal::Refusal,
-};
-use crate::{clients::Claim, cluster::Member};
+use super::topic_renaming::{CONSUMERS, Renaming};
+use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     request: SyncGroupRequest,
     claim: Claim,
 ) -> SyncGroupResponse {
-    let refused = |refusal: Refusal| SyncGroupResponse { error_code: refusal.code, ..SyncGroupResponse::default() };
-    sync(member, names, request, claim).await.unwrap_or_else(refused)
+    let refused = |refusal: KafkaError| SyncGroupResponse { error_code: refusal.code, ..SyncGroupResponse::default() };
+    sync(member, session, request, claim).await.unwrap_or_else(refused)
 }
 
 async fn sync(
     member: &Arc<Member>,
-    names: &Names,
+    session: &Session,
     request: SyncGroupRequest,
     claim: Claim,
-) -> Result<SyncGroupResponse, Refusal> {
-    let group = groups::parse(member, names, ApiKey::SyncGroup, &request.group_id)?;
-    let mut renaming = Renaming::for_group(names);
+) -> Result<SyncGroupResponse, KafkaError> {
+    let group = groups::parse(member, &session.names, ApiKey::SyncGroup, &request.group_id)?;
+    let mut renaming = Renaming::for_group(&session.names);
     // Older clients do not say of what kind they are. What other kinds are told has another form.
     let may_name_topics = request.protocol_type.as_deref().is_none_or(|kind| kind == CONSUMERS);
     let mut full = |assignment| if may_name_topics { renaming.assignment(assignment) } else { assignment };
@@ -54,10 +50,10 @@ async fn sync(
             .map(|assigned| (assigned.member_id, full(Bytes::copy_from_slice(&assigned.assignment))))
             .collect(),
     };
-    match groups::wait(member, names, &group, KafkaRequest::Sync(sync), claim).await? {
+    match groups::wait(member, session, &group, KafkaRequest::Sync(sync), claim).await? {
         KafkaAnswer::Assigned { kind, protocol, assignment } => Ok(SyncGroupResponse {
             assignment: match kind == CONSUMERS {
-                true => Renaming::for_member(names).assignment(assignment),
+                true => Renaming::for_member(&session.names).assignment(assignment),
                 false => assignment,
             },
             protocol_type: Some(kind),

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use quorate_cluster_config::limits::{KAFKA_ASSIGNMENTS_BYTES_MAX, KAFKA_MEMBERS_BYTES_MAX};
 
-use super::names::Names;
+use crate::session::names::Names;
 
 /// The kind of group whose members read topics.
 pub(super) const CONSUMERS: &str = "consumer";

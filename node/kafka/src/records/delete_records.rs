@@ -11,31 +11,32 @@ use quorate_kafka_protocol::{
         DeleteRecordsResponsePartition, DeleteRecordsResponseTopic,
     },
 };
+use quorate_node_broker::{
+    access::Access,
+    partitions::{lookups, trim},
+};
+use quorate_node_cluster::Member;
 use quorate_protocol::{OffsetQuery, OffsetsRequest, TrimRequest};
 use tokio::{task::consume_budget, time::Instant};
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
-    names,
-    partitions::{self, Named},
-    refusal::Refusal,
-    requests::deadline,
-};
 use crate::{
-    access::Access,
-    clients::{fetch, trim},
-    cluster::Member,
+    session::{Session, names},
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, Named, deadline},
+    },
 };
 
 /// Stands for the end of the partition.
 const END: i64 = -1;
 
 /// Deletes the records, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DeleteRecordsRequest>()?;
-    partitions::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = deadline(request.timeout_ms);
     let state = member.metadata.state();
     let mut named = Named::default();
@@ -81,12 +82,12 @@ async fn delete(
     topic: Result<TopicId, ErrorCode>,
     asked: &DeleteRecordsRequestPartition,
     deadline: Instant,
-) -> Result<u64, Refusal> {
+) -> Result<u64, KafkaError> {
     let (topic, partition) = (topic?, names::partition(asked.partition_index)?);
     let before = match asked.offset {
         END => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };
-            fetch::offsets(member, last, deadline).await?.offset
+            lookups::offsets(member, last, deadline).await?.offset
         }
         offset => u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?,
     };

@@ -1,9 +1,6 @@
 //! Fetch: waits for records of many partitions at once.
 
-use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -13,30 +10,26 @@ use quorate_kafka_protocol::{
     messages::{FetchRequest, FetchRequestPartition, FetchResponse, FetchResponsePartition, FetchResponseTopic},
 };
 use quorate_metadata::MetadataState;
+use quorate_node_broker::partitions::{
+    read::{Batches, PartitionReader},
+    read_many::{Found, Readable, fill},
+};
+use quorate_node_cluster::{Member, budget::ClientBudget};
 use quorate_protocol::ServeFrom;
 use tokio::{
     task::consume_budget,
     time::{Instant, sleep, sleep_until, timeout_at},
 };
 
-use super::{
-    connection::{Answer, Session, shut_out},
-    frames::Frame,
-    greeting::is_welcome,
-    leaders::{self, Misplaced},
-    names::{self, Names},
-    partitions::{self, Named},
-    refusal::Refusal,
-    requests::default_deadline,
-    room::{Batches, Found, Readable, fill},
-};
+use super::leader_hints::{self, Misplaced};
 use crate::{
-    clients::{
-        ClientBudget,
-        fetch::{self, Source, confirmed_end},
+    session::{Session, names, shut_out},
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, Named, default_deadline},
     },
-    cluster::Member,
-    metrics::counters,
 };
 
 /// How long a fetch waits for which the node has no room to wait properly.
@@ -54,23 +47,22 @@ struct Part {
     index: i32,
     offset: u64,
     bytes_max: usize,
-    source: Result<Source, Refusal>,
+    reader: Result<PartitionReader, KafkaError>,
     /// What was committed when it was looked at.
     high_watermark: u64,
     records: Vec<Bytes>,
 }
 
 /// Fetches, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (mut request, claim) = frame.decode::<FetchRequest>()?;
-    partitions::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let (budget, account) = (session.server.fetch_budget(member), &session.server.account);
-    let max_bytes = account.answer_max(usize::try_from(request.max_bytes).unwrap_or(0));
+    request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    let max_bytes = session.client.account.fetch_bytes_max(usize::try_from(request.max_bytes).unwrap_or(0));
     request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
-    let mut response = answer(member, &budget, &session.names, session.next_fetch(), request).await;
+    let mut response = answer(session, member, request).await;
     drop(claim);
-    if !is_welcome(&session.server) {
+    if session.client.needs_login() {
         // The cluster was closed while the fetch has waited, and the records may have come since.
         drop(response);
         return Err(shut_out(ApiKey::Fetch).await);
@@ -80,8 +72,7 @@ pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
     }
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let records: usize = partitions.filter_map(|partition| partition.records.as_ref()).map(Records::len).sum();
-    counters().fetched_bytes.fetch_add(records as u64, Relaxed);
-    account.give(records);
+    session.client.count_fetched(records);
     session.encode(&header, response, records).await
 }
 
@@ -94,19 +85,14 @@ fn name_leaders(session: &Session, response: &mut FetchResponse) {
             misplaced.push(Misplaced { topic: &topic.topic, topic_id: topic.topic_id, index, current_leader });
         }
     }
-    response.node_endpoints = leaders::name(session, misplaced);
+    response.node_endpoints = leader_hints::name(session, misplaced);
 }
 
-/// Answers once there are enough records, or the time is up. `turn` numbers the fetches of a connection.
+/// Answers once there are enough records, or the time is up.
 ///
 /// Offers of a session are declined with the id 0, so each request names all of its partitions.
-async fn answer(
-    member: &Arc<Member>,
-    budget: &ClientBudget,
-    names: &Names,
-    turn: usize,
-    request: FetchRequest,
-) -> FetchResponse {
+async fn answer(session: &Session, member: &Arc<Member>, request: FetchRequest) -> FetchResponse {
+    let (budget, names, turn) = (&session.client.fetch_budget(), &session.names, session.next_fetch());
     if request.session_id != 0 {
         return FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..FetchResponse::default() };
     }
@@ -138,13 +124,13 @@ async fn answer(
         ready.rotate_left(first);
         let room = ready.iter().fold(0_usize, |sum, part| sum.saturating_add(part.bytes_max)).min(bytes_max);
         let found = if ready.is_empty() { Found::default() } else { fill(budget, ready, room, until).await };
-        let is_refused = parts.iter().any(|part| part.source.is_err());
+        let is_refused = parts.iter().any(|part| part.reader.is_err());
         if found.bytes >= bytes_min || found.is_cut || is_refused || is_late {
             break;
         }
         // What was read counts in the node's memory, and is read again together with what comes.
         parts.iter_mut().for_each(|part| part.records.clear());
-        wait(found, changed(&budget.of_other(&member.parked_fetches), &parts), until).await;
+        wait(found, changed(&session.client.parking_budget(), &parts), until).await;
     }
     let mut parts = parts.into_iter().map(Part::answer);
     let responses = topics.into_iter().map(|(topic, topic_id, count)| FetchResponseTopic {
@@ -166,7 +152,7 @@ async fn wait(found: Found, changed: impl Future<Output = ()>, until: Instant) {
 /// Returns once any of the partitions has changed.
 async fn changed(places: &ClientBudget, parts: &[Part]) {
     let Some(_places) = places.try_claim(parts.len()) else { return sleep(CROWDED_WAIT).await };
-    let changes = parts.iter().filter_map(|part| Some(part.source.as_ref().ok()?.changed(part.high_watermark)));
+    let changes = parts.iter().filter_map(|part| Some(part.reader.as_ref().ok()?.changed(part.high_watermark)));
     let mut changes: FuturesUnordered<_> = changes.collect();
     if changes.next().await.is_none() {
         // Nothing was asked for: the client waits all the same.
@@ -176,66 +162,49 @@ async fn changed(places: &ClientBudget, parts: &[Part]) {
 
 impl Part {
     fn new(member: &Member, topic: Result<TopicId, ErrorCode>, asked: &FetchRequestPartition) -> Self {
-        let source = || {
+        let reader = || {
+            let offset = u64::try_from(asked.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
             let id = PartitionId { topic: topic?, index: names::partition(asked.partition)? };
-            Ok(Source::find(member, id, ServeFrom::Leader)?)
-        };
-        let source = match u64::try_from(asked.fetch_offset) {
-            Ok(_) => source(),
-            Err(_) => Err(ErrorCode::OFFSET_OUT_OF_RANGE.into()),
+            Ok(PartitionReader::open(member, id, offset, ServeFrom::Leader)?)
         };
         Self {
             index: asked.partition,
             offset: u64::try_from(asked.fetch_offset).unwrap_or(0),
             bytes_max: usize::try_from(asked.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
-            source,
+            reader: reader(),
             high_watermark: 0,
             records: Vec::new(),
         }
     }
 
     fn has_records(&self) -> bool {
-        self.source.is_ok() && self.offset < self.high_watermark
+        self.reader.is_ok() && self.offset < self.high_watermark
     }
 
     /// Finds out whether there are records, and whether this node may say so.
     async fn look(&mut self, confirmed_until: Instant) {
-        let Ok(source) = &self.source else { return };
+        let Ok(reader) = &self.reader else { return };
         let looked = async {
-            source.check(self.offset)?;
-            let high_watermark = source.replica.high_watermark();
-            if self.offset <= high_watermark {
-                return Ok(high_watermark);
-            }
-            // A new leader learns what is committed a moment after the others have acknowledged it. A consumer that was told here
-            // that its offset does not exist would begin anew somewhere else.
-            let end = confirmed_end(&source.replica, source.id, confirmed_until).await?;
-            if self.offset <= end { Ok(end) } else { Err(Refusal::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
+            reader.check()?;
+            let end = reader.confirmed_end(confirmed_until).await?;
+            if self.offset <= end { Ok(end) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
         match looked.await {
             Ok(high_watermark) => self.high_watermark = high_watermark,
-            Err(refusal) => self.source = Err(refusal),
+            Err(refusal) => self.reader = Err(refusal),
         }
     }
 
     fn answer(self) -> FetchResponsePartition {
-        let Self { index, offset, source, records, .. } = self;
-        // Check again: a leader deposed meanwhile must not report the end of the partition, and trimmed records must not be served.
-        let checked = source.and_then(|source| {
-            source.check(offset)?;
-            if records.is_empty() {
-                source.check_is_newest()?;
-            }
-            Ok(source)
-        });
-        match checked {
-            Ok(Source { replica, .. }) => {
-                let high_watermark = replica.high_watermark().cast_signed();
+        let Self { index, reader, records, .. } = self;
+        match reader.and_then(|reader| Ok(reader.finish(records.is_empty()).map(|()| reader)?)) {
+            Ok(reader) => {
+                let high_watermark = reader.visible_end().cast_signed();
                 FetchResponsePartition {
                     partition_index: index,
                     high_watermark,
                     last_stable_offset: high_watermark,
-                    log_start_offset: replica.log_start_offset().cast_signed(),
+                    log_start_offset: reader.log_start_offset().cast_signed(),
                     records: Some(records.into()),
                     ..FetchResponsePartition::default()
                 }
@@ -253,11 +222,11 @@ impl Part {
 
 impl Readable for Part {
     async fn read(&mut self, bytes_max: usize) -> Option<Batches> {
-        let source = self.source.as_ref().ok()?;
-        match fetch::read(&source.replica, self.offset, bytes_max.min(self.bytes_max)).await {
-            Ok((parts, end)) => Some(Batches { parts, is_cut: end < self.high_watermark }),
+        let reader = self.reader.as_ref().ok()?;
+        match reader.read(bytes_max.min(self.bytes_max)).await {
+            Ok(batches) => Some(batches),
             Err(error) => {
-                self.source = Err(error.into());
+                self.reader = Err(error.into());
                 None
             }
         }

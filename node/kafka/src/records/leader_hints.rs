@@ -8,10 +8,12 @@ use quorate_kafka_protocol::{
     messages::{CurrentLeader, NodeEndpoint},
 };
 
-use super::{
-    cluster::{brokers, look},
-    connection::Session,
-    names::{self, broker},
+use crate::{
+    admin::describe_cluster::{brokers, look},
+    session::{
+        Session,
+        names::{self, broker},
+    },
 };
 
 /// A partition that a client has asked the wrong node for, as the answer names it.
@@ -24,7 +26,7 @@ pub(super) struct Misplaced<'a> {
 
 /// Fills in the leaders as far as this node knows them, and returns their addresses for this client.
 pub(super) fn name(session: &Session, misplaced: Vec<Misplaced<'_>>) -> Vec<NodeEndpoint> {
-    let Some(member) = session.server.member().ok().filter(|_| !misplaced.is_empty()) else { return Vec::new() };
+    let Some(member) = session.client.member().ok().filter(|_| !misplaced.is_empty()) else { return Vec::new() };
     let state = member.metadata.state();
     let found = misplaced.into_iter().filter_map(|asked| {
         let topic = session.names.find(&state, asked.topic, asked.topic_id, ApiKey::Metadata).ok()?.id;

@@ -14,20 +14,19 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_log_engine::RecordTime;
+use quorate_node_broker::partitions::lookups;
+use quorate_node_cluster::Member;
 use quorate_protocol::{OffsetQuery, OffsetsRequest};
 use tokio::{task::consume_budget, time::Instant};
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
-    names,
-    partitions::{self, Named},
-    refusal::Refusal,
-    requests::default_deadline,
-};
 use crate::{
-    clients::{fetch, lookups},
-    cluster::Member,
+    session::{Session, names},
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, Named, default_deadline},
+    },
 };
 
 /// Questions that stand in the place of a time.
@@ -41,10 +40,10 @@ const FIRST_LOCAL: i64 = -4;
 const LAST_REMOTE: i64 = -5;
 
 /// Looks up the offsets, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListOffsetsRequest>()?;
-    partitions::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = default_deadline();
     let state = member.metadata.state();
     let mut named = Named::default();
@@ -76,7 +75,7 @@ async fn of_topic(
         let partition_index = partition.partition_index;
         match found {
             Ok(found) => ListOffsetsResponsePartition { partition_index, ..found },
-            Err(Refusal { code, .. }) => ListOffsetsResponsePartition {
+            Err(KafkaError { code, .. }) => ListOffsetsResponsePartition {
                 partition_index,
                 error_code: code,
                 ..ListOffsetsResponsePartition::default()
@@ -92,16 +91,16 @@ async fn find(
     topic: Result<TopicId, ErrorCode>,
     asked: &ListOffsetsRequestPartition,
     deadline: Instant,
-) -> Result<ListOffsetsResponsePartition, Refusal> {
+) -> Result<ListOffsetsResponsePartition, KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(asked.partition_index)? };
     let place = async |query| {
         let request = OffsetsRequest { topic: id.topic, partition: id.index, query };
-        let offset = fetch::offsets(member, request, deadline).await?.offset.cast_signed();
-        Ok::<_, Refusal>(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
+        let offset = lookups::offsets(member, request, deadline).await?.offset.cast_signed();
+        Ok::<_, KafkaError>(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
     };
     let record = async |wanted| {
         let Some(found) = lookups::record_at(member, id, wanted, deadline).await? else {
-            return Ok::<_, Refusal>(ListOffsetsResponsePartition::default());
+            return Ok::<_, KafkaError>(ListOffsetsResponsePartition::default());
         };
         Ok(ListOffsetsResponsePartition {
             offset: found.offset.cast_signed(),

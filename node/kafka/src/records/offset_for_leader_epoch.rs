@@ -17,24 +17,26 @@ use quorate_kafka_protocol::{
         OffsetForLeaderEpochResponse, OffsetForLeaderEpochResponsePartition, OffsetForLeaderEpochResponseTopic,
     },
 };
+use quorate_node_broker::partitions::lookups;
+use quorate_node_cluster::Member;
 use quorate_raft::EpochEnd;
 use tokio::{task::consume_budget, time::Instant};
 
-use super::{
-    connection::{Answer, Session},
-    frames::Frame,
-    names,
-    partitions::{self, Named},
-    refusal::Refusal,
-    requests::default_deadline,
+use crate::{
+    session::{Session, names},
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, Named, default_deadline},
+    },
 };
-use crate::{clients::lookups, cluster::Member};
 
 /// Looks up the ends, and encodes the answer.
-pub(super) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> Answer {
+pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetForLeaderEpochRequest>()?;
-    partitions::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = default_deadline();
     let state = member.metadata.state();
     let mut named = Named::default();
@@ -71,7 +73,7 @@ async fn of_topic(
                 end_offset,
                 ..OffsetForLeaderEpochResponsePartition::default()
             },
-            Err(Refusal { code: error_code, .. }) => OffsetForLeaderEpochResponsePartition {
+            Err(KafkaError { code: error_code, .. }) => OffsetForLeaderEpochResponsePartition {
                 partition,
                 error_code,
                 ..OffsetForLeaderEpochResponsePartition::default()
@@ -87,7 +89,7 @@ async fn find(
     topic: Result<TopicId, ErrorCode>,
     asked: &OffsetForLeaderEpochRequestPartition,
     deadline: Instant,
-) -> Result<(i32, i64), Refusal> {
+) -> Result<(i32, i64), KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(asked.partition)? };
     let epoch = u64::try_from(asked.leader_epoch).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     let EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;

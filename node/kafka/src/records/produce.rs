@@ -12,26 +12,28 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{ProduceRequest, ProduceResponse, ProduceResponsePartition, ProduceResponseTopic},
 };
+use quorate_node_broker::partitions::{
+    append::{self, Admitted, Author, Checked},
+    append_order::{AppendQueue, QueuedAppend},
+};
+use quorate_node_cluster::Member;
 use quorate_protocol::ProduceRequest as Append;
 use quorate_record::BatchHeader;
 use tokio::task::consume_budget;
 
 use super::{
-    closing::Closing,
-    connection::{Answer, Session},
-    frames::Frame,
-    leaders::{self, Misplaced},
-    names,
-    partitions::{self, Named},
-    refusal::Refusal,
-    refused::{Refused, Sequenced, Unsettled},
+    leader_hints::{self, Misplaced},
+    producer_order::{RejectedBatches, Sequenced, Unsettled},
 };
 use crate::{
-    clients::{
-        places::{Place, Places},
-        produce::{self, Admitted, Author, Checked},
+    session::{Session, names},
+    wire::{
+        EncodedResponse,
+        close_reason::CloseReason,
+        error::KafkaError,
+        frames::Frame,
+        request_limits::{self, Named},
     },
-    cluster::Member,
 };
 
 /// Clients that do not care for other replicas may give them no time.
@@ -44,50 +46,50 @@ const ACKS: [i16; 3] = [ACKS_NONE, 1, -1];
 /// From this version on, an answer has room for the leaders of partitions.
 const LEADERS_SINCE: i16 = 10;
 
-type Admission = Result<(Admitted, Option<Unsettled>), Refusal>;
+type Admission = Result<(Admitted, Option<Unsettled>), KafkaError>;
 
 /// What the appends of one connection share.
 #[derive(Default)]
-pub(super) struct Order {
-    places: Places<BoxFuture<'static, Admission>>,
-    refused: Refused,
+pub(crate) struct Order {
+    places: AppendQueue<BoxFuture<'static, Admission>>,
+    refused: RejectedBatches,
 }
 
 /// A batch that has its place, or waits for it.
-struct Begun {
-    place: Place<Admission>,
+struct StartedAppend {
+    place: QueuedAppend<Admission>,
     sequenced: Option<Sequenced>,
 }
 
 /// Gives the batches of a request their places behind those that came before. The future waits for the majorities, and answers.
-pub(super) async fn begin(
+pub(crate) async fn begin(
     session: &Arc<Session>,
     order: &mut Order,
     frame: Frame,
-) -> Result<impl Future<Output = Answer> + Send + use<>, Closing> {
+) -> Result<impl Future<Output = EncodedResponse> + Send + use<>, CloseReason> {
     order.refused.check_room()?;
     let (member, session) = (session.allowed()?, session.clone());
     let (header, size) = (frame.header.clone(), frame.size());
     let (request, claim) = frame.decode::<ProduceRequest>()?;
-    partitions::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
+    request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
     // Nothing more is read meanwhile. A refusal would let the batches behind these get ahead of them, and plain producers send many.
     let is_led = || leads_any(&session, member, &request);
-    let budget = session.server.append_budget(member);
-    let mut claimed = produce::claim(&budget, size, is_led).await?;
+    let budget = session.client.append_budget();
+    let mut claimed = append::claim(&budget, size, is_led).await?;
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
     let refused = refusal(&request);
     let state = member.metadata.state();
     let author = state.kafka_batches().map(Author::Kafka);
     // All clients try again after this code.
-    let author = author.map_err(|error| Refusal::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
+    let author = author.map_err(|error| KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
     let (mut topics, mut named) = (Vec::with_capacity(request.topic_data.len()), Named::default());
     for topic in request.topic_data {
         let found = session
             .names
             .find(&state, &topic.name, topic.topic_id, ApiKey::Produce)
             .map(|topic| topic.id)
-            .map_err(Refusal::from);
+            .map_err(KafkaError::from);
         let found = refused.clone().map_or(found, Err);
         let mut partitions = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
@@ -101,16 +103,16 @@ pub(super) async fn begin(
                 let (topic, author) = (named.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
-                Ok::<_, Refusal>(produce::check(member, &budget, append, author, claimed.as_mut())?)
+                Ok::<_, KafkaError>(append::check(member, &budget, append, author, claimed.as_mut())?)
             };
-            let begun = match check() {
+            let started = match check() {
                 Ok(checked) => {
                     let place = order.places.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
-                    Ok(Begun { place, sequenced })
+                    Ok(StartedAppend { place, sequenced })
                 }
                 Err(refusal) => Err(noted(refusal, sequenced.as_ref(), None)),
             };
-            partitions.push((index, begun));
+            partitions.push((index, started));
         }
         topics.push((topic.name, topic.topic_id, partitions));
     }
@@ -118,7 +120,7 @@ pub(super) async fn begin(
     drop(claim);
     Ok(async move {
         let responses = join_all(topics.into_iter().map(|(name, topic_id, partitions)| async move {
-            let partitions = partitions.into_iter().map(|(index, begun)| finish(index, begun));
+            let partitions = partitions.into_iter().map(|(index, started)| finish(index, started));
             ProduceResponseTopic { name, topic_id, partition_responses: join_all(partitions).await }
         }));
         let mut response = ProduceResponse { responses: responses.await, ..ProduceResponse::default() };
@@ -135,18 +137,18 @@ fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bo
     request.topic_data.iter().any(|topic| {
         let Ok(found) = session.names.find(&state, &topic.name, topic.topic_id, ApiKey::Produce) else { return false };
         let mut indexes = topic.partition_data.iter().filter_map(|partition| names::partition(partition.index).ok());
-        indexes.any(|index| produce::leads(member, PartitionId { topic: found.id, index }))
+        indexes.any(|index| append::leads(member, PartitionId { topic: found.id, index }))
     })
 }
 
 /// What is wrong with a request as a whole.
-fn refusal(request: &ProduceRequest) -> Option<Refusal> {
+fn refusal(request: &ProduceRequest) -> Option<KafkaError> {
     if request.transactional_id.is_some() {
         let message = "there are no transactions: do not set a transactional id";
-        return Some(Refusal::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
+        return Some(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
     }
     let message = || format!("acks is {}, but must be 0, 1 or all", request.acks);
-    (!ACKS.contains(&request.acks)).then(|| Refusal::new(ErrorCode::INVALID_REQUIRED_ACKS, message()))
+    (!ACKS.contains(&request.acks)).then(|| KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message()))
 }
 
 /// A batch that does not keep much else in memory: recent batches stay there, and each of them would keep its whole request. A batch
@@ -164,13 +166,13 @@ async fn append(checked: Checked, sequenced: Option<Sequenced>) -> Admission {
             unsettled = Some(sequenced.bind(|| checked.current_term()));
             sequenced.check(|| checked.next_sequence())?;
         }
-        Ok::<_, Refusal>(checked.within(unsettled.as_ref().map(Unsettled::term)).append().await?)
+        Ok::<_, KafkaError>(checked.within(unsettled.as_ref().map(Unsettled::term)).append().await?)
     };
     let admitted = admitted.await.map_err(|refusal| noted(refusal, sequenced.as_ref(), unsettled.as_ref()))?;
     Ok((admitted, unsettled))
 }
 
-fn noted(mut refusal: Refusal, sequenced: Option<&Sequenced>, unsettled: Option<&Unsettled>) -> Refusal {
+fn noted(mut refusal: KafkaError, sequenced: Option<&Sequenced>, unsettled: Option<&Unsettled>) -> KafkaError {
     if let Some(unsettled) = unsettled {
         refusal = unsettled.for_client(refusal);
     }
@@ -180,9 +182,9 @@ fn noted(mut refusal: Refusal, sequenced: Option<&Sequenced>, unsettled: Option<
     refusal
 }
 
-async fn finish(index: i32, begun: Result<Begun, Refusal>) -> ProduceResponsePartition {
+async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> ProduceResponsePartition {
     let appended = async {
-        let Begun { place, sequenced } = begun?;
+        let StartedAppend { place, sequenced } = started?;
         let (admitted, unsettled) = place.taken().await?;
         // Its outcome may be unknown. Then it comes again, and is recognised if it is there.
         let outcome =
@@ -196,7 +198,7 @@ async fn finish(index: i32, begun: Result<Begun, Refusal>) -> ProduceResponsePar
             base_offset: appended.base_offset.cast_signed(),
             ..ProduceResponsePartition::default()
         },
-        Err(Refusal { code, message }) => ProduceResponsePartition {
+        Err(KafkaError { code, message }) => ProduceResponsePartition {
             index,
             error_code: code,
             error_message: message,
@@ -215,16 +217,16 @@ fn name_leaders(session: &Session, response: &mut ProduceResponse) {
             misplaced.push(Misplaced { topic: &topic.name, topic_id: topic.topic_id, index, current_leader });
         }
     }
-    response.node_endpoints = leaders::name(session, misplaced);
+    response.node_endpoints = leader_hints::name(session, misplaced);
 }
 
 /// A client that wants no answers learns of a failure only by the end of its connection. It then asks for the leaders again.
-fn unanswered(response: &ProduceResponse) -> Answer {
+fn unanswered(response: &ProduceResponse) -> EncodedResponse {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     match partitions.into_iter().find(|partition| partition.error_code != ErrorCode::NONE) {
         Some(failed) => {
             let why = failed.error_message.clone().unwrap_or_else(|| failed.error_code.to_string());
-            Err(Closing::Unacknowledged(why))
+            Err(CloseReason::Unacknowledged(why))
         }
         None => Ok(Vec::new()),
     }

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use quorate_kafka_protocol::ErrorCode;
 use quorate_record::BatchHeader;
 
-use super::{closing::Closing, refusal::Refusal};
+use crate::wire::{close_reason::CloseReason, error::KafkaError};
 
 /// The most refused batches that a connection remembers. A producer has one for each partition at most.
 const REFUSED_MAX: usize = 10_000;
@@ -41,7 +41,7 @@ struct Awaited {
 
 /// The refused batches of one connection that have not come again.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refused {
+pub(super) struct RejectedBatches {
     awaited: Arc<Mutex<HashMap<Key, Awaited>>>,
     unsettled: Arc<Mutex<HashMap<Key, InFlight>>>,
 }
@@ -59,7 +59,7 @@ struct InFlight {
 /// taken before that is noted. So all unsettled batches of a producer in a partition are for one term.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    of: Refused,
+    of: RejectedBatches,
     key: Key,
     term: u64,
     /// Whether an earlier batch was unsettled or refused when it was the turn of this one.
@@ -74,9 +74,9 @@ impl Unsettled {
 
     /// Makes a gap in the sequences retriable if an earlier batch may have caused it. A real gap is reported when the batch comes
     /// again and follows no other.
-    pub(super) fn for_client(&self, refusal: Refusal) -> Refusal {
+    pub(super) fn for_client(&self, refusal: KafkaError) -> KafkaError {
         if self.follows_another && refusal.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
-            return Refusal { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..refusal };
+            return KafkaError { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..refusal };
         }
         refusal
     }
@@ -96,14 +96,14 @@ impl Drop for Unsettled {
 /// A batch of a producer on its way into a partition.
 #[derive(Clone, Debug)]
 pub(super) struct Sequenced {
-    refused: Refused,
+    refused: RejectedBatches,
     key: Key,
     begin: Position,
     /// The number of sequences after the first one.
     further: i32,
 }
 
-impl Refused {
+impl RejectedBatches {
     /// Follows a batch of this partition; `None` if it has no producer, and so no order.
     pub(super) fn follow(&self, topic: &str, topic_id: u128, index: i32, header: &BatchHeader) -> Option<Sequenced> {
         let topic = self.awaited.lock().hasher().hash_one((topic, topic_id));
@@ -116,8 +116,8 @@ impl Refused {
     }
 
     /// Whether there is room to remember more. To end the connection is safe, too: nothing that was sent on it can come late.
-    pub(super) fn check_room(&self) -> Result<(), Closing> {
-        if self.awaited.lock().len() > REFUSED_MAX { Err(Closing::Refusals(REFUSED_MAX)) } else { Ok(()) }
+    pub(super) fn check_room(&self) -> Result<(), CloseReason> {
+        if self.awaited.lock().len() > REFUSED_MAX { Err(CloseReason::Refusals(REFUSED_MAX)) } else { Ok(()) }
     }
 }
 
@@ -127,7 +127,7 @@ impl Sequenced {
     ///
     /// `next` is the sequence with which the partition goes on. The refused batch may have come to it by another node, which led the
     /// partition in between.
-    pub(super) fn check(&self, next: impl FnOnce() -> Option<i32>) -> Result<(), Refusal> {
+    pub(super) fn check(&self, next: impl FnOnce() -> Option<i32>) -> Result<(), KafkaError> {
         let mut refused = self.refused.awaited.lock();
         let Some(&Awaited { first, last_sequence }) = refused.get(&self.key) else { return Ok(()) };
         if first.epoch > self.begin.epoch {
@@ -149,7 +149,7 @@ impl Sequenced {
                 awaited = next;
             }
             let message = format!("the batch with sequence {awaited} was refused and has to come first");
-            return Err(Refusal::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
+            return Err(KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         // A new epoch begins anew. Otherwise this is the refused batch, or an earlier one.
         if first.epoch < self.begin.epoch || missing <= self.further {
@@ -170,7 +170,7 @@ impl Sequenced {
     }
 
     /// Notes the outcome of the batch.
-    pub(super) fn note(&self, refusal: &Refusal) {
+    pub(super) fn note(&self, refusal: &KafkaError) {
         // Java's and others split a batch that is too large, and send the parts with its sequences.
         let is_split = refusal.code == ErrorCode::MESSAGE_TOO_LARGE && self.further > 0;
         if !is_split && !comes_again(refusal.code) {
@@ -219,7 +219,7 @@ mod tests {
 
     const OVERLOADED: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
-    fn batch(refused: &Refused, producer_epoch: i16, base_sequence: i32) -> Sequenced {
+    fn batch(refused: &RejectedBatches, producer_epoch: i16, base_sequence: i32) -> Sequenced {
         let mut batch = BatchBuilder::new(Compression::None);
         (0..5).for_each(|_| _ = batch.push(&Record::new("value", 0)));
         let batch = batch.build(ProducerStamp { producer_id: 7, producer_epoch, base_sequence }).unwrap();
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn later_batches_wait_for_the_first_refused_one_to_come_again() {
         for start in [0, i32::MAX - 4, i32::MAX - 9] {
-            let refused = Refused::default();
+            let refused = RejectedBatches::default();
             let [first, second, third] =
                 [0, 5, 10].map(|after| batch(&refused, 0, start.wrapping_add(after) & i32::MAX));
             // The first one still waits for its turn while the second one is refused.
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn later_batches_wait_for_the_parts_of_one_that_was_too_large() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         batch(&refused, 0, 0).note(&ErrorCode::MESSAGE_TOO_LARGE.into());
         assert!(batch(&refused, 0, 5).check(|| None).is_err());
         let part = Sequenced { further: 1, ..batch(&refused, 0, 0) };
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_refused_batch_that_has_come_by_another_node_holds_up_nothing() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         batch(&refused, 0, 5).note(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         for unwritten in [None, Some(0), Some(5)] {
             assert!(batch(&refused, 0, 10).check(|| unwritten).is_err(), "{unwritten:?}");
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn a_batch_waits_for_the_second_refused_one_if_only_the_first_was_written() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         let [first, second, third] = [0, 5, 10].map(|sequence| batch(&refused, 0, sequence));
         first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
         second.note(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn only_the_oldest_batch_in_flight_is_out_of_order() {
-        let (refused, gap) = (Refused::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let (refused, gap) = (RejectedBatches::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
         let bound = |sequence| batch(&refused, 0, sequence).bind(|| 1);
         let (first, second) = (bound(5), bound(10));
         assert_eq!(first.for_client(gap.into()).code, gap);
@@ -291,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_later_refusal_is_remembered_when_an_earlier_refused_batch_turns_out_to_be_written() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         let [first, second, third, fourth] = [0, 5, 10, 15].map(|sequence| batch(&refused, 0, sequence));
         third.note(&OVERLOADED.into());
         first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn batches_are_for_the_term_of_the_first_one_until_all_have_an_outcome() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         let bound = |term| batch(&refused, 0, 0).bind(|| term);
         let [first, second, third] = [3, 5, 5].map(bound);
         assert_eq!(
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_new_epoch_and_a_batch_that_was_given_up_hold_up_nothing() {
-        let refused = Refused::default();
+        let refused = RejectedBatches::default();
         batch(&refused, 0, 0).note(&ErrorCode::INVALID_RECORD.into());
         assert_eq!(batch(&refused, 0, 5).check(|| None), Ok(()));
         batch(&refused, 0, 5).note(&OVERLOADED.into());

@@ -176,7 +176,7 @@ pub(super) fn user(principal: &str) -> Result<Name, String> {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::kafka::acl_operations::{Wanted, allow};
+    use crate::security::acl_operations::{Wanted, allow};
 
     fn acl(stream: Option<&Name>, right: &str) -> Option<Acl> {
         Acl::new(stream, user("User:anna").unwrap(), Grant::parse(right).unwrap())

@@ -17,11 +17,16 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
+use quorate_node_broker::admin::security;
+use quorate_node_cluster::Member;
 use quorate_protocol::{SecurityRequest, scram::verifier_of_salted};
 use tokio::time::Instant;
 
-use super::{connection::Session, describe_scram_users::MECHANISMS, refusal::Refusal, requests::default_deadline};
-use crate::{clients::security, cluster::Member};
+use super::describe_scram_users::MECHANISMS;
+use crate::{
+    session::Session,
+    wire::{error::KafkaError, request_limits::default_deadline},
+};
 
 /// What changes about the password of one user.
 #[derive(Default)]
@@ -31,7 +36,7 @@ struct Change {
     set: Vec<Upsertion>,
 }
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     session: &Session,
     member: &Arc<Member>,
     request: AlterUserScramCredentialsRequest,
@@ -59,29 +64,28 @@ async fn alter(
     user: &str,
     change: Change,
     deadline: Instant,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterUserScramCredentials)?;
-    let caller = session.caller();
-    if !change.set.is_empty() && !caller.may_log_in() {
+    if !change.set.is_empty() && !session.client.caller.may_log_in() {
         let message =
             "whoever reads this connection could log in with the new password: set security.protocol=SASL_SSL";
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let request = change.request(&state, user)?;
-    security::answer(member, &session.server.access, &caller, request, deadline).await?;
+    security::answer(member, &session.client, request, deadline).await?;
     Ok(())
 }
 
 impl Change {
     /// The same in our protocol.
-    fn request(self, state: &MetadataState, user: &str) -> Result<SecurityRequest, Refusal> {
-        let name = Name::parse(user).map_err(|error| Refusal::new(ErrorCode::INVALID_REQUEST, error.to_string()))?;
+    fn request(self, state: &MetadataState, user: &str) -> Result<SecurityRequest, KafkaError> {
+        let name = Name::parse(user).map_err(|error| KafkaError::new(ErrorCode::INVALID_REQUEST, error.to_string()))?;
         let mut mechanisms: Vec<i8> = self.set.iter().map(|set| set.mechanism).chain(self.removed.clone()).collect();
         mechanisms.sort_unstable();
         if mechanisms.windows(2).any(|pair| pair[0] == pair[1]) {
             let message = format!("a mechanism of {user} is named twice");
-            return Err(Refusal::new(ErrorCode::DUPLICATE_RESOURCE, message));
+            return Err(KafkaError::new(ErrorCode::DUPLICATE_RESOURCE, message));
         }
         let (is_known, login) = (state.user(&name).is_some(), LoginName::of_password(name.clone()));
         if self.set.is_empty() {
@@ -95,33 +99,33 @@ impl Change {
         })
     }
 
-    fn removal(&self, state: &MetadataState, login: LoginName) -> Result<SecurityRequest, Refusal> {
+    fn removal(&self, state: &MetadataState, login: LoginName) -> Result<SecurityRequest, KafkaError> {
         let is_removed =
             |hash| MECHANISMS.iter().any(|(number, known)| *known == hash && self.removed.contains(number));
         let hashes = state.credential(&login).map_or(&[][..], |password| password.verifiers.as_slice());
         let (removed, left): (Vec<_>, Vec<_>) = hashes.iter().partition(|verifier| is_removed(verifier.hash));
         if removed.len() < self.removed.len() {
             let message = format!("{login} has no password for this mechanism");
-            return Err(Refusal::new(ErrorCode::RESOURCE_NOT_FOUND, message));
+            return Err(KafkaError::new(ErrorCode::RESOURCE_NOT_FOUND, message));
         }
         if !left.is_empty() {
             let message = format!(
                 "the password of {login} is one for SCRAM-SHA-256 and SCRAM-SHA-512: remove it for both, or set a new one for the \
                  mechanism that is to stay"
             );
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
         }
         Ok(SecurityRequest::RevokeCredential { login })
     }
 }
 
 /// What is kept of a password that the client has hashed.
-fn verifier(set: &Upsertion) -> Result<Verifier, Refusal> {
+fn verifier(set: &Upsertion) -> Result<Verifier, KafkaError> {
     let hash = MECHANISMS.iter().find(|(number, _)| *number == set.mechanism).map(|(_, hash)| *hash);
     let unknown =
-        || Refusal::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "passwords are for SCRAM-SHA-256 and SCRAM-SHA-512");
+        || KafkaError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "passwords are for SCRAM-SHA-256 and SCRAM-SHA-512");
     let hash = hash.ok_or_else(unknown)?;
-    let unacceptable = |message: String| Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
+    let unacceptable = |message: String| Err(KafkaError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     let iterations = u32::try_from(set.iterations).unwrap_or(0);
     if !SCRAM_ITERATIONS_BOUNDS.contains(&iterations) {
         let (least, most) = SCRAM_ITERATIONS_BOUNDS.into_inner();

@@ -13,10 +13,15 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::{ChangeUsers, MetadataCommand, UserChange};
+use quorate_node_broker::admin::security;
+use quorate_node_cluster::Member;
 use quorate_protocol::SecurityRequest;
 
-use super::{connection::Session, dry_run::dry_run, refusal::Refusal, requests::default_deadline};
-use crate::{clients::security, cluster::Member};
+use crate::{
+    admin::validate_only::dry_run,
+    session::Session,
+    wire::{error::KafkaError, request_limits::default_deadline},
+};
 
 /// The only kind of client that has quotas here.
 const USER: &str = "user";
@@ -26,7 +31,7 @@ const OUT: &str = "consumer_byte_rate";
 const EXACTLY: i8 = 0;
 const DEFAULT: i8 = 1;
 
-pub(super) async fn describe(
+pub(crate) async fn describe(
     session: &Session,
     member: &Member,
     request: DescribeClientQuotasRequest,
@@ -35,7 +40,7 @@ pub(super) async fn describe(
         Ok(entries) => {
             DescribeClientQuotasResponse { entries: Some(entries), ..DescribeClientQuotasResponse::default() }
         }
-        Err(Refusal { code, message }) => DescribeClientQuotasResponse {
+        Err(KafkaError { code, message }) => DescribeClientQuotasResponse {
             error_code: code,
             error_message: message,
             ..DescribeClientQuotasResponse::default()
@@ -47,7 +52,7 @@ fn find(
     session: &Session,
     member: &Member,
     request: &DescribeClientQuotasRequest,
-) -> Result<Vec<DescribeClientQuotasResponseEntry>, Refusal> {
+) -> Result<Vec<DescribeClientQuotasResponseEntry>, KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::DescribeClientQuotas)?;
     // With nothing to look for, this means quotas that belong to nobody.
@@ -82,7 +87,7 @@ fn entry(of: &QuotaOf, quota: &Quota) -> Option<DescribeClientQuotasResponseEntr
     (!values.is_empty()).then_some(DescribeClientQuotasResponseEntry { entity, values })
 }
 
-pub(super) async fn alter(
+pub(crate) async fn alter(
     session: &Session,
     member: &Arc<Member>,
     request: AlterClientQuotasRequest,
@@ -91,7 +96,7 @@ pub(super) async fn alter(
     for entry in request.entries {
         let (error_code, error_message) = match alter_one(session, member, &entry, request.validate_only).await {
             Ok(()) => (ErrorCode::NONE, None),
-            Err(Refusal { code, message }) => (code, message),
+            Err(KafkaError { code, message }) => (code, message),
         };
         entries.push(AlterClientQuotasResponseEntry { error_code, error_message, entity: entry.entity });
     }
@@ -103,27 +108,26 @@ async fn alter_one(
     member: &Arc<Member>,
     entry: &AlterClientQuotasRequestEntry,
     validate_only: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterClientQuotas)?;
     let of = whose(&entry.entity)?;
     let numbers = entry.ops.iter().map(number).collect::<Result<Vec<_>, _>>()?;
-    let caller = &session.caller();
     if validate_only {
         state.check_quotas_understood().map_err(|refused| invalid(refused.to_string()))?;
-        let change = ChangeUsers { by: caller.who.identity(), change: UserChange::SetQuota { of, numbers } };
+        let change = ChangeUsers { by: session.client.access.identity(), change: UserChange::SetQuota { of, numbers } };
         return dry_run(&state, &MetadataCommand::ChangeUsers(change), default_deadline()).await;
     }
     let request = SecurityRequest::SetQuota { of, numbers };
-    security::answer(member, &session.server.access, caller, request, default_deadline()).await?;
+    security::answer(member, &session.client, request, default_deadline()).await?;
     Ok(())
 }
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::INVALID_REQUEST, message)
+fn invalid(message: impl Into<String>) -> KafkaError {
+    KafkaError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn whose(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, Refusal> {
+fn whose(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, KafkaError> {
     match entity {
         [one] if one.entity_type == USER => match &one.entity_name {
             None => Ok(QuotaOf::Default),
@@ -139,7 +143,7 @@ fn whose(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, Refusal> {
     }
 }
 
-fn number(op: &AlterClientQuotasRequestOp) -> Result<(QuotaKind, Option<u64>), Refusal> {
+fn number(op: &AlterClientQuotasRequestOp) -> Result<(QuotaKind, Option<u64>), KafkaError> {
     let kind = match op.key.as_str() {
         IN => QuotaKind::In,
         OUT => QuotaKind::Out,

@@ -9,18 +9,20 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{CreateAclsRequest, CreateAclsRequestAcl, CreateAclsResponse, CreateAclsResponseAcl},
 };
+use quorate_node_broker::admin::security;
+use quorate_node_cluster::Member;
 use quorate_protocol::SecurityRequest;
 
 use super::{
     acl_operations::{Wanted, allow},
     acls::{self, ALLOW, ANY_HOST, Resource},
-    connection::Session,
-    refusal::Refusal,
-    requests::default_deadline,
 };
-use crate::{clients::security, cluster::Member};
+use crate::{
+    session::Session,
+    wire::{error::KafkaError, request_limits::default_deadline},
+};
 
-pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: CreateAclsRequest) -> CreateAclsResponse {
+pub(crate) async fn answer(session: &Session, member: &Arc<Member>, request: CreateAclsRequest) -> CreateAclsResponse {
     let allowed = session.names.check_cluster(&member.metadata.state(), ApiKey::CreateAcls);
     let read = |acl: &CreateAclsRequestAcl| allowed.clone().and_then(|()| read(session.names.stream(), acl));
     let asked: Vec<_> = request.creations.iter().map(read).collect();
@@ -38,12 +40,11 @@ pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: Cre
             true => SecurityRequest::Grant { user: user.clone(), grants },
             false => SecurityRequest::CreateUser { user: user.clone(), grants, password: None },
         };
-        if let Err(error) = security::answer(member, &session.server.access, &session.caller(), request, deadline).await
-        {
-            refused.insert(user.clone(), Refusal::from(error));
+        if let Err(error) = security::answer(member, &session.client, request, deadline).await {
+            refused.insert(user.clone(), KafkaError::from(error));
         }
     }
-    let result = |asked: &Result<(Name, Wanted), Refusal>| -> Result<(), Refusal> {
+    let result = |asked: &Result<(Name, Wanted), KafkaError>| -> Result<(), KafkaError> {
         let (user, wanted) = asked.as_ref()?;
         match wanted {
             Wanted::Right(_) => refused.get(user).map_or(Ok(()), |refusal| Err(refusal.clone())),
@@ -53,7 +54,7 @@ pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: Cre
     };
     let results = asked.iter().map(|asked| match result(asked) {
         Ok(()) => CreateAclsResponseAcl::default(),
-        Err(Refusal { code: error_code, message: error_message }) => {
+        Err(KafkaError { code: error_code, message: error_message }) => {
             CreateAclsResponseAcl { error_code, error_message }
         }
     });
@@ -61,8 +62,8 @@ pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: Cre
 }
 
 /// What an ACL wants for whom.
-fn read(stream: Option<&Name>, acl: &CreateAclsRequestAcl) -> Result<(Name, Wanted), Refusal> {
-    let invalid = |message: String| Refusal::new(ErrorCode::INVALID_REQUEST, message);
+fn read(stream: Option<&Name>, acl: &CreateAclsRequestAcl) -> Result<(Name, Wanted), KafkaError> {
+    let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_REQUEST, message);
     if acl.permission_type != ALLOW {
         return Err(invalid("nothing can be denied: users have only the rights that they were given".to_owned()));
     }
@@ -77,7 +78,7 @@ fn read(stream: Option<&Name>, acl: &CreateAclsRequestAcl) -> Result<(Name, Want
 
 /// Whether a user may describe something: any right on it is enough. There is none for that alone, and one to read would be more than was
 /// asked for.
-fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), Refusal> {
+fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     let rights = security::rights(&state, user.clone(), None)?;
     if rights.hold(least) || rights.on_cluster() >= Some(ClusterRight::Monitor) {
@@ -87,5 +88,5 @@ fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), Refusal>
         "who may describe it may also read it: allow {user} to Read, or to Describe the cluster, which shows all topics and groups \
          without their records"
     );
-    Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+    Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message))
 }

@@ -9,27 +9,29 @@ use quorate_kafka_protocol::{
         DeleteAclsRequest, DeleteAclsRequestFilter, DeleteAclsResponse, DeleteAclsResponseAcl, DeleteAclsResponseFilter,
     },
 };
+use quorate_node_broker::admin::security;
+use quorate_node_cluster::Member;
 use quorate_protocol::SecurityRequest;
 
 use super::{
     acl_filter::Filter,
     acls::{ALLOW, ANY_HOST, Acl},
-    connection::Session,
-    refusal::Refusal,
-    requests::default_deadline,
 };
-use crate::{clients::security, cluster::Member};
+use crate::{
+    session::Session,
+    wire::{error::KafkaError, request_limits::default_deadline},
+};
 
 /// Each filter is compared with all rights of the cluster.
 const FILTERS_MAX: usize = 1_000;
 
-pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: DeleteAclsRequest) -> DeleteAclsResponse {
+pub(crate) async fn answer(session: &Session, member: &Arc<Member>, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let filter_results = match find(session, member, &request.filters) {
         Ok(found) => {
             let refused = revoke(session, member, found.iter().flatten()).await;
             found.into_iter().map(|acls| result(acls, &refused)).collect()
         }
-        Err(Refusal { code: error_code, message: error_message }) => {
+        Err(KafkaError { code: error_code, message: error_message }) => {
             let refused = DeleteAclsResponseFilter { error_code, error_message, matching_acls: Vec::new() };
             vec![refused; request.filters.len()]
         }
@@ -38,12 +40,12 @@ pub(super) async fn answer(session: &Session, member: &Arc<Member>, request: Del
 }
 
 /// What each filter means. An ACL belongs to the first one that it fits.
-fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter]) -> Result<Vec<Vec<Acl>>, Refusal> {
+fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter]) -> Result<Vec<Vec<Acl>>, KafkaError> {
     let (state, names) = (member.metadata.state(), &session.names);
     names.check_cluster(&state, ApiKey::DeleteAcls)?;
     if filters.len() > FILTERS_MAX {
         let message = format!("a request has at most {FILTERS_MAX} filters for ACLs: send several requests");
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let mut acls = Acl::all(names.stream(), &state);
     let found = filters.iter().map(|asked| match Filter::new(names.stream(), asked) {
@@ -58,7 +60,7 @@ async fn revoke<'a>(
     session: &Session,
     member: &Arc<Member>,
     acls: impl Iterator<Item = &'a Acl>,
-) -> BTreeMap<Name, Refusal> {
+) -> BTreeMap<Name, KafkaError> {
     let mut by_user: BTreeMap<Name, Vec<Grant>> = BTreeMap::new();
     for acl in acls {
         by_user.entry(acl.user.clone()).or_default().push(acl.grant.clone());
@@ -66,15 +68,14 @@ async fn revoke<'a>(
     let (deadline, mut refused) = (default_deadline(), BTreeMap::new());
     for (user, grants) in by_user {
         let request = SecurityRequest::Revoke { user: user.clone(), grants };
-        if let Err(error) = security::answer(member, &session.server.access, &session.caller(), request, deadline).await
-        {
+        if let Err(error) = security::answer(member, &session.client, request, deadline).await {
             refused.insert(user, error.into());
         }
     }
     refused
 }
 
-fn result(acls: Vec<Acl>, refused: &BTreeMap<Name, Refusal>) -> DeleteAclsResponseFilter {
+fn result(acls: Vec<Acl>, refused: &BTreeMap<Name, KafkaError>) -> DeleteAclsResponseFilter {
     let matching = |acl: Acl| {
         let refusal = refused.get(&acl.user);
         DeleteAclsResponseAcl {

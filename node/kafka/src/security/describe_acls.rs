@@ -6,19 +6,18 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{DescribeAclsRequest, DescribeAclsResponse, DescribeAclsResponseAcl, DescribeAclsResponseResource},
 };
+use quorate_node_cluster::Member;
 
 use super::{
     acl_filter::{Filter, of_description},
     acls::{ALLOW, ANY_HOST, Acl},
-    names::Names,
-    refusal::Refusal,
 };
-use crate::cluster::Member;
+use crate::{session::names::Names, wire::error::KafkaError};
 
-pub(super) async fn answer(member: &Member, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(crate) async fn answer(member: &Member, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
     match describe(member, names, request) {
         Ok(resources) => DescribeAclsResponse { resources, ..DescribeAclsResponse::default() },
-        Err(Refusal { code: error_code, message: error_message }) => {
+        Err(KafkaError { code: error_code, message: error_message }) => {
             DescribeAclsResponse { error_code, error_message, ..DescribeAclsResponse::default() }
         }
     }
@@ -28,7 +27,7 @@ fn describe(
     member: &Member,
     names: &Names,
     request: DescribeAclsRequest,
-) -> Result<Vec<DescribeAclsResponseResource>, Refusal> {
+) -> Result<Vec<DescribeAclsResponseResource>, KafkaError> {
     let state = member.metadata.state();
     names.check_cluster(&state, ApiKey::DescribeAcls)?;
     let Some(filter) = Filter::new(names.stream(), &of_description(request)) else { return Ok(Vec::new()) };

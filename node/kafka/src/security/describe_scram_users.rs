@@ -9,21 +9,21 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::{Credential, MetadataState};
+use quorate_node_cluster::Member;
 
-use super::{names::Names, refusal::Refusal};
-use crate::cluster::Member;
+use crate::{session::names::Names, wire::error::KafkaError};
 
 /// The numbers of the mechanisms.
 pub(super) const MECHANISMS: [(i8, ScramHash); 2] = [(1, ScramHash::Sha256), (2, ScramHash::Sha512)];
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     member: &Member,
     names: &Names,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let state = member.metadata.state();
     if let Err(refused) = names.check_cluster(&state, ApiKey::DescribeUserScramCredentials) {
-        let Refusal { code: error_code, message: error_message } = refused;
+        let KafkaError { code: error_code, message: error_message } = refused;
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };
     }
     let asked = request.users.unwrap_or_default().into_iter().map(|user| user.name);

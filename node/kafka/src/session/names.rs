@@ -5,43 +5,44 @@ use std::sync::Arc;
 use quorate_cluster_config::{DEFAULT_STREAM, Name, NodeId, PartitionIndex, TopicId, TopicName};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
+use quorate_node_broker::access::{self, Access, Requirement};
 
-use super::refusal::Refusal;
-use crate::access::{self, Access, Need};
+use super::permissions;
+use crate::wire::error::KafkaError;
 
 /// The first half of the UUIDs of topics, the second one is the topic's id. Kafka keeps UUIDs with a first half of 0 to itself.
 const TOPIC_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
 
-pub(super) fn uuid(topic: TopicId) -> u128 {
+pub(crate) fn uuid(topic: TopicId) -> u128 {
     u128::from(TOPIC_UUID) << 64 | u128::from(topic.0)
 }
 
 /// The topic that a UUID stands for, if it is of this cluster's kind.
-pub(super) fn topic_id(uuid: u128) -> Option<TopicId> {
+pub(crate) fn topic_id(uuid: u128) -> Option<TopicId> {
     (uuid >> 64 == u128::from(TOPIC_UUID)).then_some(TopicId(uuid as u64))
 }
 
 /// The number of a broker. Kafka has 31 bits for it, and no cluster has ever had so many nodes.
-pub(super) fn broker(node: NodeId) -> Option<i32> {
+pub(crate) fn broker(node: NodeId) -> Option<i32> {
     i32::try_from(node.0).ok()
 }
 
 /// The index of a partition.
-pub(super) fn partition(number: i32) -> Result<PartitionIndex, ErrorCode> {
+pub(crate) fn partition(number: i32) -> Result<PartitionIndex, ErrorCode> {
     PartitionIndex::try_from(number).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 /// The topics that clients of a listener see, and what they call them. At a listener that is bound to a stream, these are the topics
 /// of that stream, without its name. Topics on which a client has no right do not exist for it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
+pub(crate) struct Names {
     stream: Option<Name>,
     access: Arc<Access>,
 }
 
 impl Names {
     /// The names at a listener that is bound to this stream, or to none.
-    pub(super) fn of(stream: Option<Name>) -> Self {
+    pub(crate) fn of(stream: Option<Name>) -> Self {
         Self { stream, access: Arc::default() }
     }
 
@@ -51,17 +52,17 @@ impl Names {
     }
 
     /// The rights of the client.
-    pub(super) fn access(&self) -> &Access {
+    pub(crate) fn access(&self) -> &Access {
         &self.access
     }
 
     /// Whether the client sees a topic, whatever it calls it.
-    pub(super) fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
+    pub(crate) fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
         self.access.on_topic(state, topic) >= TopicAccess::See
     }
 
     /// The stream to which the listener is bound.
-    pub(super) fn stream(&self) -> Option<&Name> {
+    pub(crate) fn stream(&self) -> Option<&Name> {
         self.stream.as_ref()
     }
 
@@ -73,33 +74,33 @@ impl Names {
         api: ApiKey,
         unknown: ErrorCode,
     ) -> Result<&'a TopicRow, ErrorCode> {
-        let needed = access::on_topics(api);
+        let needed = permissions::on_topics(api);
         let access = self.access.on_topic(state, topic);
         if access >= needed {
-            self.access.note_use(topic, needed);
+            self.access.audit_use(topic, needed);
             return Ok(topic);
         }
-        self.access.note_refused(&access::right_on_topic(&topic.name, needed));
+        self.access.audit_denial(&access::topic_permission(&topic.name, needed));
         Err(if access == TopicAccess::Hidden { unknown } else { ErrorCode::TOPIC_AUTHORIZATION_FAILED })
     }
 
     /// Whether the client may do this with a topic of this name, even if there is none.
-    pub(super) fn check_name(&self, state: &MetadataState, name: &TopicName, api: ApiKey) -> Result<(), ErrorCode> {
-        let needed = access::on_topics(api);
+    pub(crate) fn check_name(&self, state: &MetadataState, name: &TopicName, api: ApiKey) -> Result<(), ErrorCode> {
+        let needed = permissions::on_topics(api);
         if self.access.on_name(state, name) >= needed {
             return Ok(());
         }
-        self.access.note_refused(&access::right_on_topic(name, needed));
+        self.access.audit_denial(&access::topic_permission(name, needed));
         Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
     }
 
     /// Whether the client may make a request that is about neither topics nor groups.
-    pub(super) fn check_cluster(&self, state: &MetadataState, api: ApiKey) -> Result<(), Refusal> {
-        Ok(self.access.check(state, Need::Cluster(access::on_cluster(api)))?)
+    pub(crate) fn check_cluster(&self, state: &MetadataState, api: ApiKey) -> Result<(), KafkaError> {
+        Ok(self.access.check(state, Requirement::Cluster(permissions::on_cluster(api)))?)
     }
 
     /// The name of a topic if it is valid, and one that clients may see.
-    pub(super) fn parse(&self, name: &str) -> Result<TopicName, ErrorCode> {
+    pub(crate) fn parse(&self, name: &str) -> Result<TopicName, ErrorCode> {
         let parsed = match &self.stream {
             None => TopicName::parse(name).ok(),
             Some(stream) => Name::parse(name).ok().map(|topic| TopicName { stream: stream.clone(), topic }),
@@ -108,7 +109,7 @@ impl Names {
     }
 
     /// What clients call a topic; `None` if they do not see it.
-    pub(super) fn shown(&self, topic: &TopicName) -> Option<String> {
+    pub(crate) fn shown(&self, topic: &TopicName) -> Option<String> {
         match &self.stream {
             _ if !topic.is_for_readers() => None,
             None => Some(topic.to_string()),
@@ -118,7 +119,7 @@ impl Names {
 
     /// The topic of this name or, if that is empty, of this UUID. Which of them a request has depends on its version. Refused if the
     /// client may not do with it what the request needs.
-    pub(super) fn find<'a>(
+    pub(crate) fn find<'a>(
         &self,
         state: &'a MetadataState,
         name: &str,
@@ -136,7 +137,7 @@ impl Names {
 
     /// As [`find`](Self::find), for members of groups: the leader of a classic group also asks for topics of other streams that other
     /// members read, by the names that [`own_name`](Self::own_name) gives them.
-    pub(super) fn find_for_group<'a>(
+    pub(crate) fn find_for_group<'a>(
         &self,
         state: &'a MetadataState,
         name: &str,
@@ -154,7 +155,7 @@ impl Names {
     }
 
     /// The name by which a consumer group knows the topic that one of its members names.
-    pub(super) fn full_name(&self, name: &str) -> String {
+    pub(crate) fn full_name(&self, name: &str) -> String {
         if self.stream.is_none() {
             return name.to_owned();
         }
@@ -166,21 +167,21 @@ impl Names {
     }
 
     /// The regular expression for the names of topics in a consumer group, from one for the names here.
-    pub(super) fn full_pattern(&self, pattern: String) -> Result<String, Refusal> {
+    pub(crate) fn full_pattern(&self, pattern: String) -> Result<String, KafkaError> {
         match &self.stream {
             _ if pattern.is_empty() => Ok(pattern),
             None => Ok(pattern),
             Some(stream) if stream.as_str() == DEFAULT_STREAM => {
                 // It would match topics of other streams, too.
                 let message = "the listener is bound to the stream default: name the topics";
-                Err(Refusal::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
+                Err(KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
             }
             Some(stream) => Ok(format!("{}/(?:{pattern})", stream.as_str().replace('.', "\\."))),
         }
     }
 
     /// What a member calls the topic that its consumer group knows by this name. The other way around, the name is the same again.
-    pub(super) fn own_name(&self, name: &str) -> String {
+    pub(crate) fn own_name(&self, name: &str) -> String {
         match (&self.stream, TopicName::parse(name)) {
             (Some(_), Ok(topic)) => self.shown(&topic).unwrap_or_else(|| format!("{}/{}", topic.stream, topic.topic)),
             _ => name.to_owned(),
@@ -188,7 +189,7 @@ impl Names {
     }
 
     /// Whether topics have the same names here and in consumer groups.
-    pub(super) fn are_full(&self) -> bool {
+    pub(crate) fn are_full(&self) -> bool {
         self.stream.is_none()
     }
 }

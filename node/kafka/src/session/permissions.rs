@@ -101,3 +101,30 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         ApiKey::DeleteGroups | ApiKey::OffsetDelete => (TopicAccess::Read, GroupAccess::Manage),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kafka_clients_need_the_same_rights() {
+        for (api, topics) in [
+            (ApiKey::Produce, TopicAccess::Write),
+            (ApiKey::Fetch, TopicAccess::Read),
+            (ApiKey::Metadata, TopicAccess::See),
+            (ApiKey::DeleteRecords, TopicAccess::Manage),
+            (ApiKey::AlterConfigs, TopicAccess::Manage),
+        ] {
+            assert_eq!(on_topics(api), topics, "{api:?}");
+        }
+        assert_eq!(on_groups(ApiKey::JoinGroup), GroupAccess::Read);
+        assert_eq!(on_groups(ApiKey::DeleteGroups), GroupAccess::Manage);
+        assert_eq!(on_cluster(ApiKey::DescribeConfigs), ClusterRight::Monitor);
+        for api in ApiKey::ALL {
+            let name = format!("{api:?}");
+            let is_about_users =
+                name.ends_with("Acls") || name.contains("ScramCredentials") || name.ends_with("Quotas");
+            assert_eq!(on_cluster(*api) == ClusterRight::Admin, is_about_users, "{name}");
+        }
+    }
+}

@@ -7,62 +7,61 @@ use quorate_kafka_protocol::{
     ErrorCode,
     messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse},
 };
+use quorate_metadata::Identity;
+use quorate_node_cluster::Member;
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{
-    connection::Session,
-    sasl::{self, Login, Progress, Refused},
-};
-use crate::{clients::Who, cluster::Member};
+use super::Session;
+use crate::wire::sasl::{self, Login, Progress, SaslError};
 
 /// The login of a connection that is in use.
 #[derive(Default)]
-pub(super) struct Renewal {
+pub(crate) struct Reauthentication {
     login: Mutex<Login>,
     expires: parking_lot::Mutex<Option<Instant>>,
 }
 
-impl Renewal {
+impl Reauthentication {
     pub(super) fn new(expires: Option<Instant>) -> Self {
         Self { expires: parking_lot::Mutex::new(expires), ..Self::default() }
     }
 
     /// Whether the client should have logged in again before now.
-    pub(super) fn is_overdue(&self) -> bool {
+    pub(crate) fn is_overdue(&self) -> bool {
         self.expires.lock().is_some_and(|at| at <= Instant::now())
     }
 }
 
 /// Answers SaslHandshake.
-pub(super) async fn begin(session: &Session, version: i16, request: SaslHandshakeRequest) -> SaslHandshakeResponse {
+pub(crate) async fn begin(session: &Session, version: i16, request: SaslHandshakeRequest) -> SaslHandshakeResponse {
     // What follows the oldest version would be taken for requests.
     if version == 0 {
         return SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, ..SaslHandshakeResponse::default() };
     }
-    session.renewal.login.lock().await.choose(&session.server, &request)
+    session.reauth.login.lock().await.choose(&session.client, &request)
 }
 
 /// Answers SaslAuthenticate.
-pub(super) async fn go_on(
+pub(crate) async fn advance(
     session: &Session,
     member: &Arc<Member>,
     request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
-    let outcome = session.renewal.login.lock().await.go_on(&session.server, member, &request.auth_bytes).await;
+    let outcome = session.reauth.login.lock().await.advance(&session.client, member, &request.auth_bytes).await;
     sasl::response(&outcome.and_then(|progress| renew(session, progress)))
 }
 
-fn renew(session: &Session, progress: Progress) -> Result<Progress, Refused> {
+fn renew(session: &Session, progress: Progress) -> Result<Progress, SaslError> {
     if let Some(user) = &progress.user {
-        match session.server.access.identity() {
+        match session.client.access.identity() {
             // With another password or token, its rights count from the next request on.
             former if former.user() == Some(&user.login.user) => {
-                session.server.access.follow(&Who::User(user.login.clone()));
+                session.client.access.follow(&Identity::User(user.login.clone()));
             }
             // Requests that are under way count on the user.
-            _ => return Err(Refused::OtherUser),
+            _ => return Err(SaslError::OtherUser),
         }
-        *session.renewal.expires.lock() = user.expires_in.and_then(|left| Instant::now().checked_add(left));
+        *session.reauth.expires.lock() = user.expires_in.and_then(|left| Instant::now().checked_add(left));
     }
     Ok(progress)
 }

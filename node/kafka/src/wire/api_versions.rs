@@ -6,9 +6,9 @@ use quorate_kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, ApiVersionsResponseApi},
 };
 
-use super::{closing::Closing, frames::Frame};
+use super::{close_reason::CloseReason, frames::Frame};
 
-/// The APIs that [`requests`](super::requests) answers, in all versions that the codec knows.
+/// The APIs that [`requests`](crate::connection::dispatch) answers, in all versions that the codec knows.
 pub(super) const SERVED: [ApiKey; 37] = [
     ApiKey::Produce,
     ApiKey::Fetch,
@@ -50,7 +50,7 @@ pub(super) const SERVED: [ApiKey; 37] = [
 ];
 
 /// Answers ApiVersions, also in versions that this build does not know: a client begins with its newest one.
-pub(super) fn answer(frame: Frame) -> Result<Vec<Bytes>, Closing> {
+pub(crate) fn answer(frame: Frame) -> Result<Vec<Bytes>, CloseReason> {
     let header = frame.header.clone();
     if header.api.versions().contains(&header.version) {
         drop(frame.decode::<ApiVersionsRequest>()?);

@@ -3,14 +3,14 @@
 use std::{io, time::Duration};
 
 use quorate_kafka_protocol::{ApiKey, CodecError};
+use quorate_node_broker::{limits::MemoryTimeout, session::AdmissionError};
 use quorate_protocol::ApiError;
 
-use super::sasl::Refused;
-use crate::clients::{Crowded, NoPlace};
+use super::sasl::SaslError;
 
 /// Why a connection is closed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Closing {
+pub(crate) enum CloseReason {
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
     #[error("it announced a request of {size} bytes; the most are {size_max}")]
@@ -20,7 +20,7 @@ pub(super) enum Closing {
     #[error("it sent a part of a request, and the rest did not come within {0:?}")]
     Slow(Duration),
     #[error("{0}")]
-    Crowded(#[from] Crowded),
+    MemoryTimeout(#[from] MemoryTimeout),
     #[error("it took its answer too slowly, or not at all")]
     Stalled,
     #[error("it sent a request that this node does not understand: {0}")]
@@ -36,9 +36,9 @@ pub(super) enum Closing {
     #[error("it did not log in within {0:?}")]
     NoLogin(Duration),
     #[error("it could not log in: {0}")]
-    LoginRefused(#[from] Refused),
+    LoginRefused(#[from] SaslError),
     #[error("it has not logged in, and {0}")]
-    NoPlace(#[from] NoPlace),
+    AdmissionError(#[from] AdmissionError),
     #[error("its password or token has expired, and it did not log in again")]
     LoginExpired,
     #[error("an append failed, and the client wants no answers (acks=0): {0}")]

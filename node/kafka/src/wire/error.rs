@@ -4,49 +4,50 @@
 //! once after others that Kafka's documentation calls retriable.
 
 use quorate_kafka_protocol::ErrorCode;
+use quorate_node_broker::{counters::COUNTERS, partitions::append::AppendRejection};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode};
 use quorate_record::BatchError;
 
-use crate::{clients::produce::Untaken, metrics::answers};
-
 /// A refusal: the code for the client, and one line for a person where the protocol has room for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
-    pub(super) code: ErrorCode,
-    pub(super) message: Option<String>,
+pub(crate) struct KafkaError {
+    pub(crate) code: ErrorCode,
+    pub(crate) message: Option<String>,
 }
 
-impl Refusal {
-    pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+impl KafkaError {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()) }
     }
 }
 
-impl From<ErrorCode> for Refusal {
+impl From<ErrorCode> for KafkaError {
     fn from(code: ErrorCode) -> Self {
         Self { code, message: None }
     }
 }
 
-impl From<&Self> for Refusal {
+impl From<&Self> for KafkaError {
     fn from(refusal: &Self) -> Self {
         refusal.clone()
     }
 }
 
-impl From<ApiError> for Refusal {
+impl From<ApiError> for KafkaError {
     fn from(error: ApiError) -> Self {
-        answers::refused(error.code);
+        COUNTERS.count_error(error.code);
         Self::new(code(error.code), error.message)
     }
 }
 
-impl From<Untaken> for Refusal {
-    fn from(untaken: Untaken) -> Self {
+impl From<AppendRejection> for KafkaError {
+    fn from(untaken: AppendRejection) -> Self {
         let code = match &untaken {
             // The only fault that sending the batch again can mend.
-            Untaken::Batch(BatchError::CrcMismatch { .. }) => Some(ErrorCode::CORRUPT_MESSAGE),
-            Untaken::Batch(BatchError::UnsupportedCompression { .. }) => Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE),
+            AppendRejection::Batch(BatchError::CrcMismatch { .. }) => Some(ErrorCode::CORRUPT_MESSAGE),
+            AppendRejection::Batch(BatchError::UnsupportedCompression { .. }) => {
+                Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
+            }
             _ => None,
         };
         let refusal = Self::from(ApiError::from(untaken));

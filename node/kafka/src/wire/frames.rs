@@ -5,14 +5,15 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::CLIENT_FRAME_BYTES_MAX;
 use quorate_kafka_protocol::{ApiKey, CodecError, Request, RequestHeader, decode_request};
+use quorate_node_broker::limits::ClientMemory;
+use quorate_node_cluster::budget::Claim;
 use quorate_protocol::scram::SCRAM_MESSAGE_BYTES_MAX;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader},
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{apis::SERVED, closing::Closing};
-use crate::clients::{Claim, ClientMemory};
+use super::{api_versions::SERVED, close_reason::CloseReason};
 
 /// The least size of a request: its API, its version and its correlation id.
 const SIZE_MIN: usize = 8;
@@ -34,45 +35,45 @@ const DECODED_MAX: usize = 16 << 20;
 const KEPT_RATIO: usize = 4;
 
 /// Whether the first bytes of a connection are the size of a Kafka request.
-pub(crate) fn is_size(first: [u8; 4]) -> bool {
+pub fn is_size(first: [u8; 4]) -> bool {
     size(first).is_ok()
 }
 
-fn size(prefix: [u8; 4]) -> Result<usize, Closing> {
+fn size(prefix: [u8; 4]) -> Result<usize, CloseReason> {
     let size = i32::from_be_bytes(prefix);
     let valid = usize::try_from(size).ok().filter(|size| (SIZE_MIN..=CLIENT_FRAME_BYTES_MAX).contains(size));
-    valid.ok_or(Closing::Size { size, size_max: CLIENT_FRAME_BYTES_MAX })
+    valid.ok_or(CloseReason::Size { size, size_max: CLIENT_FRAME_BYTES_MAX })
 }
 
 /// A request whose size and API have arrived.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Announced {
-    pub(super) api: ApiKey,
+pub(crate) struct Announced {
+    pub(crate) api: ApiKey,
     size: usize,
 }
 
 impl Announced {
-    pub(super) fn is_append(self) -> bool {
+    pub(crate) fn is_append(self) -> bool {
         self.api == ApiKey::Produce
     }
 
     /// Refuses what a client has no reason to send before it has logged in.
-    pub(super) fn of_a_stranger(self) -> Result<Self, Closing> {
+    pub(crate) fn of_a_stranger(self) -> Result<Self, CloseReason> {
         if self.size > STRANGERS_BYTES_MAX {
             let size = i32::try_from(self.size).unwrap_or(i32::MAX);
-            return Err(Closing::Size { size, size_max: STRANGERS_BYTES_MAX });
+            return Err(CloseReason::Size { size, size_max: STRANGERS_BYTES_MAX });
         }
         Ok(self)
     }
 
     /// Refuses what need not be read.
-    fn check(self) -> Result<Self, Closing> {
+    fn check(self) -> Result<Self, CloseReason> {
         if !SERVED.contains(&self.api) {
-            return Err(Closing::NotServed(self.api));
+            return Err(CloseReason::NotServed(self.api));
         }
         if !self.is_append() && self.size > PLAIN_BYTES_MAX {
             let size = i32::try_from(self.size).unwrap_or(i32::MAX);
-            return Err(Closing::Size { size, size_max: PLAIN_BYTES_MAX });
+            return Err(CloseReason::Size { size, size_max: PLAIN_BYTES_MAX });
         }
         Ok(self)
     }
@@ -80,8 +81,8 @@ impl Announced {
 
 /// A request that has arrived, with its claim on the node's memory.
 #[derive(Debug)]
-pub(super) struct Frame {
-    pub(super) header: RequestHeader,
+pub(crate) struct Frame {
+    pub(crate) header: RequestHeader,
     body: Bytes,
     claim: Claim,
     size: usize,
@@ -89,12 +90,12 @@ pub(super) struct Frame {
 
 impl Frame {
     /// Its size, bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.size
     }
 
     /// Decodes the request. The claim stands for as long as it is kept.
-    pub(super) fn decode<R: Request>(mut self) -> Result<(R, Claim), CodecError> {
+    pub(crate) fn decode<R: Request>(mut self) -> Result<(R, Claim), CodecError> {
         let is_append = self.header.api == ApiKey::Produce;
         // An append is mostly records, which stay where they are.
         let memory_max = if is_append { 2 * self.size + SIZE_MIN } else { decoded_max(self.size) };
@@ -112,7 +113,7 @@ fn decoded_max(size: usize) -> usize {
 
 /// The requests of one connection.
 #[derive(Debug)]
-pub(super) struct Frames<S> {
+pub(crate) struct Frames<S> {
     from: BufReader<S>,
     /// The size of the first request, which was read to tell the protocols apart.
     first: Option<[u8; 4]>,
@@ -120,12 +121,12 @@ pub(super) struct Frames<S> {
 }
 
 impl<S: AsyncRead + Unpin> Frames<S> {
-    pub(super) fn new(from: S, first: [u8; 4]) -> Self {
+    pub(crate) fn new(from: S, first: [u8; 4]) -> Self {
         Self { from: BufReader::with_capacity(READ_AHEAD, from), first: Some(first), silence_max: SILENCE_MAX }
     }
 
     /// Waits for a request; `None` at the end of the connection.
-    pub(super) async fn announced(&mut self) -> Result<Option<Announced>, Closing> {
+    pub(crate) async fn announced(&mut self) -> Result<Option<Announced>, CloseReason> {
         let prefix = match self.first.take() {
             Some(prefix) => prefix,
             None if self.from.fill_buf().await?.is_empty() => return Ok(None),
@@ -133,12 +134,12 @@ impl<S: AsyncRead + Unpin> Frames<S> {
         };
         let size = size(prefix)?;
         let key = i16::from_be_bytes(self.read_array().await?);
-        let api = ApiKey::from_key(key).ok_or(Closing::Unknown(key))?;
+        let api = ApiKey::from_key(key).ok_or(CloseReason::Unknown(key))?;
         Announced { api, size }.check().map(Some)
     }
 
     /// Reads the rest of a request once there is memory for it.
-    pub(super) async fn read(&mut self, announced: Announced, memory: &ClientMemory) -> Result<Frame, Closing> {
+    pub(crate) async fn read(&mut self, announced: Announced, memory: &ClientMemory) -> Result<Frame, CloseReason> {
         let Announced { api, size } = announced;
         let mut claim = memory.arriving(announced.is_append(), size).await?;
         let mut body = self.read_rest(api.key().to_be_bytes(), size).await?;
@@ -150,23 +151,23 @@ impl<S: AsyncRead + Unpin> Frames<S> {
     }
 
     /// Reads a message of a login that comes without a header.
-    pub(super) async fn message_of_login(&mut self) -> Result<Vec<u8>, Closing> {
+    pub(crate) async fn message_of_login(&mut self) -> Result<Vec<u8>, CloseReason> {
         let size = i32::from_be_bytes(self.read_array().await?);
         let valid = usize::try_from(size).ok().filter(|size| *size <= SCRAM_MESSAGE_BYTES_MAX);
-        let mut message = vec![0; valid.ok_or(Closing::Size { size, size_max: SCRAM_MESSAGE_BYTES_MAX })?];
+        let mut message = vec![0; valid.ok_or(CloseReason::Size { size, size_max: SCRAM_MESSAGE_BYTES_MAX })?];
         let read = timeout(self.silence_max, self.from.read_exact(&mut message)).await;
-        read.map_err(|_| Closing::Slow(self.silence_max))??;
+        read.map_err(|_| CloseReason::Slow(self.silence_max))??;
         Ok(message)
     }
 
-    async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], Closing> {
+    async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], CloseReason> {
         let mut array = [0; N];
         let read = timeout(self.silence_max, self.from.read_exact(&mut array)).await;
-        read.map_err(|_| Closing::Slow(self.silence_max))??;
+        read.map_err(|_| CloseReason::Slow(self.silence_max))??;
         Ok(array)
     }
 
-    async fn read_rest(&mut self, begun: [u8; 2], size: usize) -> Result<Bytes, Closing> {
+    async fn read_rest(&mut self, begun: [u8; 2], size: usize) -> Result<Bytes, CloseReason> {
         let mut frame = BytesMut::with_capacity(size);
         frame.extend_from_slice(&begun);
         let began = Instant::now();
@@ -175,7 +176,7 @@ impl<S: AsyncRead + Unpin> Frames<S> {
             let missing = size - frame.len();
             let mut room = (&mut frame).limit(missing);
             let read = timeout_at(until, self.from.read_buf(&mut room)).await;
-            if read.map_err(|_| Closing::Slow(began.elapsed()))?? == 0 {
+            if read.map_err(|_| CloseReason::Slow(began.elapsed()))?? == 0 {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             }
         }
@@ -187,10 +188,14 @@ impl<S: AsyncRead + Unpin> Frames<S> {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use quorate_kafka_protocol::messages::{MetadataRequest, ProduceRequest};
+    use quorate_node_broker::limits::RequestMemory;
     use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 
     use super::*;
-    use crate::clients::{RequestMemory, budget::tests::client as origin};
+
+    fn origin(number: u8) -> quorate_node_cluster::budget::Origin {
+        std::net::IpAddr::from([10, 0, 0, number]).into()
+    }
 
     /// Metadata in version 1, with correlation id 7, no client id and all topics.
     const METADATA: [u8; 18] = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
@@ -201,7 +206,7 @@ mod tests {
         frames
     }
 
-    async fn next(frames: &mut Frames<DuplexStream>, memory: &ClientMemory) -> Result<Option<Frame>, Closing> {
+    async fn next(frames: &mut Frames<DuplexStream>, memory: &ClientMemory) -> Result<Option<Frame>, CloseReason> {
         match frames.announced().await? {
             Some(announced) => frames.read(announced, memory).await.map(Some),
             None => Ok(None),
@@ -234,7 +239,7 @@ mod tests {
             let (mut client, server) = duplex(1 << 10);
             client.write_all(&METADATA[4..4 + sent]).await.unwrap();
             let read = next(&mut frames(server), &memory).await;
-            assert!(matches!(read, Err(Closing::Slow(_))), "{sent} {read:?}");
+            assert!(matches!(read, Err(CloseReason::Slow(_))), "{sent} {read:?}");
         }
         let (mut client, server) = duplex(1 << 10);
         let mut frames = frames(server);
@@ -270,9 +275,9 @@ mod tests {
         };
         let (largest, metadata) = (PLAIN_BYTES_MAX as u32, ApiKey::Metadata.key());
         assert_eq!(announced(largest, metadata).await.unwrap(), PLAIN_BYTES_MAX);
-        assert!(matches!(announced(largest + 1, metadata).await, Err(Closing::Size { .. })));
+        assert!(matches!(announced(largest + 1, metadata).await, Err(CloseReason::Size { .. })));
         assert_eq!(announced(16 << 20, ApiKey::Produce.key()).await.unwrap(), 16 << 20);
-        assert!(matches!(announced(20, 24).await, Err(Closing::Unknown(24))));
+        assert!(matches!(announced(20, 24).await, Err(CloseReason::Unknown(24))));
     }
 
     #[test]

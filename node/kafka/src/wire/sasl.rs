@@ -9,13 +9,12 @@ use quorate_kafka_protocol::{
     ErrorCode,
     messages::{SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse},
 };
-use quorate_protocol::scram::ScramError;
-
-use crate::{
-    clients::{ClientServer, NoPlace},
-    cluster::Member,
-    logins::{Begun, LoggedIn},
+use quorate_node_broker::{
+    auth::{LoggedIn, PendingLogin},
+    session::{AdmissionError, ClientSession},
 };
+use quorate_node_cluster::Member;
+use quorate_protocol::scram::ScramError;
 
 /// Some tools take the first one that they know.
 const MECHANISMS: [(&str, Mechanism); 3] = [
@@ -25,7 +24,7 @@ const MECHANISMS: [(&str, Mechanism); 3] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mechanism {
+pub(crate) enum Mechanism {
     Scram(ScramHash),
     /// The client sends its secret as it is.
     Plain,
@@ -33,24 +32,24 @@ pub(super) enum Mechanism {
 
 /// How far a login has come.
 #[derive(Default)]
-pub(super) enum Login {
+pub(crate) enum Login {
     #[default]
     NotBegun,
     Chosen(Mechanism),
-    Challenged(Box<Begun>),
+    Challenged(Box<PendingLogin>),
 }
 
 /// What a message of a login led to.
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// The message for the client.
-    pub(super) reply: Bytes,
+    pub(crate) reply: Bytes,
     /// The user, once it has proved to be one.
-    pub(super) user: Option<LoggedIn>,
+    pub(crate) user: Option<LoggedIn>,
 }
 
 /// Why a login failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refused {
+pub(crate) enum SaslError {
     #[error("a message of a login came without SaslHandshake before it")]
     OutOfTurn,
     #[error("a login needs TLS, unless it comes from the same machine: set security.protocol=SASL_SSL")]
@@ -59,31 +58,31 @@ pub(super) enum Refused {
     OtherUser,
     /// The secret was right.
     #[error(transparent)]
-    NoPlace(#[from] NoPlace),
+    AdmissionError(#[from] AdmissionError),
     #[error(transparent)]
     Failed(#[from] ScramError),
 }
 
-impl Refused {
+impl SaslError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::OutOfTurn => ErrorCode::ILLEGAL_SASL_STATE,
             // Java's clients give up for good after a failed login, but not after this.
-            Self::NoPlace(_) => ErrorCode::POLICY_VIOLATION,
+            Self::AdmissionError(_) => ErrorCode::POLICY_VIOLATION,
             Self::NeedsTls | Self::OtherUser | Self::Failed(_) => ErrorCode::SASL_AUTHENTICATION_FAILED,
         }
     }
 }
 
 impl Login {
-    pub(super) fn is_begun(&self) -> bool {
+    pub(crate) fn is_begun(&self) -> bool {
         !matches!(self, Self::NotBegun)
     }
 
     /// Begins with the mechanism that the client has chosen.
-    pub(super) fn choose(&mut self, server: &ClientServer, request: &SaslHandshakeRequest) -> SaslHandshakeResponse {
+    pub(crate) fn choose(&mut self, client: &ClientSession, request: &SaslHandshakeRequest) -> SaslHandshakeResponse {
         // A secret that is sent as it is must not even be asked for where others could read it.
-        let is_offered = |mechanism: Mechanism| mechanism != Mechanism::Plain || server.caller.may_log_in();
+        let is_offered = |mechanism: Mechanism| mechanism != Mechanism::Plain || client.caller.may_log_in();
         let offered: Vec<_> = MECHANISMS.into_iter().filter(|(_, mechanism)| is_offered(*mechanism)).collect();
         let chosen = offered.iter().find(|(name, _)| *name == request.mechanism);
         *self = chosen.map_or(Self::NotBegun, |(_, mechanism)| Self::Chosen(*mechanism));
@@ -94,32 +93,32 @@ impl Login {
     }
 
     /// Goes on with a message of the client. After a refusal the login begins anew.
-    pub(super) async fn go_on(
+    pub(crate) async fn advance(
         &mut self,
-        server: &ClientServer,
+        client: &ClientSession,
         member: &Arc<Member>,
         message: &[u8],
-    ) -> Result<Progress, Refused> {
-        let (logins, from) = (server.cluster.logins(), server.caller.from.ip());
+    ) -> Result<Progress, SaslError> {
+        let (logins, from) = (&client.broker.logins, client.caller.from.ip());
         let step = std::mem::take(self);
-        if !server.caller.may_log_in() {
-            server.cluster.audit().count_stranger("connect", from);
-            return Err(Refused::NeedsTls);
+        if !client.caller.may_log_in() {
+            client.broker.audit.count_unauthenticated("connect", from);
+            return Err(SaslError::NeedsTls);
         }
         match step {
-            Self::NotBegun => Err(Refused::OutOfTurn),
+            Self::NotBegun => Err(SaslError::OutOfTurn),
             Self::Chosen(Mechanism::Plain) => {
                 let user = logins.check_plain(member, from, message).await?;
                 Ok(Progress { reply: Bytes::new(), user: Some(user) })
             }
             // These mechanisms have no binding to TLS, and Kafka's clients know no others.
             Self::Chosen(Mechanism::Scram(hash)) => {
-                let (challenge, begun) = logins.begin(member, from, hash, message, None)?;
-                *self = Self::Challenged(Box::new(begun));
+                let (challenge, pending) = logins.begin(member, from, hash, message, None)?;
+                *self = Self::Challenged(Box::new(pending));
                 Ok(Progress { reply: challenge.into(), user: None })
             }
-            Self::Challenged(begun) => {
-                let (last, user) = logins.finish(member, *begun, message)?;
+            Self::Challenged(pending) => {
+                let (last, user) = logins.finish(member, *pending, message)?;
                 Ok(Progress { reply: last.into(), user: Some(user) })
             }
         }
@@ -127,7 +126,7 @@ impl Login {
 }
 
 /// The answer to SaslAuthenticate.
-pub(super) fn response(outcome: &Result<Progress, Refused>) -> SaslAuthenticateResponse {
+pub(crate) fn response(outcome: &Result<Progress, SaslError>) -> SaslAuthenticateResponse {
     match outcome {
         Ok(Progress { reply, user }) => SaslAuthenticateResponse {
             auth_bytes: reply.clone(),

@@ -5,20 +5,16 @@ use std::{
     mem::discriminant,
 };
 
-use quorate_cluster_config::{
-    Address, ClientKey, ClusterRight, Grant, LoginName, Name, TopicConfig, TopicId, TopicName,
-};
-use quorate_kafka_protocol::ApiKey;
-use quorate_metadata::{ClientKeyRow, Credential, GroupAccess, MetadataState, Row, TopicAccess, TopicRow, UserRow};
+use quorate_cluster_config::{Address, ClientKey, Grant, LoginName, Name, TopicConfig, TopicId, TopicName};
+use quorate_metadata::{ClientKeyRow, Credential, Identity, MetadataState, Row, TopicAccess, TopicRow, UserRow};
+use quorate_node_broker::access::Access;
 use quorate_protocol::{ApiError, ErrorCode, LOGINS_SINCE, QuorateApiRequest as Call, TrimRequest};
 
-use super::{Access, check, kafka, refused};
-use crate::clients::Who;
+use self::calls::{Sample, Targets, samples};
+use super::{check, refused};
 
-#[path = "../../tests/access/calls.rs"]
+#[path = "../../../tests/access/calls.rs"]
 mod calls;
-
-use calls::{Place, Sample, samples};
 
 /// The topic `shop/orders`.
 const ORDERS: TopicId = TopicId(1);
@@ -63,7 +59,7 @@ fn state(rights: &[&str]) -> MetadataState {
 
 fn anna(credential: &str) -> Access {
     let access = Access::default();
-    access.follow(&Who::User(LoginName { user: name("anna"), credential: name(credential) }));
+    access.follow(&Identity::User(LoginName { user: name("anna"), credential: name(credential) }));
     access
 }
 
@@ -72,7 +68,7 @@ fn allowed(call: &Call, access: &Access, state: &MetadataState) -> Result<(), Ap
 }
 
 fn all() -> Vec<Sample> {
-    samples(&Place { topic: ORDERS, groups: TopicId(9), peer: Address::parse("127.0.0.1:1").unwrap() })
+    samples(&Targets { topic: ORDERS, groups: TopicId(9), peer: Address::parse("127.0.0.1:1").unwrap() })
 }
 
 #[test]
@@ -117,11 +113,11 @@ fn the_name_in_a_certificate_gives_no_right_once_its_key_is_known() {
     for row in [Row::ClientKey(ClientKeyRow { login, key: Some(key) }), Row::RevokedKey { key, revoked_at: Some(8) }] {
         let (access, mut state) = (Access::default(), state(&["admin"]));
         access.show(key);
-        access.follow(&Who::Certified(name("anna")));
+        access.follow(&Identity::Certified(name("anna")));
         assert_eq!(allowed(&trim, &access, &state), Ok(()));
         state.load(vec![row, Row::UsersChangedAt(8)]);
         assert_eq!(allowed(&trim, &access, &state).unwrap_err().code, ErrorCode::NotAuthenticated);
-        access.follow(&Who::User(LoginName::of_password(name("anna"))));
+        access.follow(&Identity::User(LoginName::of_password(name("anna"))));
         assert_eq!(allowed(&trim, &access, &state), Ok(()), "a login counts instead of the certificate");
     }
 }
@@ -142,7 +138,8 @@ fn what_one_may_not_see_looks_as_what_does_not_exist() {
 fn a_missing_right_is_named_with_the_way_to_get_it() {
     let produce = |state: &MetadataState, credential| {
         let topic = state.topic(ORDERS).unwrap();
-        let need = super::Need::Topic { id: topic.id, named: None, access: TopicAccess::Write };
+        let need =
+            quorate_node_broker::access::Requirement::Topic { id: topic.id, named: None, access: TopicAccess::Write };
         anna(credential).check(state, need).unwrap_err().message
     };
     let message = produce(&state(&["read shop/*"]), "password");
@@ -159,7 +156,7 @@ fn rights_count_from_the_next_request_on() {
     let topic = before.topic(ORDERS).unwrap();
     assert_eq!(access.on_topic(&before, topic), TopicAccess::Read);
     assert_eq!(access.on_topic(&after, topic), TopicAccess::Hidden);
-    access.follow(&Who::Anonymous);
+    access.follow(&Identity::Anonymous);
     assert_eq!(access.on_topic(&before, topic), TopicAccess::Hidden, "the client has logged out");
     assert_eq!(access.identity(), quorate_metadata::Identity::Anonymous);
 }
@@ -173,25 +170,4 @@ fn the_answer_to_a_refused_call_is_one_to_that_call_and_older_clients_can_read_i
     }
     assert_eq!(error.clone().for_version(LOGINS_SINCE - 1).code, ErrorCode::InvalidRequest);
     assert_eq!(error.for_version(LOGINS_SINCE).code, ErrorCode::NotAuthorized);
-}
-
-#[test]
-fn kafka_clients_need_the_same_rights() {
-    for (api, topics) in [
-        (ApiKey::Produce, TopicAccess::Write),
-        (ApiKey::Fetch, TopicAccess::Read),
-        (ApiKey::Metadata, TopicAccess::See),
-        (ApiKey::DeleteRecords, TopicAccess::Manage),
-        (ApiKey::AlterConfigs, TopicAccess::Manage),
-    ] {
-        assert_eq!(kafka::on_topics(api), topics, "{api:?}");
-    }
-    assert_eq!(kafka::on_groups(ApiKey::JoinGroup), GroupAccess::Read);
-    assert_eq!(kafka::on_groups(ApiKey::DeleteGroups), GroupAccess::Manage);
-    assert_eq!(kafka::on_cluster(ApiKey::DescribeConfigs), ClusterRight::Monitor);
-    for api in ApiKey::ALL {
-        let name = format!("{api:?}");
-        let is_about_users = name.ends_with("Acls") || name.contains("ScramCredentials") || name.ends_with("Quotas");
-        assert_eq!(kafka::on_cluster(*api) == ClusterRight::Admin, is_about_users, "{name}");
-    }
 }

@@ -13,8 +13,9 @@ use quorate_faulty_vfs::{Disk, PowerCut};
 use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, RecoveredEntry, Recovery, ScrubOptions};
 use quorate_metadata::{KeyedBatches, LEVELS, MetadataCommand, MetadataState, NodePlace};
 use quorate_raft::{
-    AppendTicket, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore, Mended, MetadataReplica,
-    PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords, Role, SystemClock, WallClock,
+    AppendKind, AppendTicket, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore, Mended,
+    MetadataReplica, PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords, Role,
+    SystemClock, WallClock,
 };
 use quorate_record::{BatchBuilder, BatchHeader, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
 use tokio::runtime::Runtime;
@@ -386,10 +387,11 @@ impl TestCluster {
         let batch = batch(producer_id, base_sequence, records);
         let header = BatchHeader::parse(&batch).unwrap();
         let partition = self.partition(id);
-        match producer_id >= KEYS {
-            true => partition.append_keyed(batch, &header, expected_end_offset, (), keys_understood()).await,
-            false => partition.append(batch, &header, expected_end_offset).await,
-        }
+        let kind = match producer_id >= KEYS {
+            true => AppendKind::Keyed { expected_end_offset, supported: keys_understood() },
+            false => AppendKind::Native { expected_end_offset },
+        };
+        partition.append(kind, batch, &header, ()).await
     }
 
     /// All committed records of the partition as a node serves them: (offset, value).

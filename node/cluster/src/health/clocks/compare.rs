@@ -7,7 +7,7 @@ const STANDS_AFTER_MS: i64 = 3_600_000;
 
 /// The time on the clock of one node now, as estimated by this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     /// Milliseconds since 1970.
     pub(super) time_ms: i64,
     /// The estimate may be off by so much in either direction.
@@ -16,7 +16,7 @@ pub(super) struct Reading {
 
 /// The result of comparing clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Comparison {
+pub(crate) enum Comparison {
     /// A majority of all clocks agrees; this is the slowest of them, in milliseconds since 1970.
     Shared(i64),
     /// Fewer clocks than a majority are known: nodes are down, have just started, or run a build that does not report its time.
@@ -31,7 +31,7 @@ pub(super) enum Comparison {
 ///
 /// If several majorities agree, the one with the closest clocks counts, and of its clocks the slowest: what is too old by that
 /// clock is too old by all of them.
-pub(super) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
+pub(crate) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
     let majority = nodes / 2 + 1;
     if readings.len() < majority {
         return Comparison::TooFew;
@@ -51,7 +51,7 @@ pub(super) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
 
 /// The clock of the only node of a cluster. It can only be compared with the monotonic clock, which shows whether it jumps.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LoneClock {
+pub(crate) struct LoneClock {
     /// By how much it was ahead of the monotonic clock when it last counted.
     counts: Option<i64>,
     /// The same after a jump, and when that was on the monotonic clock.

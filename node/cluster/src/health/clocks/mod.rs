@@ -8,7 +8,9 @@
 //! key 'n' 'l'   value i64 big-endian: the last time that the only node of a cluster has believed, at most a minute old
 //! ```
 
-mod compare;
+pub(crate) mod compare;
+#[cfg(test)]
+mod tests;
 
 use std::{
     sync::{
@@ -22,15 +24,11 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_raft::{AgreedTime, FAMILY_NODE, KvBatch, KvError, KvStore, WallClock};
 use tokio::time::Instant;
 
-use crate::cluster::{Member, every, watch::peer_status::Reported};
-use compare::{Comparison, LoneClock, Reading, compare};
+use self::compare::{Comparison, LoneClock, Reading, compare};
+use super::peer_status::Reported;
 
-const KEY: &[u8] = &[FAMILY_NODE, b't'];
-const BELIEVED_KEY: &[u8] = &[FAMILY_NODE, b'l'];
-/// How often the only node of a cluster saves the time it believes.
-const BELIEVED_EVERY: Duration = Duration::from_secs(60);
-/// Between two comparisons.
-const INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const KEY: &[u8] = &[FAMILY_NODE, b't'];
+pub(crate) const BELIEVED_KEY: &[u8] = &[FAMILY_NODE, b'l'];
 /// An older comparison does not count: this node may have been suspended since.
 const COUNTS_FOR: Duration = Duration::from_secs(3);
 /// The clock of a node that took longer to answer is ignored: one of the two nodes was suspended meanwhile.
@@ -48,7 +46,7 @@ fn ms(duration: Duration) -> i64 {
 
 /// The clock of this node, compared with those of the others.
 #[derive(Debug)]
-pub(crate) struct SharedClock {
+pub struct SharedClock {
     own: Arc<dyn WallClock>,
     begun: Instant,
     /// The shared time at `begun`, from which the stamps of new entries are computed; or [`UNKNOWN`].
@@ -57,13 +55,13 @@ pub(crate) struct SharedClock {
 }
 
 #[derive(Debug, Default)]
-struct State {
+pub(crate) struct State {
     last: Option<Compared>,
     lone: LoneClock,
     /// When the shared time began.
     since_ms: Option<i64>,
     /// The time that the only node of a cluster believes.
-    believed_ms: Option<i64>,
+    pub(crate) believed_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,12 +91,12 @@ impl SharedClock {
         self.state().since_ms
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
     /// Compares this clock with those of the others, in a cluster of so many nodes.
-    fn compare(&self, others: &[Reported], nodes: usize) {
+    pub(crate) fn compare(&self, others: &[Reported], nodes: usize) {
         let (now, own_ms) = (Instant::now(), self.own.now_ms());
         let gone_ms = ms(now.duration_since(self.begun));
         let mut state = self.state();
@@ -126,7 +124,7 @@ impl SharedClock {
     }
 
     /// By how many milliseconds this node's clock is ahead of the shared time; `None` without one.
-    pub(crate) fn ahead_ms(&self) -> Option<i64> {
+    pub fn ahead_ms(&self) -> Option<i64> {
         match self.last()? {
             Compared { own_ms, outcome: Comparison::Shared(time_ms), .. } => Some(own_ms.saturating_sub(time_ms)),
             _ => None,
@@ -191,49 +189,7 @@ fn span(by_ms: i64) -> String {
     unit.map_or_else(|| format!("{seconds} seconds"), |(unit, name)| format!("{} {name}", seconds / unit))
 }
 
-fn save(store: &Arc<dyn KvStore>, key: &[u8], time_ms: i64) -> Result<(), KvError> {
+pub(crate) fn save(store: &Arc<dyn KvStore>, key: &[u8], time_ms: i64) -> Result<(), KvError> {
     store.write(KvBatch::default().put(key.to_vec(), time_ms.to_be_bytes().to_vec()))?;
     store.flush()
 }
-
-/// Compares the clocks of the nodes all the time, and logs when this node's clock is off.
-pub(crate) async fn compare_clocks(member: Arc<Member>) {
-    let clock = &member.clock;
-    let (mut saved, mut said) = (clock.since_ms(), None);
-    let mut believed_at = None::<Instant>;
-    let mut ticks = every(INTERVAL);
-    loop {
-        ticks.tick().await;
-        let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node).count();
-        let reports: Vec<Reported> = member.board.reports().into_values().collect();
-        clock.compare(&reports, others + 1);
-        if let Some(since_ms) = clock.since_ms().filter(|since_ms| saved != Some(*since_ms)) {
-            let store = member.replicas.environment().store.clone();
-            match tokio::task::spawn_blocking(move || save(&store, KEY, since_ms)).await {
-                Ok(Ok(())) => saved = Some(since_ms),
-                Ok(Err(error)) => {
-                    tracing::debug!(%error, "saving when the shared time began is tried again")
-                }
-                Err(_) => return,
-            }
-        }
-        let is_due = believed_at.is_none_or(|at| at.elapsed() >= BELIEVED_EVERY);
-        let believed_ms = clock.state().believed_ms;
-        if let Some(believed_ms) = believed_ms.filter(|_| is_due) {
-            let store = member.replicas.environment().store.clone();
-            // If this fails, the older time stays, and after a restart it may take longer until the clock counts.
-            drop(tokio::task::spawn_blocking(move || save(&store, BELIEVED_KEY, believed_ms)).await);
-            believed_at = Some(Instant::now());
-        }
-        let complaint = clock.complaint();
-        match &complaint {
-            Some(complaint) if said.is_none() => tracing::warn!("this node needs attention: {complaint}"),
-            None if said.is_some() => tracing::info!("the clock of this node is right again"),
-            _ => {}
-        }
-        said = complaint;
-    }
-}
-
-#[cfg(test)]
-mod tests;

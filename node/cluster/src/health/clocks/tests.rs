@@ -1,4 +1,5 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
+
 use quorate_raft::MemoryStore;
 
 use super::*;

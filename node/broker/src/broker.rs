@@ -1,0 +1,71 @@
+//! The state that all clients of a node share.
+
+use std::sync::Arc;
+
+use quorate_node_cluster::{Cluster, Member, budget::Budget};
+use tokio::task::JoinSet;
+
+use crate::{
+    audit::{self, Audit},
+    auth::Logins,
+    coordinators::Coordinators,
+    limits::{ConnectionTable, RequestMemory},
+    quotas::Usage,
+};
+
+/// The maximum number of fetches that wait on a node, over all connections. Each takes about half a KiB.
+const PARKED_FETCHES_MAX: u64 = 256 * 1024;
+
+/// The state that all clients of a node share. It exists before the node has joined a cluster.
+#[derive(Debug)]
+pub struct Broker {
+    /// The layer below.
+    pub cluster: Arc<Cluster>,
+    /// The connections to the client listeners.
+    pub connections: Arc<ConnectionTable>,
+    /// The connections that the HTTP interface of a node opens on behalf of its clients.
+    pub forwarded_connections: Arc<ConnectionTable>,
+    /// Resource usage by user, for quotas.
+    pub usage: Arc<Usage>,
+    /// The authenticator.
+    pub logins: Logins,
+    /// The audit events of this node's clients.
+    pub audit: Arc<Audit>,
+    /// The consumer group coordinators.
+    pub coordinators: Coordinators,
+    pub(crate) request_memory: RequestMemory,
+    /// Bytes of appends in flight.
+    pub(crate) append_bytes: Arc<Budget>,
+    /// Bytes of fetched records that wait to be sent.
+    pub(crate) fetch_bytes: Arc<Budget>,
+    /// Slots for fetches that wait for records.
+    pub(crate) parked_fetches: Arc<Budget>,
+}
+
+impl Broker {
+    /// Creates the broker with the limits in the node's configuration.
+    #[must_use]
+    pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
+        let (limits, audit) = (&cluster.config().limits, Arc::<Audit>::default());
+        Arc::new(Self {
+            connections: ConnectionTable::new(limits.client_connections as usize),
+            forwarded_connections: ConnectionTable::new(limits.http_connections as usize),
+            usage: Arc::default(),
+            logins: Logins::new(audit.clone()),
+            audit,
+            coordinators: Coordinators::default(),
+            request_memory: RequestMemory::default(),
+            append_bytes: Budget::new(limits.append_bytes_in_flight),
+            fetch_bytes: Budget::new(limits.fetch_bytes_in_flight),
+            parked_fetches: Budget::new(PARKED_FETCHES_MAX),
+            cluster,
+        })
+    }
+
+    /// Starts the background tasks of this layer, both of which write to the audit topic: one for the events of this node's clients,
+    /// and one, on the metadata leader only, for metadata changes.
+    pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
+        tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
+        tasks.spawn(audit::write_metadata_changes(member.clone()));
+    }
+}

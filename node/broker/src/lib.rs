@@ -1,0 +1,29 @@
+//! The broker layer of a node: everything that a client can request, independent of the wire protocol.
+//!
+//! [`Broker`] is the state that all clients of a node share, and [`ClientSession`](session::ClientSession) the state of one
+//! connection. The protocol layers decode a request, call this crate and encode the result.
+//!
+//! * `auth/`, `access/` and `audit/`: authentication, authorization and the audit log.
+//! * `limits/` and `quotas/`: connection and memory limits, and per-user quotas.
+//! * `partitions/`: appends, reads, offset lookups and trims.
+//! * `admin/`: administration of topics, nodes, users and certificates.
+//! * `coordinators/`: the consumer group coordinators on this node.
+//! * `system_topic.rs`: appends to the cluster's own topics.
+
+pub mod access;
+pub mod admin;
+pub mod audit;
+pub mod auth;
+mod broker;
+pub mod caller;
+pub mod coordinators;
+pub mod counters;
+pub mod errors;
+pub mod limits;
+mod locate;
+pub mod partitions;
+pub mod quotas;
+pub mod session;
+mod system_topic;
+
+pub use broker::Broker;

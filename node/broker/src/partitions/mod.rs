@@ -1,0 +1,10 @@
+//! Client operations on a single partition, served by the replica on this node.
+
+pub mod append;
+pub mod append_order;
+pub mod count;
+pub mod lookups;
+pub mod read;
+pub mod read_many;
+pub mod release_producer;
+pub mod trim;

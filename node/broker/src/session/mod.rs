@@ -1,0 +1,121 @@
+//! The state of one client connection that all protocols share.
+
+mod admission;
+mod listener;
+
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+
+use quorate_metadata::Identity;
+use quorate_node_cluster::{
+    Member,
+    budget::{ClientBudget, Origin},
+};
+use quorate_protocol::{ApiError, ClientProtocol};
+
+use crate::{
+    Broker,
+    access::Access,
+    auth::allows_anonymous,
+    caller::Caller,
+    counters::COUNTERS,
+    errors,
+    limits::{ClientMemory, ConnectionActivity},
+    quotas::Account,
+};
+
+pub use admission::AdmissionError;
+pub use admission::AdmissionGuard;
+pub use listener::ClientListener;
+
+/// The identity, permissions, quota account and memory budgets of one client connection.
+#[derive(Debug)]
+pub struct ClientSession {
+    /// The state shared with all other clients.
+    pub broker: Arc<Broker>,
+    /// The listener that accepted the connection.
+    pub listener: ClientListener,
+    /// The address and the identity of the client.
+    pub caller: Caller,
+    /// The activity of the connection, which decides whether it can be evicted.
+    pub activity: Arc<ConnectionActivity>,
+    /// The permissions of the client.
+    pub access: Arc<Access>,
+    /// The resource usage of the client's user on this node.
+    pub account: Arc<Account>,
+    /// False if the node is at its connection limit. Then only an administrator is admitted.
+    pub has_slot: bool,
+    /// The key by which the node's memory is shared among clients.
+    origin: Origin,
+}
+
+impl ClientSession {
+    /// Creates the session of a client that has just connected.
+    #[must_use]
+    pub fn new(broker: Arc<Broker>, listener: ClientListener, caller: Caller) -> Self {
+        let access = Arc::new(Access::of(broker.audit.clone(), caller.from.ip()));
+        let origin = caller.from.into();
+        Self {
+            broker,
+            listener,
+            caller,
+            activity: Arc::default(),
+            access,
+            account: Arc::default(),
+            has_slot: true,
+            origin,
+        }
+    }
+
+    /// Completes the handshake. An unauthenticated client is listed as connected until the returned value is dropped.
+    #[must_use]
+    pub fn begin(&self, protocol: ClientProtocol) -> impl Sized + use<> {
+        self.activity.enter();
+        self.access.follow(&self.caller.who);
+        self.broker.usage.anonymous.see(&self.caller, protocol)
+    }
+
+    /// Returns this node as a cluster member.
+    ///
+    /// # Errors
+    /// `NotReady` until the node knows the permissions of this client.
+    pub fn member(&self) -> Result<&Arc<Member>, ApiError> {
+        self.caller.member(&self.broker.cluster).ok_or_else(errors::not_ready)
+    }
+
+    /// Returns true if the client must authenticate before it can send requests. A node that is not ready does not know that yet.
+    #[must_use]
+    pub fn needs_login(&self) -> bool {
+        self.caller.who == Identity::Anonymous
+            && self.member().is_ok_and(|member| !allows_anonymous(&member.metadata.state()))
+    }
+
+    /// The client's share of the memory for requests and responses.
+    #[must_use]
+    pub fn memory(&self) -> ClientMemory {
+        self.broker.request_memory.of(self.origin)
+    }
+
+    /// The client's share of the bytes of appends in flight.
+    #[must_use]
+    pub fn append_budget(&self) -> ClientBudget {
+        self.broker.append_bytes.of(self.origin)
+    }
+
+    /// The client's share of the bytes of fetched records that wait to be sent.
+    #[must_use]
+    pub fn fetch_budget(&self) -> ClientBudget {
+        self.broker.fetch_bytes.of(self.origin)
+    }
+
+    /// The client's share of the slots for fetches that wait for records, one for each partition.
+    #[must_use]
+    pub fn parking_budget(&self) -> ClientBudget {
+        self.broker.parked_fetches.of(self.origin)
+    }
+
+    /// Counts the records of a fetch response, in the metrics and against the user's quota.
+    pub fn count_fetched(&self, bytes: usize) {
+        COUNTERS.fetched_bytes.fetch_add(bytes as u64, Relaxed);
+        self.account.charge_fetch(bytes);
+    }
+}

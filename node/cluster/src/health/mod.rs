@@ -1,0 +1,7 @@
+//! The state that a node keeps about its own health and that of the other nodes. The tasks in `monitor/` update it.
+
+pub(crate) mod clocks;
+pub(crate) mod conditions;
+pub(crate) mod failure_detector;
+pub(crate) mod peer_details;
+pub(crate) mod peer_status;

@@ -1,0 +1,42 @@
+//! A timer for tasks that run only on the metadata leader.
+
+use std::time::Duration;
+
+use quorate_raft::Role;
+use tokio::time::Interval;
+
+use crate::{Member, timer::every};
+
+/// A timer that ticks only while this node leads the metadata group.
+#[derive(Debug)]
+pub struct LeaderTicks {
+    ticks: Interval,
+    led: bool,
+}
+
+/// Whether this node led at the previous tick of [`LeaderTicks`], too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leadership {
+    /// The node has become the leader since the last tick: what a loop remembers may be outdated.
+    Gained,
+    /// The node still leads.
+    Continued,
+}
+
+impl LeaderTicks {
+    pub fn new(period: Duration) -> Self {
+        Self { ticks: every(period), led: false }
+    }
+
+    /// Waits for the next tick at which this node leads the metadata group.
+    pub async fn tick(&mut self, member: &Member) -> Leadership {
+        loop {
+            self.ticks.tick().await;
+            let leads = member.metadata.raft().status().role == Role::Leader;
+            let led = std::mem::replace(&mut self.led, leads);
+            if leads {
+                return if led { Leadership::Continued } else { Leadership::Gained };
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The task that polls the other nodes for their statuses and reports.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::join_all;
+use quorate_cluster_config::NodeId;
+use tokio::time::Instant;
+
+use crate::{
+    Member,
+    health::peer_status::Reported,
+    peers::{Listeners, PeerCalls, within},
+    timer::every,
+};
+
+/// The versions of the peer protocol from which on nodes report, tell their listeners, and tell of their machine.
+const REPORTS_SINCE: u16 = 8;
+const LISTENERS_SINCE: u16 = 9;
+const MACHINE_SINCE: u16 = 12;
+/// How often every other node is asked.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// How long a node may take to answer.
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
+    let (asked, context) = (Instant::now(), within(CALL_TIMEOUT));
+    let (report, listeners, machine) = match client.version {
+        ..REPORTS_SINCE => (None, Listeners::new(), None),
+        REPORTS_SINCE..LISTENERS_SINCE => match client.report(context).await {
+            Ok(Ok(report)) => (Some(report), Listeners::new(), None),
+            _ => return,
+        },
+        LISTENERS_SINCE..MACHINE_SINCE => match client.report_with_listeners(context).await {
+            Ok(Ok((report, listeners))) => (Some(report), listeners, None),
+            _ => return,
+        },
+        _ => match client.report_with_machine(context).await {
+            Ok(Ok((report, listeners, machine))) => (Some(report), listeners, Some(machine)),
+            _ => return,
+        },
+    };
+    member.peer_details.take(node, listeners, machine);
+    if let Some(report) = report {
+        member.peer_statuses.take_report(node, Reported { asked, came: Instant::now(), report: Arc::new(report) });
+    }
+}
+
+/// Asks all other nodes for their status and report, twice a second. Stops this node if they say that it was removed.
+pub(crate) async fn ask_peers(member: Arc<Member>) {
+    let mut ticks = every(INTERVAL);
+    loop {
+        ticks.tick().await;
+        let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
+        let member = &member;
+        join_all(others.map(|node| async move {
+            let ask = async {
+                let Ok(client) = member.rpc.get(node).await else { return };
+                match client.status(within(CALL_TIMEOUT), member.peer_statuses.version(node)).await {
+                    Ok(Ok(answer)) => member.peer_statuses.take(node, answer),
+                    Ok(Err(_)) => {}
+                    Err(error) => return member.rpc.forget_after(&error, node).await,
+                }
+                ask_report(member, node, &client).await;
+            };
+            // A node that hangs must not keep the statuses of the others from coming.
+            drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);
+        }))
+        .await;
+        member.heed_removal();
+    }
+}

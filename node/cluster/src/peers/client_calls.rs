@@ -1,0 +1,43 @@
+//! The peer requests that the broker layer sends on behalf of its clients.
+
+use std::time::Duration;
+
+use quorate_cluster_config::NodeId;
+use quorate_metadata::AuditRecord;
+use quorate_protocol::AnonymousClient;
+
+use super::{PeerFailure, RpcPool, within};
+
+/// The first version of the peer protocol that has these requests.
+const SINCE: u16 = 10;
+
+impl RpcPool {
+    /// Has the leader of the audit topic append records.
+    ///
+    /// # Errors
+    /// If the node does not lead, cannot be reached, or runs an older build.
+    pub async fn append_audit(
+        &self,
+        leader: NodeId,
+        records: &[AuditRecord],
+        timeout: Duration,
+    ) -> Result<(), PeerFailure> {
+        let client = self.get(leader).await.map_err(PeerFailure::Unknown)?;
+        if client.version < SINCE {
+            return Err(PeerFailure::Unknown(format!("node {leader} does not accept audit records yet")));
+        }
+        match client.record(within(timeout), records.to_vec()).await {
+            Ok(response) => response,
+            Err(error) => {
+                self.forget_after(&error, leader).await;
+                Err(PeerFailure::Unknown(error.to_string()))
+            }
+        }
+    }
+
+    /// Returns the unauthenticated clients that a node has seen, or `None` if it does not respond or runs an older build.
+    pub async fn anonymous_clients(&self, node: NodeId, timeout: Duration) -> Option<Vec<AnonymousClient>> {
+        let peer = self.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
+        peer.anonymous_clients(within(timeout)).await.ok()?.ok()
+    }
+}

@@ -1,0 +1,94 @@
+//! The tasks that register this node's addresses and key in the metadata, and track those of the other nodes.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_cluster_config::limits::METADATA_WAIT_MAX;
+use quorate_metadata::{MetadataCommand, MetadataReply, NodePlace};
+use tokio::time::Instant;
+
+use crate::{Member, metadata::execute, monitor::exposure, peer_keys::discovery::adopt};
+
+const REGISTER_PAUSE: Duration = Duration::from_millis(200);
+/// After a refused registration: only an operator or another build can change that.
+const REFUSED_PAUSE: Duration = Duration::from_secs(10);
+const REGISTER_PATIENCE: Duration = Duration::from_secs(2);
+/// Registers this node's addresses in the metadata; tries until that succeeds.
+pub(crate) async fn register(member: Arc<Member>) {
+    let command = MetadataCommand::RegisterNode {
+        node: member.identity.node,
+        metadata_replica: member.identity.metadata_replica,
+        place: NodePlace {
+            client_address: member.config.advertised().clone(),
+            peer_address: member.config.peer_advertised().clone(),
+            rack: member.config.rack.clone(),
+        },
+        levels: member.replicas.environment().levels,
+    };
+    loop {
+        match execute::anywhere(&member, &command, Instant::now() + REGISTER_PATIENCE).await {
+            Ok((MetadataReply::NodeRegistered, index)) => {
+                // Before, it might not have heard that the cluster is closed.
+                member.metadata.wait_applied(index, METADATA_WAIT_MAX).await;
+                if let Some(open) = exposure::condition(&member) {
+                    tracing::warn!("{}", open.message);
+                }
+                return;
+            }
+            Ok((MetadataReply::Refused(refusal), _)) => {
+                tracing::error!(%refusal, "this node cannot be registered");
+                tokio::time::sleep(REFUSED_PAUSE).await;
+            }
+            Ok((reply, _)) => tracing::error!(?reply, "this node cannot be registered"),
+            Err(error) => tracing::debug!(%error, "this node is not registered yet"),
+        }
+        tokio::time::sleep(REGISTER_PAUSE).await;
+    }
+}
+
+/// Registers the key of this node as soon as all nodes understand that.
+pub(crate) async fn register_key(member: Arc<Member>) {
+    let (node, key) = (member.identity.node, member.keyring().own());
+    let mut applied = member.metadata.applied_end();
+    loop {
+        applied.borrow_and_update();
+        let state = member.metadata.state();
+        if state.peers().keys.get(&node) == Some(&key) {
+            return;
+        }
+        if state.allows_node_keys().is_err() || state.node(node).is_none() {
+            if applied.changed().await.is_err() {
+                return;
+            }
+            continue;
+        }
+        let command = MetadataCommand::SetNodeKey { node, key };
+        match execute::anywhere(&member, &command, Instant::now() + REGISTER_PATIENCE).await {
+            Ok((MetadataReply::NodeKeySet, _)) => return,
+            Ok((reply, _)) => {
+                tracing::error!(?reply, "the key of this node cannot be registered");
+                tokio::time::sleep(REFUSED_PAUSE).await;
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the key of this node is not registered yet");
+                tokio::time::sleep(REGISTER_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Keeps the peer addresses and the keys of the nodes as the metadata have them.
+pub(crate) async fn keep_directory(member: Arc<Member>) {
+    let mut applied = member.metadata.applied_end();
+    loop {
+        applied.borrow_and_update();
+        let state = member.metadata.state();
+        if state.peers().revision > member.keyring().trusted().revision {
+            adopt(member.keyring().clone(), state.peers().as_ref().clone()).await;
+        }
+        member.directory.update(state.nodes().map(|node| (node.id, node.place.peer_address.clone())));
+        member.directory.retain(|node| !state.is_shunned(node));
+        if applied.changed().await.is_err() {
+            return;
+        }
+    }
+}

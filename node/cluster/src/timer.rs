@@ -1,0 +1,44 @@
+//! Timers for background tasks.
+
+use std::{sync::OnceLock, time::Duration};
+
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+/// A timer for a loop. It ticks at once, then with each period. Ticks that were missed are left out, so that a slow turn is not
+/// followed by a burst.
+///
+/// The timers of all loops tick at the same moments, as far as their periods allow. An idle node then wakes up once for many of them,
+/// and a wake-up costs more than what most loops do.
+pub fn every(period: Duration) -> Interval {
+    let mut ticks = interval_at(last_tick(period), period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
+}
+
+/// The last moment at which timers with this period have ticked.
+pub(crate) fn last_tick(period: Duration) -> Instant {
+    static BEGUN: OnceLock<Instant> = OnceLock::new();
+    let begun = *BEGUN.get_or_init(Instant::now);
+    let periods = begun.elapsed().as_nanos() / period.as_nanos().max(1);
+    begun + period * u32::try_from(periods).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn loops_that_began_at_different_times_tick_at_the_same_moments() {
+        let (short, long) = (Duration::from_millis(10), Duration::from_millis(40));
+        let mut often = every(short);
+        tokio::time::sleep(short / 2).await;
+        let mut rarely = every(long);
+        rarely.tick().await;
+        let together = rarely.tick().await;
+        let mut last = often.tick().await;
+        while last < together {
+            last = often.tick().await;
+        }
+        assert_eq!((last - together).as_nanos() % short.as_nanos(), 0);
+    }
+}

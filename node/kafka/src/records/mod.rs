@@ -1,0 +1,10 @@
+//! The Kafka APIs that write, read, look up and delete records.
+
+pub(crate) mod delete_records;
+pub(crate) mod fetch;
+pub(crate) mod init_producer_id;
+mod leader_hints;
+pub(crate) mod list_offsets;
+pub(crate) mod offset_for_leader_epoch;
+pub(crate) mod produce;
+mod producer_order;

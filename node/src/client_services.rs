@@ -1,0 +1,32 @@
+//! Connects the peer port to the layers above it, for the peer requests that concern clients.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use quorate_metadata::AuditRecord;
+use quorate_node_broker::{Broker, audit, quotas};
+use quorate_node_cluster::{ClientServices, Member, net::Stream, peers::PeerFailure};
+use quorate_protocol::AnonymousClient;
+
+use crate::native::forwarded;
+
+#[derive(Debug)]
+pub(crate) struct BrokerServices(pub(crate) Arc<Broker>);
+
+impl ClientServices for BrokerServices {
+    fn serve_forwarded(&self, stream: Stream) -> BoxFuture<'static, ()> {
+        Box::pin(forwarded::serve_forwarded(self.0.clone(), stream))
+    }
+
+    fn anonymous_clients(&self, member: &Member) -> Vec<AnonymousClient> {
+        quotas::anonymous_clients(member, &self.0.usage)
+    }
+
+    fn append_audit<'a>(
+        &self,
+        member: &'a Member,
+        records: &'a [AuditRecord],
+    ) -> BoxFuture<'a, Result<(), PeerFailure>> {
+        Box::pin(audit::append_here(member, records))
+    }
+}
