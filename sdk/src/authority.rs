@@ -71,7 +71,7 @@ mod tests {
     use quorate_protocol::QuorateApiResponse;
 
     use super::*;
-    use crate::{test_node, way::Way};
+    use crate::{connector::Way, test_node};
 
     #[tokio::test]
     async fn a_node_of_an_older_build_is_not_asked_and_the_error_says_why() {

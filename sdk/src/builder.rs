@@ -5,7 +5,7 @@ use std::{path::PathBuf, str::FromStr, time::Duration};
 use quorate_cluster_config::Address;
 use quorate_protocol::Tls;
 
-use crate::{client::Client, error::Error, login::Login, target::Target, time::bounded, way::Way};
+use crate::{client::Client, connection_string::Target, connector::Way, error::Error, login::Login, time::bounded};
 
 /// The default timeout of a call.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);

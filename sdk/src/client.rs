@@ -6,12 +6,12 @@ use quorate_cluster_config::{Address, CLIENT_PORT_DEFAULT, Name, TopicName};
 
 use crate::{
     builder::{ClientBuilder, TIMEOUT_DEFAULT},
+    connector::{Dialer, Way},
     consumer::ConsumerBuilder,
     error::Error,
     group::GroupConsumerBuilder,
     producer::{Append, ProducerBuilder, SpareProducers},
     routing::{Call, Router},
-    way::{Dialer, Way},
 };
 
 /// A client of one cluster. Cheap to clone; clones share connections.

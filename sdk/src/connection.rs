@@ -23,8 +23,8 @@ use tarpc::{
 use tokio::time::timeout_at;
 
 use crate::{
+    connector::Way,
     routing::{Found, Parking},
-    way::Way,
 };
 
 /// The most requests per connection that wait to be written. They hold batches, so this bounds memory.

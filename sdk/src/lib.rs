@@ -2,14 +2,16 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("tour.md"))]
 
+mod active_clock;
 mod admin;
 mod alteration;
 mod authority;
-mod awake;
 mod backoff;
 mod builder;
 mod client;
 mod connection;
+mod connection_string;
+mod connector;
 mod consumer;
 mod error;
 mod group;
@@ -20,12 +22,10 @@ mod producer;
 mod quotas;
 mod routing;
 mod security;
-mod target;
 #[cfg(test)]
 mod test_node;
 mod time;
 mod topology;
-mod way;
 
 pub use alteration::TopicAlteration;
 pub use builder::ClientBuilder;
@@ -42,6 +42,8 @@ pub use producer::{
     partition_of_key,
 };
 
+#[doc(hidden)]
+pub use connector::{ByteStream, Dialer};
 pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,
@@ -67,5 +69,3 @@ pub use quorate_record::{
     BatchError, Batches, Compression, DecodeLimits, DecodedRecord, Header, KnownBatchHeader as BatchHeader,
     ParseCompressionError, Record, RecordsIter, decode_batch, split_batches,
 };
-#[doc(hidden)]
-pub use way::{ByteStream, Dialer};

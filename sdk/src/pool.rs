@@ -8,7 +8,7 @@ use quorate_cluster_config::Address;
 use crate::{
     backoff::Backoff,
     connection::{CallFailure, Connection},
-    way::Way,
+    connector::Way,
 };
 
 /// Connections by address. After a failed attempt an address is not tried for a short pause: callers get its last error

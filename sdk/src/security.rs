@@ -377,7 +377,7 @@ mod tests {
     use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
     use super::*;
-    use crate::{test_node, way::Way};
+    use crate::{connector::Way, test_node};
 
     fn name(text: &str) -> Name {
         Name::parse(text).unwrap()

@@ -20,9 +20,9 @@
 //! node's memory budget, and other requests wait for room in it. So a node also gives up clients that are too slow
 //! ([`MessageTransport::for_clients`]).
 
-mod arriving;
+mod inbound;
 mod timer;
-mod turn;
+mod yield_point;
 
 use std::{
     collections::VecDeque,
@@ -41,9 +41,9 @@ use quorate_cluster_config::limits::CLIENT_STALLED_MAX;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use self::{arriving::Arriving, turn::Turn};
+use self::{inbound::Arriving, yield_point::Turn};
 pub use self::{
-    arriving::{ArrivalMemory, MemoryClaim},
+    inbound::{ArrivalMemory, MemoryClaim},
     timer::Timer,
 };
 use crate::{Carrier, Pace, Payload, decode, encode};

@@ -6,7 +6,7 @@ use quorate_cluster_config::{TopicId, limits};
 use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
 use super::*;
-use crate::{test_node, way::Way};
+use crate::{connector::Way, test_node};
 
 const TOPICS: [&str; 5] = ["a", "b", "c", "d", "e"];
 

@@ -21,8 +21,8 @@ use super::{
     builder::FetchSettings,
     chunk::Chunk,
     fetch_task::{FetchTask, Fetched, divided_wait},
-    growth::Growth,
     handle::ConsumedRecord,
+    partition_watcher::Growth,
 };
 use crate::{client::Client, error::Error, routing::ReplicaChoice};
 

@@ -10,7 +10,7 @@ use quorate_cluster_config::{
 use quorate_protocol::{Committer, ErrorCode, GroupInfo, GroupRequest, GroupResponse, GroupSummary};
 
 use super::{Lag, coordinator::unexpected};
-use crate::{awake, client::Client, error::Error, time::bounded};
+use crate::{active_clock, client::Client, error::Error, time::bounded};
 
 /// How many partitions are asked for their lag at once.
 const PARTITIONS_ASKED_MAX: usize = 64;
@@ -54,10 +54,10 @@ impl Client {
     /// The lag of a group in each partition with a committed offset. A partition is missing if its lag is unknown after
     /// `within`, as without a leader or after its topic was deleted.
     pub async fn group_lag(&self, group: &GroupInfo, within: Duration) -> BTreeMap<PartitionId, Lag> {
-        let deadline = awake::now() + bounded(within);
+        let deadline = active_clock::now() + bounded(within);
         let committed: Vec<_> = group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
         stream::iter(committed)
-            .map(|(id, offset)| async move { Some((id, awake::until(deadline, self.lag(id, offset)).await?.ok()?)) })
+            .map(|(id, offset)| async move { Some((id, active_clock::until(deadline, self.lag(id, offset)).await?.ok()?)) })
             .buffer_unordered(PARTITIONS_ASKED_MAX)
             .filter_map(|lag| async move { lag })
             .collect()

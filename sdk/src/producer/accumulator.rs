@@ -15,7 +15,7 @@ use super::{
     delivery::{BatchCompletion, Delivery, UnobservedFailures},
     error::ProduceError,
 };
-use crate::awake;
+use crate::active_clock;
 
 /// Settings of the batches of one partition.
 #[derive(Clone, Copy, Debug)]
@@ -152,7 +152,7 @@ impl Accumulator {
     fn new_batch(&self, state: &mut State, builder: BatchBuilder) -> OpenBatch {
         let completion = Arc::new(BatchCompletion::new(self.partition, Arc::clone(&self.failures)));
         state.unfinished.push_back(Arc::clone(&completion));
-        OpenBatch { builder, reserved: 0, opened_at: awake::now(), completion, expected_end_offset: None }
+        OpenBatch { builder, reserved: 0, opened_at: active_clock::now(), completion, expected_end_offset: None }
     }
 
     /// Puts taken batches back, in front of all others.

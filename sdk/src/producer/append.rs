@@ -19,8 +19,8 @@ use super::{
     sent_batch::may_be_forgotten,
 };
 use crate::{
+    active_clock,
     admin::require_partition,
-    awake,
     client::Client,
     connection::NodeApi,
     error::Error,
@@ -118,7 +118,7 @@ impl IntoFuture for Append {
 
 impl Append {
     async fn run(self) -> Result<Appended, Error> {
-        let deadline = awake::now() + self.client.timeout();
+        let deadline = active_clock::now() + self.client.timeout();
         let batch = self.gather()?;
         if self.idempotency_key.as_ref().is_some_and(Vec::is_empty) {
             return Err(self.invalid("the idempotency key is empty: take a name for what happens once"));
@@ -281,7 +281,7 @@ impl Append {
 }
 
 fn left_until(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(awake::now())
+    deadline.saturating_duration_since(active_clock::now())
 }
 
 #[cfg(test)]
@@ -296,7 +296,7 @@ mod tests {
     use quorate_protocol::{QuorateApiRequest, QuorateApiResponse};
 
     use super::*;
-    use crate::{test_node, way::Way};
+    use crate::{connector::Way, test_node};
 
     #[tokio::test]
     async fn a_node_of_an_older_build_would_take_a_key_for_a_producer_and_gets_none() {

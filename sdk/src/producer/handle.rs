@@ -22,7 +22,7 @@ use super::{
     partition_task::{PartitionTask, RELEASE_TIMEOUT},
     partitioner::{Choice, Partitioner},
 };
-use crate::{awake, client::Client, place::Place};
+use crate::{active_clock, client::Client, place::Place};
 
 /// A record and where it should go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -230,8 +230,8 @@ impl Producer {
         let permit = match room.try_acquire_many(permits) {
             Ok(permit) => permit,
             Err(_) => {
-                let deadline = awake::now() + settings.delivery_timeout;
-                match awake::until(deadline, room.acquire_many(permits)).await {
+                let deadline = active_clock::now() + settings.delivery_timeout;
+                match active_clock::until(deadline, room.acquire_many(permits)).await {
                     Some(Ok(permit)) => permit,
                     Some(Err(_)) => return Err(ProduceError::Closed),
                     None => {

@@ -25,7 +25,7 @@ use super::{
     window::{BatchNumber, Failed, Verdict, Window},
 };
 use crate::{
-    awake,
+    active_clock,
     backoff::Backoff,
     connection::{CallFailure, Connection, NodeApi},
     place::Place,
@@ -95,7 +95,7 @@ impl PartitionTask {
             tokio::select! {
                 Some(answer) = self.in_flight.next(), if !self.in_flight.is_empty() => self.note_answer(answer),
                 () = self.accumulator.changed() => {}
-                () = sleep_until(awake::timer(timer).into()) => {}
+                () = sleep_until(active_clock::timer(timer).into()) => {}
             }
         }
     }
@@ -107,7 +107,7 @@ impl PartitionTask {
     /// When to wake even if nothing happens. By the `awake` clock, as are all deadlines of batches.
     fn next_timer(&self) -> Instant {
         let due = self.accumulator.next_due().filter(|_| self.may_take());
-        [due, self.first_deadline()].into_iter().flatten().min().unwrap_or_else(|| awake::now() + TIMER_MAX)
+        [due, self.first_deadline()].into_iter().flatten().min().unwrap_or_else(|| active_clock::now() + TIMER_MAX)
     }
 
     fn first_deadline(&self) -> Option<Instant> {
@@ -126,7 +126,7 @@ impl PartitionTask {
 
     /// Fails the batches that have waited longer than the delivery timeout.
     fn expire(&mut self) {
-        let now = awake::now();
+        let now = active_clock::now();
         while let Some((number, batch)) = self.window.first() {
             if !batch.is_over(now) {
                 break;
@@ -238,13 +238,13 @@ impl PartitionTask {
     async fn fill_window(&mut self) {
         // Once the producer has stopped, `expire` fails the remaining batches.
         while self.may_take() && self.shared.stopped().is_none() {
-            if self.accumulator.next_due().is_none_or(|due| due > awake::now()) {
+            if self.accumulator.next_due().is_none_or(|due| due > active_clock::now()) {
                 return;
             }
             if !self.ensure_producer().await {
                 return;
             }
-            if let Some(batch) = self.accumulator.take_due(awake::now()) {
+            if let Some(batch) = self.accumulator.take_due(active_clock::now()) {
                 self.stamp(batch);
             }
         }
@@ -263,7 +263,7 @@ impl PartitionTask {
         let Some(deadline) = self.first_deadline() else {
             return false;
         };
-        let left = deadline.saturating_duration_since(awake::now());
+        let left = deadline.saturating_duration_since(active_clock::now());
         let id = match self.shared.settings.idempotent {
             true => self.shared.client.allocate_producer_id(left).await.map(Some),
             false => Ok(None),
@@ -283,7 +283,7 @@ impl PartitionTask {
                     None => CallFailure::Unreachable(reason),
                 };
                 if !error.is_retryable()
-                    && let Some(batch) = self.accumulator.take_due(awake::now())
+                    && let Some(batch) = self.accumulator.take_due(active_clock::now())
                 {
                     self.pending(batch.completion, batch.reserved).end(Err(ProduceError::Setup(error)));
                 }
@@ -333,7 +333,7 @@ impl PartitionTask {
         };
         while let Some((number, batch)) = self.window.issue() {
             let attempt = Instant::now() + attempt_timeout(self.shared.settings.delivery_timeout);
-            let last = awake::timer(batch.deadline);
+            let last = active_clock::timer(batch.deadline);
             let deadline = attempt.min(last);
             let request = ProduceRequest {
                 topic: self.shared.topic,
@@ -360,7 +360,7 @@ impl PartitionTask {
     /// The connection for the next batches: the same as for the batches in flight, if there are any.
     async fn connect(&mut self) -> Option<Connection> {
         if self.in_flight.is_empty() {
-            let deadline = awake::timer(self.first_deadline()?);
+            let deadline = active_clock::timer(self.first_deadline()?);
             let router = self.shared.client.router();
             self.tried_epoch = router.topology().leader_epoch(self.shared.topic, self.partition);
             match router.leader_connection(self.shared.topic, self.partition, deadline).await {
@@ -450,7 +450,7 @@ impl PartitionTask {
         }
         self.route = None;
         let pause = self.backoff.next();
-        let deadline = self.first_deadline().map_or_else(Instant::now, awake::timer);
+        let deadline = self.first_deadline().map_or_else(Instant::now, active_clock::timer);
         tracing::debug!(partition = self.partition, failure = ?self.last_failure, ?pause, "sending again");
         let until = (Instant::now() + pause).min(deadline);
         let pause = async {

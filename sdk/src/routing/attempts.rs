@@ -6,7 +6,7 @@ use quorate_cluster_config::NodeId;
 use quorate_protocol::ApiError;
 
 use super::Call;
-use crate::{awake, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
+use crate::{active_clock, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
 
 /// How long one try may take, within a call that may take `timeout`: short enough to leave time for other nodes.
 pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
@@ -28,7 +28,14 @@ impl Attempts {
     pub(crate) fn new(call: Call) -> Self {
         let Call { action, place, timeout, .. } = call;
         let place = place.unwrap_or_default();
-        Self { action, place, started: awake::now(), timeout, backoff: Backoff::default(), outcome_unknown: false }
+        Self {
+            action,
+            place,
+            started: active_clock::now(),
+            timeout,
+            backoff: Backoff::default(),
+            outcome_unknown: false,
+        }
     }
 
     /// Remembers which node the next try is sent to.
@@ -38,7 +45,7 @@ impl Attempts {
 
     /// The deadline of the whole call.
     pub(crate) fn deadline(&self) -> Instant {
-        awake::timer(self.started + self.timeout)
+        active_clock::timer(self.started + self.timeout)
     }
 
     /// The deadline of a try that starts now. `wait` is how long the node may hold the request.
@@ -140,7 +147,7 @@ mod tests {
     #[tokio::test]
     async fn time_in_which_the_program_was_stopped_is_not_taken_from_a_call() {
         let mut attempts = Attempts::new(Call::new("do it", Duration::from_secs(1)));
-        crate::awake::pretend_stop(Duration::from_secs(2));
+        crate::active_clock::pretend_stop(Duration::from_secs(2));
         attempts.started -= Duration::from_secs(2);
         let left = attempts.deadline().saturating_duration_since(Instant::now());
         assert!(left > Duration::from_millis(500), "{left:?} of 1 s are left");

@@ -166,7 +166,7 @@ mod tests {
     use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, UNPROTECTED_SIZE, stamp};
 
     use super::*;
-    use crate::{client::Client, consumer::Position, test_node, way::Way};
+    use crate::{client::Client, connector::Way, consumer::Position, test_node};
 
     fn new(count: usize) -> (Vec<Parked>, Vec<oneshot::Receiver<Found>>) {
         let serve_from = ServeFrom::Leader;

@@ -14,13 +14,13 @@ use tokio::sync::OnceCell;
 
 use super::{Refreshed, ReplicaChoice, attempts::Attempts};
 use crate::{
-    awake,
+    active_clock,
     connection::{CallFailure, Connection, NodeApi},
+    connector::Way,
     error::Error,
     place::Place,
     pool::Pool,
     topology::{Located, Topology},
-    way::Way,
 };
 
 /// A call as a person would describe it, and how long it may take with all of its tries.
@@ -59,7 +59,7 @@ pub(crate) struct Router {
     current: AtomicUsize,
     coordinators: OnceCell<TopicId>,
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
-    _watched: awake::Watched,
+    _watched: active_clock::Watched,
 }
 
 impl Router {
@@ -71,7 +71,7 @@ impl Router {
             current: AtomicUsize::new(0),
             coordinators: OnceCell::new(),
             refreshed: tokio::sync::Mutex::default(),
-            _watched: awake::Watched::new(),
+            _watched: active_clock::Watched::new(),
         }
     }
 

@@ -19,10 +19,10 @@ use tokio_rustls::TlsConnector;
 use super::{
     CertificateProblem, NODE_NAME, NodeCertificate, TlsError, binding,
     certificate::certificates,
-    judged::Judged,
     pinned::Pinned,
     provider,
     trust::{Tls, Trust},
+    verifier::Judged,
 };
 
 /// The client's end of a TLS connection.

@@ -19,9 +19,9 @@ use rustls::{
 use super::{
     CertificateProblem, ServerStream,
     certificate::certificates,
-    judged::Judged,
     peer::{AnyKey, key_of},
     provider,
+    verifier::Judged,
 };
 
 /// The most bytes of a certificate with those of its authorities. Clients get all of them back within the ticket of their session, which has

@@ -8,15 +8,15 @@ mod certificate;
 mod client;
 mod client_certificate;
 mod error;
-mod judged;
+mod handshake_limiter;
 mod peer;
 mod pinned;
+mod probe;
 mod server;
-mod shown;
 #[cfg(test)]
 mod tests;
 mod trust;
-mod turns;
+mod verifier;
 
 use std::{io, sync::Arc};
 
@@ -33,8 +33,8 @@ pub use client::{ClientStream, TlsClient, check_certificate};
 pub use client_certificate::{ClientAuthorities, ClientCertificate, client_key};
 pub use error::TlsError;
 pub use peer::{PeerTls, Secured};
+pub use probe::shown_authority;
 pub use server::{ServerStream, ShownCertificate, TlsServer, is_tls};
-pub use shown::shown_authority;
 pub use trust::{Fingerprint, FingerprintError, Tls};
 
 /// Every certificate that a cluster makes for its nodes has this name. No public authority signs names below `internal`, which

@@ -25,9 +25,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{
-    ClientStream, NODE_NAME, NodeCertificate, ServerStream, TlsError,
-    judged::{Judge, Judged},
-    node_provider, provider,
+    ClientStream, NODE_NAME, NodeCertificate, ServerStream, TlsError, node_provider, provider,
+    verifier::{Judge, Judged},
 };
 
 /// The label of the bytes that belong to one connection between nodes alone.

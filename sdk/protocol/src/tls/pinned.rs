@@ -7,7 +7,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 
-use super::{Fingerprint, NODE_NAME, judged::Judge, provider};
+use super::{Fingerprint, NODE_NAME, provider, verifier::Judge};
 
 /// Accepts a node whose own certificate has the fingerprint, whatever it says: the node has proved to have its key.
 ///

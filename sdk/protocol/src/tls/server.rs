@@ -12,7 +12,9 @@ use rustls::{
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::LazyConfigAcceptor;
 
-use super::{NodeCertificate, TlsError, binding, client_certificate::AnyClient, node_provider, turns::Turns};
+use super::{
+    NodeCertificate, TlsError, binding, client_certificate::AnyClient, handshake_limiter::Turns, node_provider,
+};
 
 /// The exchanges of keys that nodes prefer.
 const FAST: [NamedGroup; 2] = [NamedGroup::X25519, NamedGroup::secp256r1];

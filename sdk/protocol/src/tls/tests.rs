@@ -13,7 +13,7 @@ use rustls::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio_rustls::TlsConnector;
 
-use super::{judged::Judged, pinned::Pinned, *};
+use super::{pinned::Pinned, verifier::Judged, *};
 
 struct Authority {
     certificate: Vec<u8>,

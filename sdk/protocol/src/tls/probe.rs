@@ -14,9 +14,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use super::{
-    Fingerprint, NODE_NAME, Tls, TlsError,
-    judged::{Judge, Judged},
-    provider,
+    Fingerprint, NODE_NAME, Tls, TlsError, provider,
+    verifier::{Judge, Judged},
 };
 
 /// Accepts any certificate, and remembers that of its authority if it is the one that the cluster keeps by itself.
