@@ -33,9 +33,9 @@ mod runtime;
 mod snapshots;
 mod state_machine;
 mod store;
-mod survivor;
 mod transport;
 mod types;
+mod unsafe_recovery;
 
 pub use append_session::Answers;
 pub use catch_up::CatchUp;
@@ -59,6 +59,6 @@ pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};
 pub use store::{
     FAMILY_NODE, KvBatch, KvError, KvStore, MemoryStore, ReplicaPhase, ReplicaRecord, ReplicaRecords, RocksStore,
 };
-pub use survivor::{MetadataRemains, go_on_alone, metadata_go_on_alone, metadata_remains};
 pub use transport::{BoxFuture, Lane, PeerTransport, PeerUnreachable, Route, Session, SessionSender};
 pub use types::{Applied, Claim, Members, Proposal, Queue, Queued};
+pub use unsafe_recovery::{MetadataRemains, go_on_alone, metadata_go_on_alone, metadata_remains};

@@ -4,7 +4,7 @@
 
 mod range;
 mod read;
-mod stretches;
+mod rolling;
 
 use std::{
     fmt, io,
@@ -34,7 +34,7 @@ use crate::{
     types::{Claim, Entry, LogId, StoredMembership, TypeConfig, Vote, log_id},
 };
 use range::bounds;
-use stretches::Stretches;
+use rolling::Stretches;
 
 /// Bytes of entries read for one AppendEntries request or one step of applying.
 const READ_BYTES_MAX: usize = 1 << 20;

@@ -3,15 +3,15 @@
 mod committed;
 mod kv;
 mod memory;
-mod patience;
 mod replica_record;
+mod retry;
 mod rocks;
 
 pub(crate) use committed::CommittedMarks;
 pub use kv::{KvBatch, KvError, KvStore};
 pub use memory::MemoryStore;
-pub(crate) use patience::once_there_is_room;
 pub use replica_record::{ReplicaPhase, ReplicaRecord, ReplicaRecords};
+pub(crate) use retry::once_there_is_room;
 pub use rocks::RocksStore;
 
 /// Key families, the first byte of every key.

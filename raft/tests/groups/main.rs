@@ -9,12 +9,12 @@ mod kafka_clients;
 mod lone_replica;
 mod lying_disk;
 mod metadata_log;
-mod newcomers;
+mod new_producers;
 mod quarantine;
 mod retention;
 mod scripts;
 mod support;
-mod survivor;
+mod unsafe_recovery;
 
 use std::sync::Arc;
 

@@ -3,17 +3,17 @@
 //! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector carries
 //! out their results and decides nothing.
 
-mod aim;
 mod injector;
 mod journal;
 mod kind;
 mod observer;
 mod plan;
+mod targets;
 
-pub use aim::{Action, Roles, aim};
 pub(super) use injector::{Injected, Injector};
 pub(super) use journal::in_force;
 pub use journal::{Entry, State};
 pub use kind::{NemesisKind, Role};
 pub(super) use observer::Observer;
 pub use plan::{Pace, Step, plan};
+pub use targets::{Action, Roles, aim};

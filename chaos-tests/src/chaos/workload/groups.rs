@@ -15,7 +15,7 @@ use tokio::{
 use super::{
     Process, TIMEOUT,
     consumers::{self, Overtaken},
-    mortal::Mortal,
+    crashable::Mortal,
 };
 use crate::{
     chaos::{

@@ -4,10 +4,10 @@
 mod churn;
 mod conditional;
 pub(super) mod consumers;
+mod crashable;
 mod ends;
 pub(super) mod groups;
 mod kafka;
-mod mortal;
 mod producers;
 
 use std::{

@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{Process, TIMEOUT, mortal::Mortal, paced};
+use super::{Process, TIMEOUT, crashable::Mortal, paced};
 use crate::{
     chaos::{
         cluster::{connect, partitions, topic_name},

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::{Held, Injector};
 use crate::{
-    chaos::nemesis::aim::links,
+    chaos::nemesis::targets::links,
     harness::NodeKind,
     proxy::{Link, Rule},
 };
