@@ -8,17 +8,17 @@
 //! rename, so all of them come into force and go at once.
 
 mod format;
-mod put_back;
+mod replay;
 mod reading;
 mod recover;
-mod refused;
-mod regulars;
+mod unreplayed;
+mod recent_logs;
 mod rounds;
-mod settler;
+mod background_sync;
 
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
-pub(crate) use settler::Standing;
+pub(crate) use background_sync::Standing;
 
 use std::{
     collections::BTreeMap,
@@ -34,7 +34,7 @@ use crate::{
     write::{read_small_file, replace_file},
 };
 use format::{Current, HEAD_SIZE};
-use put_back::Kept;
+use replay::Kept;
 
 /// The name of the file that tells which journal files are in force.
 const CURRENT: &str = "current";
@@ -134,7 +134,7 @@ impl Journals {
     pub(crate) fn end(&self) -> io::Result<()> {
         write_current(&*self.vfs, &self.directory, Current { generation: self.generation, files: 0 })?;
         remove_files(&*self.vfs, &self.directory)?;
-        match refused::is_there(&*self.vfs, &self.directory)? {
+        match unreplayed::is_there(&*self.vfs, &self.directory)? {
             true => Err(io::Error::other("some logs could not take back their last entries, which the journal keeps")),
             false => Ok(()),
         }
@@ -163,7 +163,7 @@ fn read_current(vfs: &dyn Vfs, directory: &Path) -> io::Result<Option<Current>> 
 pub fn journal_is_needed(vfs: &dyn Vfs, directory: &Path) -> bool {
     let is_needed = || -> io::Result<bool> {
         let is_in_force = read_current(vfs, directory)?.is_some_and(|current| current.files > 0);
-        Ok(is_in_force || refused::is_there(vfs, directory)?)
+        Ok(is_in_force || unreplayed::is_there(vfs, directory)?)
     };
     vfs.directory_exists(directory) && is_needed().unwrap_or(true)
 }

@@ -11,10 +11,10 @@ use std::{
 use super::{
     ADVICE, JournalOptions, Logs, damaged, file_path,
     format::{Current, PieceHead},
-    put_back::{Kept, PutBack, put_back},
+    replay::{Kept, PutBack, put_back},
     read_current,
     reading::JournalFile,
-    refused, remove_files, write_current,
+    unreplayed, remove_files, write_current,
 };
 
 /// What a start has put back from the journal.
@@ -48,19 +48,19 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
         let file = file.ok_or_else(|| damaged(&path, "it is missing", ADVICE))?;
         collect(file, &mut logs)?;
     }
-    if !logs.is_empty() || refused::is_there(vfs, directory)? {
+    if !logs.is_empty() || unreplayed::is_there(vfs, directory)? {
         options.check_mounted()?;
     }
     // The journal's paths are relative to the directory that holds it.
     let root = directory.parent().unwrap_or(directory);
-    for (log, kept) in refused::read(vfs, directory, root)? {
+    for (log, kept) in unreplayed::read(vfs, directory, root)? {
         // If the journal has bytes of a log that nobody opens, they are the same ones: the last start has not finished.
         logs.entry(log).or_insert(kept);
     }
     let logs = Vec::from_iter(logs);
     let PutBack { recovery, refused } = put_back(vfs, root, &logs)?;
     let refused: Vec<_> = refused.into_iter().map(|at| (&*logs[at].0, &*logs[at].1)).collect();
-    refused::keep(vfs, directory, &refused)?;
+    unreplayed::keep(vfs, directory, &refused)?;
     if current.files > 0 {
         write_current(vfs, directory, Current { files: 0, ..current })?;
         tracing::info!(logs = recovery.logs, bytes = recovery.bytes, "the journal was put back into the logs");

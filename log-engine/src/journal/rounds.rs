@@ -15,8 +15,8 @@ use bytes::Bytes;
 use super::{
     JournalOptions, at,
     format::{PAGE, PIECE_HEAD_SIZE, PieceHead, ROUND_HEAD_SIZE, RoundHead, encode_file_head},
-    regulars::Regulars,
-    settler::{Finished, Settler, Standing, Touched},
+    recent_logs::Regulars,
+    background_sync::{Finished, Settler, Standing, Touched},
 };
 use crate::{
     Vfs, VfsFile,

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{open::at, settle::nonzero_end};
+use super::{open::at, rewrite_tail::nonzero_end};
 use crate::{
     Checkpoint, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
     format::{FORMAT, FileKind, UNFINISHED_SUFFIX},

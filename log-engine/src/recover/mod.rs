@@ -6,15 +6,15 @@
 //! scrubber finds later.
 
 mod chain;
-mod foresee;
+mod dry_run;
 mod open;
 mod scan;
-mod settle;
+mod rewrite_tail;
 
 pub(crate) use chain::{Listing, decode_header, read_checkpoint};
-pub(crate) use foresee::{Foreseen, foresee};
+pub(crate) use dry_run::{Foreseen, foresee};
 pub use open::Opened;
 pub(crate) use open::open;
 pub(crate) use scan::was_durable;
 pub use scan::{RecoveredEntry, Recovery};
-pub(crate) use settle::nonzero_end;
+pub(crate) use rewrite_tail::nonzero_end;

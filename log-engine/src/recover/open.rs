@@ -10,7 +10,7 @@ use std::{
 use super::{
     chain::{Found, Listing, Segments},
     scan::{Recovery, Scan, SegmentScan, SegmentScanner, was_durable},
-    settle::settle,
+    rewrite_tail::settle,
 };
 use crate::{
     FrameError, FrameHeader, Hole, Log, LogEngine, LogOptions, LogStart, OpenError, SegmentExtent, SegmentHeader,
@@ -25,7 +25,7 @@ use crate::{
 };
 
 #[cfg(feature = "planted-bugs")]
-use {super::settle::nonzero_end, quorate_planted_bugs::PlantedBug};
+use {super::rewrite_tail::nonzero_end, quorate_planted_bugs::PlantedBug};
 
 /// An opened log, and what recovery did to it.
 #[derive(Debug)]

@@ -26,7 +26,7 @@ mod error;
 mod gap;
 mod install;
 mod rebuild;
-mod remains;
+mod damaged_file;
 mod sink;
 mod target;
 mod verify;
@@ -44,7 +44,7 @@ use std::{
 
 use error::at;
 use rebuild::{Fetch, Rebuild};
-use remains::Remains;
+use damaged_file::Remains;
 
 use crate::{
     IndexFile, Log,

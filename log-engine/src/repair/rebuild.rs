@@ -5,7 +5,7 @@ use std::{io, ops::Range, path::Path};
 use bytes::{Bytes, BytesMut};
 use quorate_record::BatchHeader;
 
-use super::{RepairError, RepairReport, Target, error::at, gap::Gap, remains::Remains, sink::Sink};
+use super::{RepairError, RepairReport, Target, error::at, gap::Gap, damaged_file::Remains, sink::Sink};
 use crate::{
     FRAME_HEADER_SIZE, Frame, FrameHeader, FrameKind, SEGMENT_HEADER_SIZE, SegmentHeader, VfsFile,
     format::{DurableMark, LOCAL_FRAME_SIZE, Place, encode_local},

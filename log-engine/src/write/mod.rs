@@ -2,7 +2,7 @@
 
 mod counters;
 mod dirty;
-mod held;
+mod stalled;
 mod job;
 mod maintenance;
 mod publish;

@@ -21,7 +21,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use super::{
     counters::{Counters, WriterStats},
     dirty::{Dirty, commit},
-    held::Held,
+    stalled::Held,
     job::Job,
 };
 use crate::{

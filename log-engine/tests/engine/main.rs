@@ -9,7 +9,7 @@ mod journal;
 mod model;
 mod reading;
 mod real_files;
-mod refusals;
+mod open_errors;
 mod repair;
 mod replay;
 mod scripts;

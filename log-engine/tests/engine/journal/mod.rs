@@ -3,7 +3,7 @@
 
 mod changes;
 mod failures;
-mod refused;
+mod unreplayed;
 mod regions;
 mod start;
 

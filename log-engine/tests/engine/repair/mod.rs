@@ -5,8 +5,8 @@ mod bad_sector;
 mod crash;
 mod damage;
 mod edges;
-mod meanwhile;
-mod refused;
+mod concurrent;
+mod mismatch;
 
 use std::{io, ops::Range, path::PathBuf};
 

@@ -8,7 +8,7 @@ use super::{
     chain::Listing,
     open::{at, examine},
     scan::{RecoveredEntry, Recovery},
-    settle::nonzero_end,
+    rewrite_tail::nonzero_end,
 };
 use crate::{LogOptions, OpenError, Vfs};
 

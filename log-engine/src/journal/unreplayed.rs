@@ -13,7 +13,7 @@ use std::{
 use super::{
     Logs, at,
     format::{PAGE, PieceHead, RoundHead, encode_file_head},
-    put_back::Kept,
+    replay::Kept,
     random,
     reading::JournalFile,
     recover::collect,
