@@ -7,7 +7,7 @@ use clap::Args;
 use quorate_cluster_config::{Name, TopicName};
 
 use crate::output::Format;
-use crate::reach::Server;
+use crate::target::Server;
 
 /// Flags that every command takes, before or after its name.
 #[derive(Clone, Debug, Args)]

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::args::GlobalArgs;
 use crate::error::Failure;
 use crate::output::{self, Format, View};
-use crate::reach::{ClusterChoice, Reach};
+use crate::target::{ClusterChoice, Reach};
 
 /// How long a command waits for the cluster unless `--timeout` says otherwise.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);

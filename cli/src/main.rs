@@ -20,8 +20,8 @@ mod local;
 mod moment;
 mod output;
 mod progress;
-mod reach;
-mod reader;
+mod target;
+mod closed_pipe;
 #[cfg(test)]
 mod reference;
 mod saved_login;

@@ -12,6 +12,6 @@ pub(crate) mod process;
 pub(crate) mod secure;
 pub(crate) mod servers;
 pub(crate) mod spawn;
-pub(crate) mod standing;
+pub(crate) mod membership;
 pub(crate) mod state;
 pub(crate) mod wait;

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::ports::{self, NodePorts};
 use super::process::ProcessIdentity;
-use super::standing::Standing;
+use super::membership::Standing;
 use crate::error::Failure;
 
 /// The socket for administrators in the data directory of a node.

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::acks::{Measured, acks};
 use super::load::now_ms;
-use super::processor::{NodeProcesses, own_time};
+use super::cpu_time::{NodeProcesses, own_time};
 use super::report::{Latencies, Milliseconds, Report, Workload, latencies};
 use super::schedule::Schedule;
 use super::stamps::{STAMP_BYTES, Stamps};

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::acks::{Measured, acks};
 use super::load::{Load, Produced, Share};
-use super::processor::NodeProcesses;
+use super::cpu_time::NodeProcesses;
 use super::report::{Report, Workload};
 use super::schedule::Schedule;
 use super::topic::{FreshTopic, with_topic};

@@ -10,7 +10,7 @@ mod follow;
 mod latency;
 mod load;
 mod payload;
-mod processor;
+mod cpu_time;
 mod produce;
 mod report;
 mod schedule;

@@ -10,7 +10,7 @@ use super::writer::RecordWriter;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::interrupt::interrupted;
-use crate::reader;
+use crate::closed_pipe;
 
 /// How long one poll waits, and how often the offsets committed by other members are checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,7 +41,7 @@ impl GroupRead<'_> {
         let read = tokio::select! {
             biased;
             interrupted = interrupted() => interrupted,
-            closed = reader::gone() => Err(closed),
+            closed = closed_pipe::gone() => Err(closed),
             read = self.read(context, client, &mut member, writer) => read,
         };
         // Records printed just before Ctrl-C may not be committed yet. The group then reads them again.

@@ -19,7 +19,7 @@ use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
 use crate::moment;
 use crate::output::Format;
-use crate::reader;
+use crate::closed_pipe;
 
 /// How long one poll waits. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
@@ -112,7 +112,7 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     };
     let written = tokio::select! {
         biased;
-        closed = reader::gone() => Err(closed),
+        closed = closed_pipe::gone() => Err(closed),
         written = read => written,
     };
     // Print what was read before a failure.
