@@ -1,4 +1,4 @@
-//! What all logs of a node share: the writer threads, the maintenance thread, the caches and the scrubber.
+//! The resources shared by all logs of a node: the writer threads, the maintenance thread, the caches and the scrubber.
 
 use std::{
     io,
@@ -16,19 +16,19 @@ use crate::{
     write::Maintenance,
 };
 
-/// The bounds of an engine.
+/// The configuration and resource limits of an engine.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
     /// Threads that write and sync, at least one. Each log is assigned to one of them.
     pub writer_threads: usize,
     /// Bytes of recent entries kept in memory, for all logs together.
     pub tail_cache_bytes: usize,
-    /// Finished segments kept open for reading, for all logs together. Each has an index of at most 32 KiB.
+    /// Sealed segments kept open for reading, for all logs together. Each has an index of at most 32 KiB.
     pub open_segments_max: usize,
-    /// Background rereading of finished segments; `None` turns it off.
+    /// Background rereading of sealed segments; `None` turns it off.
     pub scrub: Option<ScrubOptions>,
-    /// A journal, with which one sync serves many logs; `None` has each log sync its own file. Once there was a journal, open no log
-    /// without one before [`recover_journal`](crate::recover_journal).
+    /// The journal, which lets one sync serve many logs. With `None`, each log syncs its own file. If a journal was
+    /// used before, call [`recover_journal`](crate::recover_journal) before opening any log without one.
     pub journal: Option<JournalOptions>,
 }
 
@@ -42,19 +42,19 @@ impl Default for EngineOptions {
 /// Counters since the start of an engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
-    /// Of the writer threads.
+    /// The counters of the writer threads.
     pub writers: WriterStats,
-    /// Finished segments that are open for reading now.
+    /// Sealed segments that are open for reading now.
     pub open_segments: usize,
     /// Passes of the scrubber over all logs.
     pub scrub_passes: u64,
     /// Bytes the scrubber has read.
     pub scrub_bytes: u64,
-    /// Damaged places the scrubber has found. A place that stays damaged counts again at every pass.
+    /// Damaged ranges the scrubber has found. A range that stays damaged is counted again in every pass.
     pub scrub_damages: u64,
 }
 
-/// See the module. Each open log keeps the engine alive.
+/// The threads and caches shared by all logs of a node. Each open log keeps the engine alive.
 #[derive(Debug)]
 pub struct LogEngine {
     writers: Arc<LogWriters>,
@@ -68,10 +68,10 @@ pub struct LogEngine {
 }
 
 impl LogEngine {
-    /// Starts the threads. With a journal, first puts back into the logs what only an earlier journal has: none may be open.
+    /// Starts the threads. With a journal, first replays the previous journal into the logs, so no log may be open.
     ///
     /// # Errors
-    /// When the operating system refuses a thread, and when the journal cannot be read or created.
+    /// If a thread cannot be spawned, or if the journal cannot be read or created.
     pub fn start(options: EngineOptions) -> io::Result<Arc<Self>> {
         let threads = options.writer_threads.max(1);
         let (journals, of_threads) = match &options.journal {
@@ -101,16 +101,16 @@ impl LogEngine {
         }))
     }
 
-    /// Syncs all segments and declares the journal empty, so that a build without one can open the logs. Later writes sync their own
-    /// files. Without a journal, does nothing and returns false. Blocks.
+    /// Syncs all segments and marks the journal empty, so that a build without journal support can open the logs. Later
+    /// writes sync their own files. Without a journal, does nothing and returns false. Blocks.
     ///
     /// # Errors
-    /// When a segment could not be synced, when the file system fails, and when a log still lacks what a start could not put back. The
-    /// next start then needs the journal.
+    /// If a segment could not be synced, if the file system fails, or if a log still lacks entries that could not be
+    /// replayed at startup. The next startup then needs the journal.
     pub fn close_journal(&self) -> io::Result<bool> {
         let Some(journals) = &self.journals else { return Ok(false) };
         if !self.writers.end_journals() {
-            return Err(io::Error::other("a segment could not be synced; the next start needs the journal"));
+            return Err(io::Error::other("a segment could not be synced; the next startup needs the journal"));
         }
         journals.end().map(|()| true)
     }
@@ -128,21 +128,23 @@ impl LogEngine {
         }
     }
 
-    /// Changes whenever a log of this engine has failed or is found to be damaged. So nobody has to ask all logs all the time.
+    /// Returns a counter that changes whenever a log of this engine fails or is found to be damaged, so that callers
+    /// need not poll every log.
     #[must_use]
     pub fn troubles(&self) -> u64 {
         self.common.troubles.load(Acquire)
     }
 
-    /// Waits until the background work queued so far (indexes, checkpoints, removals) is done, at most for `timeout`. Returns
-    /// whether it is done.
+    /// Waits until the background work queued so far (indexes, checkpoints, removals) is done, at most for `timeout`.
+    /// Returns whether it is done.
     #[must_use]
     pub fn wait_for_maintenance(&self, timeout: Duration) -> bool {
         self.common.maintenance.wait(timeout)
     }
 
-    /// From `logs` open logs on, no new log is created, because each open log holds a file open. Creating one then fails with
-    /// [`Shortage::Files`](crate::Shortage::Files), and the process keeps files for its other work. Existing logs always open.
+    /// Limits the number of open logs, each of which holds a file descriptor. At the limit, creating a log fails with
+    /// [`Shortage::Files`](crate::Shortage::Files), which leaves descriptors for the rest of the process. Existing logs
+    /// always open.
     pub fn set_open_logs_max(&self, logs: usize) {
         self.logs.set_max(logs);
     }

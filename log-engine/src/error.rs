@@ -1,10 +1,10 @@
-//! The errors of opening, writing and reading a log.
+//! Errors from opening, writing and reading a log.
 
 use std::{io, path::PathBuf, sync::Arc};
 
 use crate::{FrameError, Shortage};
 
-/// Why a log was not opened. In doubt, the open is refused, and no file is changed.
+/// An error opening a log. When in doubt, the open fails and no file is changed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The file system failed.
@@ -15,8 +15,8 @@ pub enum OpenError {
         /// The file system's error.
         source: io::Error,
     },
-    /// This replica had a log, and the log is missing.
-    #[error("{path}: this replica had a log, and it is missing: put its directory back, or rely on the other replicas", path = path.display())]
+    /// The replica's log existed before but is missing.
+    #[error("{path}: the log of this replica is missing: move its directory back, or rely on the other replicas", path = path.display())]
     Lost {
         /// The directory.
         path: PathBuf,
@@ -26,10 +26,10 @@ pub enum OpenError {
     SegmentHeader {
         /// The segment file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// A segment is missing that a later one names as its predecessor.
+    /// A segment that a later one references as its predecessor is missing.
     #[error("{path}: segment {missing} is missing", path = path.display())]
     SegmentMissing {
         /// The log's directory.
@@ -46,11 +46,11 @@ pub enum OpenError {
         position: u64,
         /// The log index expected there.
         log_index: u64,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
     /// The log ends before an entry known to have been on stable storage.
-    #[error("{path}: the log ends at log index {found:?} although it was on stable storage through {expected}", path = path.display())]
+    #[error("{path}: the log ends at log index {found:?}, but it was on stable storage through {expected}", path = path.display())]
     TooShort {
         /// The log's directory.
         path: PathBuf,
@@ -59,8 +59,8 @@ pub enum OpenError {
         /// The last log index found.
         found: Option<u64>,
     },
-    /// Entries were trimmed away, and the checkpoint that replaces them is missing or damaged.
-    #[error("{path}: the entries before log index {index} were trimmed away, and their checkpoint is missing or damaged; rely on the other replicas", path = path.display())]
+    /// Entries were trimmed, and the checkpoint that replaces them is missing or damaged.
+    #[error("{path}: the entries before log index {index} were trimmed, and their checkpoint is missing or damaged; rely on the other replicas", path = path.display())]
     NoCheckpoint {
         /// The log's directory.
         path: PathBuf,
@@ -87,15 +87,15 @@ pub enum OpenError {
     },
 }
 
-/// A write or an `fsync` failed. The log is poisoned: it takes no further writes.
+/// A failed write or `fsync`. The log is poisoned: it accepts no further writes.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "a write failed, and the log takes no further ones: {reason}; mend the disk or make room, then restart the node"
+    "a write failed, and the log accepts no further writes: {reason}; repair the disk or free disk space, then restart the node"
 )]
 pub struct LogFailure {
-    /// What failed, and how.
+    /// The operation that failed and its error.
     pub reason: Arc<str>,
-    /// Whether room on the disk or an open file was lacking. If so, the log can be opened again once there is some.
+    /// True if the cause was a lack of disk space or file descriptors. The log can be reopened once they are available.
     pub storage_full: bool,
 }
 
@@ -116,7 +116,7 @@ impl OpenError {
     }
 }
 
-/// Why entries could not be read.
+/// An error reading entries.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The file system failed.
@@ -136,28 +136,28 @@ pub enum ReadError {
         position: u64,
         /// The log index expected there.
         index: u64,
-        /// What is wrong with it.
+        /// A description of the problem.
         source: FrameError,
     },
-    /// The segment was trimmed, truncated or replaced by a repair after the read was planned. This is no damage: plan the read
-    /// again.
-    #[error("{path}: the segment was removed or replaced while it was to be read", path = path.display())]
+    /// The segment was trimmed, truncated or replaced by a repair after the read was planned. This does not indicate
+    /// damage: plan the read again.
+    #[error("{path}: the segment was removed or replaced during the read", path = path.display())]
     Outdated {
         /// The segment file.
         path: PathBuf,
     },
-    /// A segment's file is shorter than expected or is another segment.
+    /// A segment file is shorter than expected or contains a different segment.
     #[error("{path}: {reason}", path = path.display())]
     Segment {
         /// The segment file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
 }
 
 impl ReadError {
-    /// Whether the log has changed since the read was planned. If so, plan the read again.
+    /// Returns true if the log has changed since the read was planned. If so, plan the read again.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         matches!(self, Self::Outdated { .. })

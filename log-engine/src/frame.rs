@@ -5,11 +5,11 @@ use quorate_record::UNPROTECTED_SIZE;
 
 use crate::{
     FRAME_HEADER_SIZE, FrameError, FrameHeader, FrameKind,
-    format::{ALIGNMENT, Place},
+    format::{ALIGNMENT, FrameContext},
 };
 
-/// Base offset and leader epoch, which a batch gets with its place in the log. They lie in the bytes that the batch's CRC does not
-/// cover.
+/// The base offset and leader epoch that a batch is assigned when it is appended. They are stored in the bytes that the
+/// batch's CRC does not cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// The offset of its first record.
@@ -21,7 +21,7 @@ pub struct Stamp {
 /// A log entry in memory. The payload is shared, never copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// What it holds. Always an entry, never a vote or a log start.
+    /// The type of the contents. Always an entry, never a vote or a log start.
     pub kind: FrameKind,
     /// The term.
     pub term: u64,
@@ -31,8 +31,8 @@ pub struct Frame {
     pub leader_time_ms: i64,
     /// If given, the batch is rejected unless the partition ends at this offset.
     pub expected_end_offset: Option<u64>,
-    /// The payload. Ignore base offset and leader epoch in a batch's own header: they may come from an earlier append or from
-    /// another replica. `stamp` has the valid ones.
+    /// The payload. Ignore base offset and leader epoch in a batch's own header: they may come from an earlier append
+    /// or from another replica. `stamp` has the valid ones.
     pub payload: Bytes,
     /// Base offset and leader epoch of a batch; `None` for other kinds and for a batch that was rejected.
     pub stamp: Option<Stamp>,
@@ -69,8 +69,8 @@ impl Frame {
     }
 
     /// Appends this frame's bytes on disk to `parts` and returns the header's checksum.
-    pub(crate) fn encode_for_disk(&self, place: Place, heads: &mut BytesMut, parts: &mut Vec<Bytes>) -> u32 {
-        let checksum = self.encode(&self.header(), self.unprotected(), place, heads, parts);
+    pub(crate) fn encode_for_disk(&self, context: FrameContext, heads: &mut BytesMut, parts: &mut Vec<Bytes>) -> u32 {
+        let checksum = self.encode(&self.header(), self.unprotected(), context, heads, parts);
         let padding = self.disk_size() as usize - FRAME_HEADER_SIZE - self.payload.len();
         if padding > 0 {
             parts.push(Bytes::from_static(&[0; ALIGNMENT as usize]).slice(..padding));
@@ -78,19 +78,19 @@ impl Frame {
         checksum
     }
 
-    /// Appends this frame's bytes on the wire to `parts`. They leave out what is local to a replica: stamp, rejection, checksum
-    /// chain. `heads` is scratch space for the headers.
+    /// Appends this frame's bytes on the wire to `parts`. They omit the replica-local fields: stamp, rejection,
+    /// checksum chain. `heads` is scratch space for the headers.
     pub fn encode_for_wire(&self, heads: &mut BytesMut, parts: &mut Vec<Bytes>) {
         let unprotected = self.kind.is_batch().then(|| quorate_record::stamp(&self.payload, 0, -1));
         let header = FrameHeader { rejected: false, ..self.header() };
-        self.encode(&header, unprotected, Place::default(), heads, parts);
+        self.encode(&header, unprotected, FrameContext::default(), heads, parts);
     }
 
     fn encode(
         &self,
         header: &FrameHeader,
         unprotected: Option<[u8; UNPROTECTED_SIZE]>,
-        place: Place,
+        context: FrameContext,
         heads: &mut BytesMut,
         parts: &mut Vec<Bytes>,
     ) -> u32 {
@@ -103,7 +103,7 @@ impl Frame {
             }
             None => &[],
         };
-        let checksum = header.encode_at(place, batch_header, heads);
+        let checksum = header.encode_at(context, batch_header, heads);
         heads.put_slice(batch_header);
         parts.push(heads.split().freeze());
         let rest = self.payload.slice(batch_header.len()..);
@@ -119,8 +119,8 @@ impl Frame {
         FRAME_HEADER_SIZE + self.payload.len()
     }
 
-    /// Splits one frame off the front of `bytes`, as written by [`Frame::encode_for_wire`], and checks header and payload. `stamp`
-    /// and `next_offset` are not set yet.
+    /// Splits one frame off the front of `bytes`, as written by [`Frame::encode_for_wire`], and checks header and
+    /// payload. `stamp` and `next_offset` are not set yet.
     ///
     /// # Errors
     /// See [`FrameError`].
@@ -157,7 +157,7 @@ impl Frame {
         (self.wire_size() as u64).next_multiple_of(ALIGNMENT)
     }
 
-    /// The stamped batch, as two slices to send one after the other; `None` if this is no batch or a rejected one.
+    /// The stamped batch, as two slices to send one after the other; `None` if this is not an accepted batch.
     #[must_use]
     pub fn stamped_batch(&self) -> Option<([u8; UNPROTECTED_SIZE], Bytes)> {
         self.stamp?;

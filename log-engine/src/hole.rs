@@ -1,22 +1,23 @@
-//! Damage in the finished segments of a log.
+//! Damage in the sealed segments of a log.
 
 use std::{fmt, ops::Range, path::PathBuf};
 
-/// Entries that were on stable storage and cannot be read any more. The entries before and after them can.
+/// Entries that were on stable storage and are no longer readable. The entries before and after them are readable.
 ///
-/// The end of a log with holes is sound, so it takes appends and votes as usual. But a read must not skip a hole.
+/// The end of a log with holes is intact, so the log accepts appends and votes as usual. However, a read must not skip
+/// a hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hole {
     /// The log indexes of the entries.
     pub indexes: Range<u64>,
     /// The segment file.
     pub path: PathBuf,
-    /// What is wrong.
+    /// A description of the problem.
     pub reason: String,
 }
 
 impl Hole {
-    /// Whether a log that starts at this log index needs none of these entries.
+    /// Returns true if a log that starts at this log index needs none of these entries.
     pub(crate) fn lies_before(&self, start_index: u64) -> bool {
         // The range is empty if only a local frame is damaged. At the start index itself, such a hole still counts.
         self.indexes.start < start_index && self.indexes.end <= start_index

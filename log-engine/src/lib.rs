@@ -1,14 +1,16 @@
-//! The segment log of one replica on one disk: durable, self-checking, synchronous.
+//! The storage engine: a durable, checksummed, segmented log for one replica on one disk, with a synchronous API.
 //!
-//! A [`Log`] is a chain of segment files. A segment is a header and then frames. Each frame holds one log entry or one vote, and
-//! the checksum of the frame before it. Appends return at once. A few threads of the node's [`LogEngine`] write and sync them, and
-//! then call back. Appends that queue up during one `fdatasync` share the next.
+//! A [`Log`] is a chain of segment files. A segment consists of a header followed by frames. Each frame holds one log
+//! entry or one vote, and the checksum of the previous frame. Appends return immediately. The writer threads of the
+//! node's [`LogEngine`] write and sync them, and then invoke a callback. Appends that queue up during one `fdatasync`
+//! share the next.
 //!
-//! *Architecture invariant:* bytes of a log are never overwritten. A truncation starts a new segment, whose header says where its
-//! predecessor ends; recovery ignores the stale frames after that position. A repair ([`Log::repair`]) writes a new file beside the
-//! damaged segment, verifies it and then replaces the segment.
+//! *Architecture invariant:* the bytes of a log are never overwritten. A truncation starts a new segment, whose header
+//! records where its predecessor ends; recovery ignores the stale frames after that position. A repair
+//! ([`Log::repair`]) writes a new file next to the damaged segment, verifies it and then replaces the segment.
 //!
-//! Not here: Raft, networks, async. What an entry means (offsets, producers, membership) is the caller's business.
+//! This crate contains no Raft, networking or async code. The caller interprets the entries (offsets, producers,
+//! membership).
 
 mod engine;
 mod error;

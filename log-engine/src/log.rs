@@ -1,5 +1,5 @@
-//! An open log: appends, votes, truncations and reads. No call waits for the disk, with one exception: a truncation to an entry
-//! that has left memory reads frame headers near it.
+//! An open log: appends, votes, truncations and reads. No call waits for the disk, with one exception: truncating to an
+//! entry that is no longer in memory reads the frame headers near it.
 
 mod reads;
 mod segments;
@@ -19,7 +19,7 @@ use crate::{
     recover, scrub,
     segment_file::SegmentFile,
     shared::Shared,
-    state::{Begun, Segment, State},
+    state::{NewSegment, Segment, State},
     write::{Job, MaintenanceJob, Mark, Roll, WriteJob, WriterHandle, checkpoint_state},
 };
 
@@ -32,21 +32,21 @@ fn unless_told_early(done: Completion) -> Completion {
     Box::new(|_| ())
 }
 
-/// How a log is opened.
+/// Options for opening a log.
 #[derive(Clone, Debug)]
 pub struct LogOptions {
-    /// The replica the log belongs to. The log of another replica is refused.
+    /// The replica the log belongs to. The log of another replica is rejected.
     pub replica: u64,
-    /// The id of the cluster the replica belongs to. The log of another cluster is refused.
+    /// The id of the cluster the replica belongs to. The log of another cluster is rejected.
     pub owner: u128,
-    /// A segment is closed before it grows beyond this many bytes.
+    /// A segment is sealed before it grows beyond this many bytes.
     pub segment_bytes: u64,
     /// The longest payload of a frame.
     pub payload_bytes_max: u64,
-    /// Whether the log was created before. If so, a missing log is an error; otherwise a new one is created.
+    /// True if the log was created before. If so, a missing log is an error; otherwise a new one is created.
     pub must_exist: bool,
-    /// A log index known to be on stable storage and never truncated again (in Raft: committed). The open fails if the log ends
-    /// before it. Recovery does not start at a checkpoint beyond it, if there is an older one.
+    /// A log index known to be on stable storage and never truncated again (in Raft: committed). The open fails if the
+    /// log ends before it. Recovery does not start at a checkpoint beyond it, if there is an older one.
     pub settled_through: Option<u64>,
 }
 
@@ -80,7 +80,7 @@ impl Log {
     /// Opens or creates the log in `directory`. Blocks. Recovery passes the log's contents to `recovery`.
     ///
     /// # Errors
-    /// See [`OpenError`]. A refused log is unchanged, unless the file system failed.
+    /// See [`OpenError`]. A rejected log is unchanged, unless the file system failed.
     pub fn open(
         engine: &Arc<LogEngine>,
         vfs: Arc<dyn Vfs>,
@@ -109,7 +109,7 @@ impl Log {
         self.shared.lock().durable.through
     }
 
-    /// Where the log starts. Entries before it were trimmed away.
+    /// Returns the start of the log. Entries before it were trimmed.
     #[must_use]
     pub fn start(&self) -> LogStart {
         self.shared.lock().start
@@ -121,7 +121,8 @@ impl Log {
         self.shared.holes().clone()
     }
 
-    /// The term of the entry at this log index; `None` if the log does not have it. The last trimmed entry's term is still known.
+    /// The term of the entry at this log index; `None` if the log does not have it. The last trimmed entry's term is
+    /// still known.
     #[must_use]
     pub fn term_of(&self, index: u64) -> Option<u64> {
         self.shared.lock().term_of(index)
@@ -153,10 +154,11 @@ impl Log {
         starts
     }
 
-    /// Appends entries. Their log indexes must follow each other, from [`Log::next_index`] on. The entries can be read at once;
-    /// `done` is called when they are on stable storage.
+    /// Appends entries. Their log indexes must follow each other, from [`Log::next_index`] on. The entries can be read
+    /// immediately; `done` is called when they are on stable storage.
     ///
-    /// Returns the first log index of each segment that this append started, so that the caller can write a checkpoint for it.
+    /// Returns the first log index of each segment that this append started, so that the caller can write a checkpoint
+    /// for it.
     pub fn append(&self, frames: Vec<Frame>, done: Completion) -> Vec<u64> {
         let mut state = self.shared.lock();
         if let Some(failure) = self.shared.failure() {
@@ -205,8 +207,8 @@ impl Log {
         self.write(&state, position, vec![bytes], Some(done));
     }
 
-    /// Writes a durable mark if everything in the log is synced and no later frame says so yet. Without the mark, recovery would
-    /// take later damage to the last entries for a torn tail. Call it about once a second.
+    /// Writes a durable mark if everything in the log is synced and no later frame records that yet. Without the mark,
+    /// recovery would mistake later damage to the last entries for a torn tail. Call it about once a second.
     pub fn mark_if_idle(&self) {
         let mut state = self.shared.lock();
         let (number, end) = (state.active().extent.number, state.active().extent.end);
@@ -218,17 +220,17 @@ impl Log {
         }
     }
 
-    /// Saves the caller's state as it was before the entry `base_index`, the first of a segment. A later recovery can then start at
-    /// that segment. Does nothing if the segment is gone. Written in the background; if that fails, recovery starts at an older
-    /// checkpoint.
+    /// Saves the caller's state as it was before the entry `base_index`, the first of a segment. A later recovery can
+    /// then start at that segment. Does nothing if the segment is gone. Written in the background; if that fails,
+    /// recovery starts at an older checkpoint.
     pub fn checkpoint(&self, base_index: u64, state: Bytes) {
         if let Some(checkpoint) = self.shared.lock().checkpoint(base_index, state) {
             self.shared.maintenance.push(MaintenanceJob::Checkpoint { log: self.shared.clone(), checkpoint });
         }
     }
 
-    /// The newest checkpoint on stable storage at or before `next_index`: the log index of the first entry that its state does not
-    /// include, and the state. Blocks.
+    /// The newest checkpoint on stable storage at or before `next_index`: the log index of the first entry that its
+    /// state does not include, and the state. Blocks.
     #[must_use]
     pub fn last_checkpoint(&self, next_index: u64) -> Option<(u64, Bytes)> {
         let mut candidates: Vec<Segment> = self.shared.lock().segments.clone();
@@ -238,17 +240,17 @@ impl Log {
         candidates.iter().rev().find_map(read)
     }
 
-    /// Truncates the log after `last` (all of it, if `None`); later appends continue from there. Returns the first log index of the
-    /// new segment, or `None` if there was nothing to truncate.
+    /// Truncates the log after `last` (all of it, if `None`); later appends continue from there. Returns the first log
+    /// index of the new segment, or `None` if there was nothing to truncate.
     ///
-    /// The truncated bytes stay in their file. A new segment begins, whose header holds the end of its predecessor, the vote and
-    /// the start of the log. So no crash can lose the vote or the start.
+    /// The truncated bytes stay in their file. A new segment begins, whose header holds the end of its predecessor, the
+    /// vote and the start of the log. So no crash can lose the vote or the start.
     ///
     /// # Errors
     /// If the position of `last` had to be read from disk and the read failed. The log is then poisoned.
     ///
     /// # Panics
-    /// If `last` lies before the start of the log.
+    /// If `last` is before the start of the log.
     pub fn truncate_after(&self, last: Option<u64>) -> Result<Option<u64>, LogFailure> {
         let mut state = self.shared.lock();
         if let Some(failure) = self.shared.failure() {
@@ -258,7 +260,7 @@ impl Log {
         if from >= state.next_index {
             return Ok(None);
         }
-        assert!(from >= state.start.index, "what was trimmed away is not truncated");
+        assert!(from >= state.start.index, "trimmed entries cannot be truncated");
         // Keep the segment in which the log starts, too: recovery may have no other segment to start at.
         let gone_from = from.max(state.start.index + 1);
         let keep = state.segments.partition_point(|segment| segment.extent.base_index < gone_from);
@@ -277,12 +279,12 @@ impl Log {
         Ok(Some(base_index))
     }
 
-    /// Trims the entries before `start.index`. `done` is called when the new start is on stable storage. Only then are files
-    /// removed, in the background: those of whole segments that recovery does not need. Does nothing if the log starts there or
-    /// later already.
+    /// Trims the entries before `start.index`. `done` is called when the new start is on stable storage. Only then are
+    /// files removed, in the background: those of whole segments that recovery does not need. Does nothing if the log
+    /// starts there or later already.
     ///
     /// # Panics
-    /// If `start` lies beyond the end of the log or names another term than the log.
+    /// If `start` is beyond the end of the log or its term differs from the log's.
     pub fn trim_prefix(&self, start: LogStart, done: Completion) {
         let mut state = self.shared.lock();
         if let Some(failure) = self.shared.failure() {
@@ -297,7 +299,7 @@ impl Log {
         assert_eq!(
             state.term_of(start.index - 1),
             Some(start.term),
-            "a trim names the term of the last entry it forgets"
+            "a trim specifies the term of the last entry it removes"
         );
         state.trim(start.index, start.offset);
         self.shared.holes().retain(|hole| !hole.lies_before(start.index));
@@ -319,9 +321,9 @@ impl Log {
         state.check();
     }
 
-    /// Discards the whole log and continues at `start`, with the caller's `state` before it. A replica does this after it has
-    /// installed a snapshot. The vote stays. `done` is called when the new log is on stable storage; a crash before that brings the
-    /// old log back.
+    /// Discards the whole log and continues at `start`, with the caller's `state` before it. A replica does this after
+    /// it has installed a snapshot. The vote stays. `done` is called when the new log is on stable storage; a crash
+    /// before that brings the old log back.
     pub fn restart_at(&self, start: LogStart, state: Bytes, done: Completion) {
         let mut log_state = self.shared.lock();
         if let Some(failure) = self.shared.failure() {
@@ -329,7 +331,7 @@ impl Log {
             return done(Err(failure.clone()));
         }
         let dropped = log_state.segments.iter().map(|segment| segment.file.clone()).collect();
-        let Begun { file, header, base_index } = log_state.restart(start);
+        let NewSegment { file, header, base_index } = log_state.restart(start);
         self.shared.holes().clear();
         let checkpoint = log_state.checkpoint(base_index, state);
         let (log, mark) = (self.shared.clone(), Self::mark(&log_state));
@@ -348,7 +350,7 @@ impl Log {
         self.shared.maintenance.push(MaintenanceJob::Trim { log: self.shared.clone() });
     }
 
-    /// Rereads all finished segments at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.
+    /// Rereads all sealed segments at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.
     #[must_use]
     pub fn scrub(&self) -> ScrubReport {
         scrub::scrub(&self.shared, &mut |_| true).unwrap_or_default()
@@ -371,8 +373,8 @@ impl Log {
         self.writer.push(Job::Write(WriteJob { log, file, position, parts, mark, done }));
     }
 
-    /// Starts a new segment at the end of the log and returns its first log index. `dropped` are the segments that a truncation
-    /// removed from the chain.
+    /// Starts a new segment at the end of the log and returns its first log index. `dropped` are the segments that a
+    /// truncation removed from the chain.
     fn roll(&self, state: &mut State, dropped: Vec<Arc<SegmentFile>>) -> u64 {
         let sealed = state.active().clone();
         // After a truncation, the index in memory may belong to a dropped segment.
@@ -381,7 +383,7 @@ impl Log {
             segment_checksum: sealed.extent.head_checksum,
             index: std::mem::take(&mut state.index),
         });
-        let Begun { file, header, base_index } = state.roll();
+        let NewSegment { file, header, base_index } = state.roll();
         let (log, mark, finished) = (self.shared.clone(), Self::mark(state), vec![sealed.file]);
         let roll = Roll { log, file, header, mark, finished, dropped, index, checkpoint: None };
         self.writer.push(Job::Roll(Box::new(roll)));

@@ -1,4 +1,4 @@
-//! The open logs of a node.
+//! The registry of a node's open logs.
 
 use std::{
     collections::BTreeMap,
@@ -13,21 +13,21 @@ use std::{
 use crate::{Vfs, shared::Shared};
 use parking_lot::Mutex;
 
-/// See the module.
+/// The registry of open logs, and the limit on their number.
 #[derive(Debug)]
 pub(crate) struct OpenLogs {
     logs: Mutex<Logs>,
     max: AtomicUsize,
 }
 
-/// Logs by their directory, so that a thousand of them can be opened without a look at all others for each. After a log was closed and
-/// opened again, the old one may still be in use, such as by a repair.
+/// Logs by directory, so that opening a log does not scan all others. After a log is closed and reopened, the old
+/// instance may still be in use, for example by a repair.
 #[derive(Debug, Default)]
 struct Logs {
     by_directory: BTreeMap<PathBuf, Vec<Weak<Shared>>>,
-    /// The number of logs, with those that are gone and not yet forgotten.
+    /// The number of logs, including dropped ones that have not been pruned yet.
     count: usize,
-    /// At how many those that are gone are forgotten.
+    /// The count at which dropped logs are pruned.
     forget_at: usize,
 }
 
@@ -71,19 +71,20 @@ impl OpenLogs {
         self.max.store(logs, Relaxed);
     }
 
-    /// Whether the limit is reached: no new log is created then.
+    /// Returns true if the limit is reached: no new log is created then.
     pub(crate) fn is_full(&self) -> bool {
         let max = self.max.load(Relaxed);
-        // Closed logs count only here, so look closer only if the limit may be reached.
+        // The count includes closed logs, so count precisely only if the limit may have been reached.
         self.logs.lock().count >= max
             && self.all().iter().filter_map(Weak::upgrade).filter(|log| !log.is_closed()).count() >= max
     }
 
-    /// Closes the log that was open in this directory before. Its writes are done, but other work on its files may go on, such as a
-    /// repair that waits for its peers.
+    /// Closes the log that was open in this directory before. Its writes are done, but other work on its files may
+    /// still be running, such as a repair that waits for its peers.
     ///
     /// # Errors
-    /// If a sync fails or has failed, and only the journal may have some bytes of the log. It must not be opened without them.
+    /// If a sync fails or has failed, and only the journal may have some bytes of the log. It must not be opened
+    /// without them.
     pub(crate) fn close_predecessor(&self, vfs: &Arc<dyn Vfs>, directory: &Path) -> io::Result<()> {
         let here = self.logs.lock().by_directory.get(directory).cloned().unwrap_or_default();
         here.iter().filter_map(Weak::upgrade).filter(|log| Arc::ptr_eq(&log.vfs, vfs)).try_for_each(|log| {

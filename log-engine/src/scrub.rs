@@ -1,4 +1,4 @@
-//! The scrubber: rereads finished segments, to find damage before a reader does.
+//! The scrubber: rereads sealed segments, to find damage before a reader does.
 
 use std::{
     io,
@@ -20,10 +20,10 @@ use parking_lot::{Condvar, Mutex};
 /// Bytes read between two checks of the rate.
 const CHUNK: u64 = 1 << 20;
 
-/// How the scrubber works.
+/// The configuration of the scrubber.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubOptions {
-    /// The most bytes read in a second, for all logs together.
+    /// The maximum read rate in bytes per second, for all logs together.
     pub bytes_per_second: u64,
     /// The shortest time from the start of one pass over all logs to the start of the next.
     pub interval: Duration,
@@ -32,11 +32,11 @@ pub struct ScrubOptions {
 /// The result of a pass over one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubReport {
-    /// Finished segments read.
+    /// Sealed segments read.
     pub segments: u64,
     /// Bytes read.
     pub bytes: u64,
-    /// Places found damaged.
+    /// Damaged ranges found.
     pub damages: u64,
 }
 
@@ -49,13 +49,13 @@ pub(crate) struct ScrubCounters {
 }
 
 impl ScrubCounters {
-    /// Passes finished, bytes read and damaged places found.
+    /// Passes finished, bytes read and damaged ranges found.
     pub(crate) fn read(&self) -> (u64, u64, u64) {
         (self.passes.load(Relaxed), self.bytes.load(Relaxed), self.damages.load(Relaxed))
     }
 }
 
-/// Stops the scrubber's thread at once, even while it waits.
+/// Stops the scrubber's thread immediately, even while it waits.
 #[derive(Debug, Default)]
 struct Stop {
     stopped: Mutex<bool>,
@@ -92,7 +92,7 @@ impl Drop for Scrubber {
 }
 
 fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, stop: &Stop) {
-    // The first pass waits until the node has started: it would slow that down.
+    // Delay the first pass, so that it does not slow down the startup of the node.
     let mut next = options.interval.min(Duration::from_secs(60));
     while !stop.wait(next) {
         let begun = Instant::now();
@@ -125,8 +125,8 @@ impl Pace<'_> {
     }
 }
 
-/// Reads all finished segments of a log and reports damage to it. Calls `pace` with the number of bytes after each read; stops and
-/// returns `None` if `pace` returns false.
+/// Reads all sealed segments of a log and reports damage to it. Calls `pace` with the number of bytes after each read;
+/// stops and returns `None` if `pace` returns false.
 pub(crate) fn scrub(log: &Shared, pace: &mut dyn FnMut(u64) -> bool) -> Option<ScrubReport> {
     let mut report = ScrubReport::default();
     // Look up the next segment each time: the log may be trimmed or truncated during the scrub.
@@ -151,8 +151,8 @@ pub(crate) fn scrub(log: &Shared, pace: &mut dyn FnMut(u64) -> bool) -> Option<S
     Some(report)
 }
 
-/// The first finished segment with this number or a later one that is completely on stable storage, and the log index after its
-/// last entry.
+/// The first sealed segment with this number or a later one that is completely on stable storage, and the log index
+/// after its last entry.
 fn next_finished(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     let state = log.lock();
     let mut pairs = state.segments.windows(2);
@@ -162,7 +162,7 @@ fn next_finished(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     Some((Stretch { file, extent, point: None, finished: true }, pair[1].extent.base_index))
 }
 
-/// All damage in one finished segment whose entries end before `end_index`; `None` if `pace` returns false.
+/// All damage in one sealed segment whose entries end before `end_index`; `None` if `pace` returns false.
 fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut(u64) -> bool) -> Option<Vec<Hole>> {
     let Stretch { file, extent, .. } = stretch;
     let hole = |indexes, error: &ReadError| Hole { indexes, path: file.path.clone(), reason: reason(error) };
@@ -192,7 +192,7 @@ fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut
             }
             Err(error) => {
                 let from = walk.index;
-                // If no sound frame follows, everything up to the end is lost.
+                // If no intact frame follows, everything up to the end is lost.
                 let found = walk.resynchronise().unwrap_or(false);
                 if is_damage(&error) {
                     holes.push(hole(from..if found { walk.index } else { end_index }, &error));
@@ -224,7 +224,7 @@ fn reason(error: &ReadError) -> String {
     }
 }
 
-/// Whether an error means lost or wrong bytes, and not a shortage.
+/// Returns true if an error means lost or wrong bytes, and not a shortage.
 fn is_damage(error: &ReadError) -> bool {
     match error {
         ReadError::Damaged { .. } | ReadError::Segment { .. } => true,

@@ -1,4 +1,4 @@
-//! A segment's file: its handle for writing, and how far it is already filled with frames or zeros.
+//! A segment file: its write handle, and the positions up to which it is filled with frames or zeros.
 
 use std::{
     io,
@@ -15,8 +15,8 @@ use std::{
 use crate::{VfsFile, format::FileKind, read::RecordTimes};
 use parking_lot::Mutex;
 
-/// A segment file. Only the active segment is open for writing, from the roll to it until the next roll. Finished segments are read
-/// through the node's bounded cache of open files.
+/// A segment file. Only the active segment is open for writing, from the roll to it until the next roll. Sealed
+/// segments are read through the node's bounded cache of open files.
 #[derive(Debug)]
 pub(crate) struct SegmentFile {
     pub(crate) number: u64,
@@ -28,31 +28,31 @@ pub(crate) struct SegmentFile {
     end: AtomicU64,
     /// The byte position up to which everything is on stable storage in this file.
     synced_to: AtomicU64,
-    /// The byte position up to which the page cache was told to drop the file.
-    given_up_to: AtomicU64,
-    /// Whether bytes were written since the last sync that only the journal has on stable storage.
+    /// The byte position up to which the file was evicted from the page cache.
+    evicted_to: AtomicU64,
+    /// True if bytes were written since the last sync that only the journal has on stable storage.
     journaled: AtomicBool,
-    /// The last turn of the journal in which it took bytes of this file.
+    /// The last turn of the journal that included bytes of this file.
     turn: AtomicU64,
     /// Locked during a sync.
     synced: Mutex<Synced>,
-    /// The records' own timestamps, as far as anybody has asked for them. Locked during a lookup.
+    /// The summary of record timestamps, built on demand. Locked during a lookup.
     pub(crate) times: Mutex<RecordTimes>,
 }
 
-/// What the syncs of a file have left.
+/// The outcome of a file's syncs so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Synced {
     /// All of them succeeded.
     Sound,
-    /// One has failed. The log is poisoned, or will be at once.
+    /// One has failed. The log is poisoned or is about to be.
     Failed,
     /// One has failed while there were journaled bytes: the file may lack them.
     Lost,
 }
 
-/// The fewest bytes dropped from the page cache at once, so that small writes do not each cost a system call.
-const GIVEN_UP_AT_ONCE: u64 = 1 << 20;
+/// The minimum number of bytes per page cache eviction, so that small writes do not each cost a system call.
+const EVICTION_BYTES_MIN: u64 = 1 << 20;
 /// The page cache drops whole pages only.
 const PAGE: u64 = 4096;
 
@@ -66,7 +66,7 @@ impl SegmentFile {
             written_to: AtomicU64::new(0),
             end: AtomicU64::new(0),
             synced_to: AtomicU64::new(0),
-            given_up_to: AtomicU64::new(0),
+            evicted_to: AtomicU64::new(0),
             journaled: AtomicBool::new(false),
             turn: AtomicU64::new(0),
             synced: Mutex::new(Synced::Sound),
@@ -74,12 +74,13 @@ impl SegmentFile {
         })
     }
 
-    /// The handle for writing, and for reading what was just written. `None` unless the segment is active and its file exists.
+    /// The handle for writing, and for reading what was just written. `None` unless the segment is active and its file
+    /// exists.
     pub(crate) fn writing(&self) -> Option<Arc<dyn VfsFile>> {
         self.writing.lock().clone()
     }
 
-    /// As [`SegmentFile::writing`], for a segment that must be active.
+    /// Like [`SegmentFile::writing`], for a segment that must be active.
     pub(crate) fn writable(&self) -> io::Result<Arc<dyn VfsFile>> {
         self.writing().ok_or_else(|| io::Error::other("the segment is not open for writing"))
     }
@@ -92,8 +93,8 @@ impl SegmentFile {
 
     /// Syncs the file.
     ///
-    /// The system reports a failure to one sync only, and the next one succeeds although bytes are lost. So syncs run one after the
-    /// other, and none succeeds after one that has failed.
+    /// The kernel reports a failure to only one sync, and the next one succeeds even though bytes are lost. Syncs are
+    /// therefore serialized, and all syncs after a failed one also fail.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.sync_through(&*self.writable()?)
     }
@@ -104,7 +105,7 @@ impl SegmentFile {
             Synced::Sound => {}
             Synced::Failed => return Err(io::Error::other("an earlier sync has failed")),
             Synced::Lost => {
-                let reason = "an earlier sync has failed; the next start of the node writes the file again";
+                let reason = "an earlier sync has failed; the next startup of the node rewrites the file";
                 return Err(io::Error::other(reason));
             }
         }
@@ -120,13 +121,14 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Syncs the file if the journal has bytes that the file may lack. Does nothing for a segment that is finished: it was synced.
+    /// Syncs the file if the journal has bytes that the file may lack. Does nothing for a segment that is sealed,
+    /// because it was synced at the roll.
     pub(crate) fn settle(&self) -> io::Result<()> {
         let settled = !self.journaled.load(Acquire) && *self.synced.lock() != Synced::Lost;
-        // Ask once: the writer thread may finish the segment meanwhile, and that is no failure.
+        // Get the handle only once: the writer thread may seal the segment concurrently, which is not a failure.
         let Some(handle) = self.writing().filter(|_| !settled) else { return Ok(()) };
         self.sync_through(&*handle)?;
-        self.give_up(&*handle);
+        self.evict_synced(&*handle);
         Ok(())
     }
 
@@ -135,12 +137,12 @@ impl SegmentFile {
         self.journaled.store(true, Release);
     }
 
-    /// Notes that the journal takes bytes of this file. Returns whether they are the first of this turn.
+    /// Records that the journal includes bytes of this file. Returns true if they are the first of this turn.
     pub(crate) fn joins(&self, turn: u64) -> bool {
         self.turn.swap(turn, Relaxed) != turn
     }
 
-    /// Called when the segment takes no more writes.
+    /// Called when the segment accepts no more writes.
     pub(crate) fn finish(&self) {
         *self.writing.lock() = None;
     }
@@ -149,16 +151,16 @@ impl SegmentFile {
         self.written_to.load(Relaxed)
     }
 
-    /// Tells the page cache to drop what is on stable storage, if that is enough to be worth a call.
-    pub(crate) fn give_up(&self, handle: &dyn VfsFile) {
-        let (from, to) = (self.given_up_to.load(Relaxed), self.synced_to.load(Acquire) / PAGE * PAGE);
-        // The writer thread and a background sync may both come here. One of them does it.
-        if to >= from + GIVEN_UP_AT_ONCE && self.given_up_to.compare_exchange(from, to, Relaxed, Relaxed).is_ok() {
+    /// Evicts synced bytes from the page cache, if there are enough to justify a system call.
+    pub(crate) fn evict_synced(&self, handle: &dyn VfsFile) {
+        let (from, to) = (self.evicted_to.load(Relaxed), self.synced_to.load(Acquire) / PAGE * PAGE);
+        // The writer thread and a background sync may race here. Only one of them evicts.
+        if to >= from + EVICTION_BYTES_MIN && self.evicted_to.compare_exchange(from, to, Relaxed, Relaxed).is_ok() {
             handle.will_not_need(from..to);
         }
     }
 
-    /// Notes a write of frames up to `end`, and of zeros up to `written_to`.
+    /// Records a write of frames up to `end`, and of zeros up to `written_to`.
     pub(crate) fn wrote(&self, end: u64, written_to: u64) {
         self.end.fetch_max(end, Release);
         self.written_to.fetch_max(written_to, Relaxed);
@@ -207,7 +209,7 @@ mod tests {
             file.sync().unwrap_err();
             file.sync().unwrap_err();
             assert_eq!(file.settle().is_err(), journaled, "only then the journal has what the file lacks");
-            // The writer thread may write more before it knows of the failure.
+            // The writer thread may write more before it sees the failure.
             file.set_journaled();
             file.settle().unwrap_err();
             file.sync().unwrap_err();

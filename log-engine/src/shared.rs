@@ -1,4 +1,4 @@
-//! An open log, as shared by its callers, its writer thread and the maintenance thread.
+//! The state of an open log that is shared by its callers, its writer thread and the maintenance thread.
 
 use std::{
     io,
@@ -35,12 +35,12 @@ pub(crate) struct Prepared {
 /// The next segment's file, if the maintenance thread has created it.
 #[derive(Debug, Default)]
 pub(crate) struct Preparation {
-    /// Whether the log is closed. No file is created after that.
+    /// True if the log is closed. No file is created after that.
     pub(crate) closed: bool,
     pub(crate) ready: Option<Prepared>,
 }
 
-/// See the module.
+/// The shared state of one open log.
 #[derive(Debug)]
 pub(crate) struct Shared {
     /// Unique among all logs that this process has opened.
@@ -65,12 +65,12 @@ pub(crate) struct Shared {
     journaled: Mutex<Option<Arc<SegmentFile>>>,
 }
 
-/// What the logs of a node share.
+/// The resources shared by the logs of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Common {
     pub(crate) open_segments: Arc<OpenSegments>,
     pub(crate) maintenance: MaintenanceQueue,
-    /// How often a log was found to be damaged, or has failed.
+    /// The number of times a log has failed or was found to be damaged.
     pub(crate) troubles: Arc<AtomicU64>,
 }
 
@@ -104,7 +104,7 @@ impl Shared {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic under this lock means a broken invariant: the process is about to end.
+        // A panic under this lock means a broken invariant: the process is about to exit.
         self.state.lock()
     }
 
@@ -116,11 +116,11 @@ impl Shared {
         self.failure.get()
     }
 
-    /// Poisons the log for good. Returns the first failure.
+    /// Poisons the log permanently. Returns the first failure.
     pub(crate) fn poison(&self, reason: &str, storage_full: bool) -> LogFailure {
         let failure = self.failure.get_or_init(|| LogFailure { reason: reason.into(), storage_full });
         self.troubles.fetch_add(1, Release);
-        tracing::error!(%failure, "a log takes no further writes");
+        tracing::error!(%failure, "a log accepts no further writes");
         failure.clone()
     }
 
@@ -135,14 +135,15 @@ impl Shared {
         }
     }
 
-    /// Permission to change the log's files other than by appending. Hold it for one write and its sync at most. `None` once the
-    /// log is closed: another open log may then own the files.
+    /// Permission to change the log's files other than by appending. Hold it for one write and its sync at most. `None`
+    /// once the log is closed: another open log may then own the files.
     pub(crate) fn work(&self) -> Option<RwLockReadGuard<'_, ()>> {
         let work = self.work.read();
         (!self.is_closed()).then_some(work)
     }
 
-    /// Stops all work on the log's files, except writes queued already. Once this returns, no other thread changes them.
+    /// Stops all work on the log's files, except writes queued already. Once this returns, no other thread changes
+    /// them.
     pub(crate) fn close(&self) {
         self.closed.store(true, Relaxed);
         drop(self.work.write());
@@ -153,12 +154,12 @@ impl Shared {
         self.open_segments.forget_log(self.id);
     }
 
-    /// Notes a file that has bytes in the journal.
+    /// Records a file that has bytes in the journal.
     pub(crate) fn note_journaled(&self, file: &Arc<SegmentFile>) {
         *self.journaled.lock() = Some(file.clone());
     }
 
-    /// Syncs what only the journal has on stable storage.
+    /// Syncs the segment whose latest writes are durable only in the journal.
     pub(crate) fn settle(&self) -> io::Result<()> {
         let file = self.journaled.lock().clone();
         file.map_or(Ok(()), |file| file.settle())
@@ -173,12 +174,12 @@ impl Shared {
         self.repairing.lock()
     }
 
-    /// The known damage. To lock the state as well, lock the state first.
+    /// The known damage. To lock the state too, lock the state first.
     pub(crate) fn holes(&self) -> MutexGuard<'_, Vec<Hole>> {
         self.holes.lock()
     }
 
-    /// Forgets damage to entries from this log index on, which were truncated away.
+    /// Forgets damage to entries from this log index on, which were truncated.
     pub(crate) fn forget_holes_from(&self, index: u64) {
         let mut holes = self.holes();
         holes.retain(|hole| hole.indexes.start < index);

@@ -1,18 +1,19 @@
-//! Resources that the system lacks for a while: room on the disk and open files.
+//! Temporary resource shortages: disk space and file descriptors.
 //!
-//! The disk is not broken then. A failed operation has left nothing behind that the log cannot clean up.
+//! A shortage does not mean that the disk is faulty. The failed operation leaves nothing behind that the log cannot
+//! clean up.
 
 use std::io;
 
 use rustix::io::Errno;
 
-/// The resource that was lacking.
+/// The resource that was exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
-    /// Room on the disk, or in a quota.
+    /// Disk space or disk quota.
     Room,
-    /// An open file, or the memory for one. Only for calls that open or create a file: from a write or a sync, these error codes
-    /// mean something else.
+    /// A file descriptor, or the memory for one. Only for calls that open or create a file: from a write or a sync,
+    /// these error codes mean something else.
     Files,
 }
 
@@ -20,7 +21,7 @@ const ROOM: [Errno; 2] = [Errno::NOSPC, Errno::DQUOT];
 const FILES: [Errno; 3] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
 
 impl Shortage {
-    /// The resource that was lacking, if that is what the error says.
+    /// Returns the exhausted resource, if the error indicates one.
     #[must_use]
     pub fn of(error: &io::Error) -> Option<Self> {
         if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
@@ -30,7 +31,8 @@ impl Shortage {
         FILES.iter().any(|lacking| lacking.raw_os_error() == code).then_some(Self::Files)
     }
 
-    /// As [`Shortage::of`], for an error of which only the text is left. The text must contain the operating system's words.
+    /// Like [`Shortage::of`], for an error that is only available as text. The text must contain the operating system's
+    /// message.
     #[must_use]
     pub fn told_by(text: &str) -> Option<Self> {
         let tells = |code: &Errno| {

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use crate::{
     Checkpoint, Frame, FrameKind, IndexPoint, LogStart, PreviousSegment, SegmentExtent, SegmentHeader, SparseIndex,
     TermStart, Vote,
-    format::{DurableMark, Place, encode_local},
+    format::{DurableMark, FrameContext, encode_local},
     read::{FrameEnd, Tail},
     segment_file::SegmentFile,
 };
@@ -17,11 +17,11 @@ use crate::{
 pub(crate) struct Segment {
     pub(crate) file: Arc<SegmentFile>,
     pub(crate) extent: SegmentExtent,
-    /// Whether recovery can start at it.
+    /// True if recovery can start at it.
     pub(crate) checkpointed: bool,
 }
 
-/// What is on stable storage.
+/// The part of the log that is on stable storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Durable {
     /// The greatest log index.
@@ -31,15 +31,15 @@ pub(crate) struct Durable {
     pub(crate) position: u64,
 }
 
-/// A new segment, as its writer thread needs it.
-pub(crate) struct Begun {
+/// A newly started segment, as passed to its writer thread.
+pub(crate) struct NewSegment {
     pub(crate) file: Arc<SegmentFile>,
     pub(crate) header: Bytes,
     /// Its first log index.
     pub(crate) base_index: u64,
 }
 
-/// Everything an open log knows. Invariants: see [`State::check`].
+/// The in-memory state of an open log. For its invariants, see [`State::check`].
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) replica: u64,
@@ -64,12 +64,12 @@ pub(crate) struct State {
     pub(crate) durable_start: u64,
     pub(crate) tail: Tail,
     pub(crate) durable: Durable,
-    /// The number of truncations and restarts so far. The sync of a write queued before one says nothing about entries appended
-    /// after it.
+    /// The number of truncations and restarts so far. The sync of a write queued before one says nothing about entries
+    /// appended after it.
     pub(crate) generation: u64,
-    /// Whether anything was written since the last durable mark.
+    /// True if anything was written since the last durable mark.
     pub(crate) unmarked: bool,
-    /// Whether the maintenance thread was asked to create the next segment's file.
+    /// True if the maintenance thread was asked to create the next segment's file.
     pub(crate) next_prepared: bool,
 }
 
@@ -78,7 +78,7 @@ impl State {
         &self.segments[self.segments.len() - 1]
     }
 
-    /// Whether this is the file of a segment on the chain: not trimmed, truncated or replaced by a repair.
+    /// Returns true if this is the file of a segment on the chain: not trimmed, truncated or replaced by a repair.
     pub(crate) fn has_file(&self, file: &Arc<SegmentFile>) -> bool {
         self.segments.iter().any(|segment| Arc::ptr_eq(&segment.file, file))
     }
@@ -114,7 +114,7 @@ impl State {
         let position = self.extent().end;
         self.index.observe(IndexPoint { index: frame.index, offset, time_ms, position });
         let extent = self.extent();
-        extent.end_checksum = frame.encode_for_disk(place_behind(extent, mark), heads, parts);
+        extent.end_checksum = frame.encode_for_disk(next_frame_context(extent, mark), heads, parts);
         extent.end += frame.disk_size();
         let end = FrameEnd { segment: extent.number, position: extent.end, checksum: extent.end_checksum, time_ms };
         if self.terms.last().is_none_or(|start| start.term != frame.term) {
@@ -139,14 +139,14 @@ impl State {
     fn push_local(&mut self, kind: FrameKind, payload: [u8; 24]) -> Bytes {
         let (next_index, mark) = (self.next_index, self.mark());
         let extent = self.extent();
-        let (bytes, checksum) = encode_local(kind, payload, next_index, place_behind(extent, mark));
+        let (bytes, checksum) = encode_local(kind, payload, next_index, next_frame_context(extent, mark));
         extent.end_checksum = checksum;
         extent.end += bytes.len() as u64;
         bytes
     }
 
     /// Starts a new segment at the end of the log, which seals the previous one.
-    pub(crate) fn roll(&mut self) -> Begun {
+    pub(crate) fn roll(&mut self) -> NewSegment {
         let previous = self.segments.last().map(|segment| PreviousSegment {
             number: segment.extent.number,
             end: segment.extent.end,
@@ -156,7 +156,7 @@ impl State {
     }
 
     /// Discards the whole log and starts a new one at `start`. The vote stays, and segment numbers continue.
-    pub(crate) fn restart(&mut self, start: LogStart) -> Begun {
+    pub(crate) fn restart(&mut self, start: LogStart) -> NewSegment {
         (self.start, self.next_index, self.end_offset, self.time_ms) = (start, start.index, start.offset, 0);
         self.durable_start = start.index;
         self.segments.clear();
@@ -171,7 +171,7 @@ impl State {
         begun
     }
 
-    fn begin_segment(&mut self, previous: Option<PreviousSegment>) -> Begun {
+    fn begin_segment(&mut self, previous: Option<PreviousSegment>) -> NewSegment {
         let number = self.next_number;
         let header = SegmentHeader {
             number,
@@ -191,11 +191,11 @@ impl State {
         self.index = SparseIndex::default();
         self.next_number += 1;
         self.next_prepared = false;
-        Begun { file, header: bytes, base_index: header.base_index }
+        NewSegment { file, header: bytes, base_index: header.base_index }
     }
 
-    /// Truncates the log from `from` on. `keep` is the number of segments kept, `end` the end of the last kept entry, and `offset`
-    /// the partition's end offset there. Returns the files of the dropped segments.
+    /// Truncates the log from `from` on. `keep` is the number of segments kept, `end` the end of the last kept entry,
+    /// and `offset` the partition's end offset there. Returns the files of the dropped segments.
     pub(crate) fn truncate_from(
         &mut self,
         from: u64,
@@ -230,9 +230,9 @@ impl State {
         self.terms.drain(..first);
     }
 
-    /// The segment at which recovery would start if all earlier ones were removed: the last one at or before the start of the log
-    /// that has a checkpoint. Both the start and the segment must be on stable storage, since a crash before that would need the
-    /// older segments.
+    /// The segment at which recovery would start if all earlier ones were removed: the last one at or before the start
+    /// of the log that has a checkpoint. Both the start and the segment must be on stable storage, since a crash before
+    /// that would need the older segments.
     pub(crate) fn trim_base(&self) -> Option<Segment> {
         let (start, durable) = (self.durable_start, self.durable.segment);
         let could_be = |segment: &&Segment| {
@@ -256,7 +256,7 @@ impl State {
         self.segments.drain(..gone);
     }
 
-    /// Notes that the checkpoint of a segment is missing or damaged.
+    /// Records that the checkpoint of a segment is missing or damaged.
     pub(crate) fn forget_checkpoint(&mut self, number: u64) {
         if let Some(segment) = self.segments.iter_mut().find(|segment| segment.extent.number == number) {
             segment.checkpointed = false;
@@ -290,9 +290,9 @@ impl State {
     }
 }
 
-/// Where the next frame of a segment goes.
-fn place_behind(extent: &SegmentExtent, mark: DurableMark) -> Place {
-    Place { salt: extent.head_checksum, previous_checksum: extent.end_checksum, mark, checksum: None }
+/// Returns the context for the next frame of a segment.
+fn next_frame_context(extent: &SegmentExtent, mark: DurableMark) -> FrameContext {
+    FrameContext { salt: extent.head_checksum, previous_checksum: extent.end_checksum, mark, checksum: None }
 }
 
 /// The extent of an empty segment.

@@ -112,7 +112,8 @@ fn read(log: &Log, index: u64, bytes_max: usize) -> Vec<Frame> {
     }
 }
 
-/// The fewest allocations that `run` makes in several tries. Containers grow now and then, and threads may or may not meet.
+/// The minimum number of allocations that `run` makes in several tries. Containers grow now and then, and threads may
+/// or may not meet.
 fn allocations(mut run: impl FnMut()) -> usize {
     let counts = (0..41).map(|_| {
         let before = HEAP.stats();

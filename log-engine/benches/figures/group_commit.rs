@@ -1,4 +1,4 @@
-//! How many appends share a sync, and how long an append takes that has a sync of its own.
+//! Group commit: the number of appends per sync, and the latency of an append that has its own sync.
 
 use std::{sync::Arc, time::Instant};
 
@@ -21,7 +21,8 @@ fn sharing() {
     for (producer_count, required) in [(1, Required::Nothing), (64, Required::AtLeast(8.0))] {
         let (directory, engine) = (directory(), engine(1));
         let log = open(&engine, Arc::new(RealVfs), &directory.path().join("log"), 256 * MIB);
-        // Several producers of one partition only differ in which acknowledgement they wait for, so one producer is enough.
+        // Several producers of one partition only differ in which acknowledgement they wait for, so one producer is
+        // enough.
         let mut producers = [Producer::new(log, batch_of(KIB, 1))];
         let before = engine.stats().writers;
         let rounds = if is_quick() { 1 } else { 3 };
@@ -29,7 +30,7 @@ fn sharing() {
         let after = engine.stats().writers;
         let (appends, syncs) = (after.requests - before.requests, after.syncs - before.syncs);
         let what = format!("{producer_count} producers of 1 KiB");
-        let note = format!("{appends} appends, {syncs} syncs, {:.0} a second", {
+        let note = format!("{appends} appends, {syncs} syncs, {:.0} per second", {
             appends as f64 / outcome.elapsed.as_secs_f64()
         });
         line(&format!("{what}: appends per sync"), appends as f64 / syncs as f64, "", required, &note);

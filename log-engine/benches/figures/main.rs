@@ -1,8 +1,8 @@
-//! The figures that the engine must reach, one on each line: name, value, requirement and verdict.
+//! The performance requirements of the engine, one per line: name, value, requirement and verdict.
 //!
-//! Figures that depend on the disk are ratios to a plain loop of system calls. Engine and loop take turns, and the median of the
-//! rounds counts. So a different disk or a busy machine affects both. `support` describes the environment variables. Arguments
-//! select figures by parts of their groups' names: `cargo bench --bench figures -- roll`.
+//! Disk-dependent figures are ratios to a plain loop of system calls. The engine and the loop alternate, and the median
+//! of the rounds is reported, so a different disk or a busy machine affects both. `support` describes the environment
+//! variables. Arguments select groups of figures by substring: `cargo bench --bench figures -- roll`.
 
 #![allow(clippy::unwrap_used, reason = "benchmarks")]
 

@@ -1,4 +1,4 @@
-//! How long a log takes to open when its files are in the page cache.
+//! The time to open a log whose files are in the page cache.
 //!
 //! `QUORATE_BENCH_LOG_GIB` sets the size of the log; the default is 1.
 

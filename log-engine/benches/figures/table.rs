@@ -1,4 +1,4 @@
-//! The lines of the table.
+//! Formatting of the result table.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Shared by the benchmarks: the directory for their files, opening a log, and the plain loops for comparison.
 //!
-//! `QUORATE_BENCH_DIR` names the directory to measure in. It should be on a disk, not in memory; the default is beside the build.
-//! `QUORATE_BENCH_QUICK=1` makes a short run that only shows that the benchmarks work.
+//! `QUORATE_BENCH_DIR` names the directory to measure in. It should be on a disk, not in memory; the default is next to
+//! the build. `QUORATE_BENCH_QUICK=1` makes a short run that only shows that the benchmarks work.
 
 mod no_sync;
 mod plain;
@@ -22,7 +22,7 @@ use tempfile::TempDir;
 pub(crate) const KIB: usize = 1 << 10;
 pub(crate) const MIB: usize = 1 << 20;
 
-/// Whether the run only has to show that it works.
+/// Returns true if the run only has to show that it works.
 pub(crate) fn is_quick() -> bool {
     env::var_os("QUORATE_BENCH_QUICK").is_some_and(|value| value != "0")
 }
@@ -83,7 +83,7 @@ pub(crate) fn read_through(log: &Log, end_index: u64, bytes_max: usize) -> u64 {
     let (mut index, mut bytes) = (0, 0);
     while index < end_index {
         let frames = read(log, ReadStart::Index(index), end_index, bytes_max);
-        assert!(frames.first().is_some_and(|frame| frame.index == index), "a read goes on where the last one ended");
+        assert!(frames.first().is_some_and(|frame| frame.index == index), "a read continues where the last one ended");
         index += frames.len() as u64;
         bytes += frames.iter().map(|frame| frame.payload.len() as u64).sum::<u64>();
     }

@@ -8,7 +8,7 @@ use std::{
 
 use quorate_log_engine::{RealVfs, Vfs, VfsFile};
 
-/// As [`RealVfs`], but syncs do nothing.
+/// Like [`RealVfs`], but syncs do nothing.
 #[derive(Debug)]
 pub(crate) struct NoSync;
 

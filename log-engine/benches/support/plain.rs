@@ -1,4 +1,4 @@
-//! The comparison for the engine: a loop that writes chunks to a file and syncs it.
+//! The baseline for the engine: a loop that writes chunks to a file and syncs it.
 
 use std::{
     fs::{File, OpenOptions},

@@ -1,5 +1,5 @@
-//! Criterion benchmarks of the main paths: appends with and without syncs, and reads from the page cache. Each has the equivalent
-//! plain system calls beside it.
+//! Criterion benchmarks of the main paths: appends with and without syncs, and reads from the page cache. Each has the
+//! equivalent plain system calls next to it.
 //!
 //! Criterion compares the results with its last run. The figures that the engine must reach are in `figures`.
 

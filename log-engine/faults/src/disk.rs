@@ -1,4 +1,4 @@
-//! A disk, as a test uses it.
+//! The test's handle to a simulated disk.
 
 use std::{
     path::{Path, PathBuf},
@@ -44,8 +44,8 @@ impl Disk {
         disk
     }
 
-    /// A copy of the disk, with all unsynced changes. Cheap: bytes are copied when they change. The copy has no process, journal,
-    /// fault, closed gate or capacity limit.
+    /// A copy of the disk, with all unsynced changes. Cheap: bytes are copied when they change. The copy has no
+    /// process, journal, fault, closed gate or capacity limit.
     #[must_use]
     pub fn fork(&self) -> Self {
         Self::of_image(self.0.lock().image.clone())
@@ -72,7 +72,8 @@ impl Disk {
         self.0.lock().changes
     }
 
-    /// Lets the process make this many changes in total, counted as by [`Disk::changes`]. Later changes fail; reads still work.
+    /// Lets the process make this many changes in total, counted as by [`Disk::changes`]. Later changes fail; reads
+    /// still work.
     pub fn crash_after(&self, changes: u64) {
         self.0.lock().changes_max = Some(changes);
     }
@@ -100,7 +101,8 @@ impl Disk {
         state.image.contents(file(&state, path)).live().to_vec()
     }
 
-    /// The number of bytes of a file that a cache was told to drop, by [`VfsFile::will_not_need`]. Bytes named twice count twice.
+    /// The number of bytes of a file that a cache was told to drop, by [`VfsFile::will_not_need`]. Bytes named twice
+    /// count twice.
     ///
     /// [`VfsFile::will_not_need`]: quorate_log_engine::VfsFile::will_not_need
     #[must_use]
@@ -109,14 +111,15 @@ impl Disk {
         state.given_up.get(&file(&state, path)).copied().unwrap_or_default()
     }
 
-    /// All files and their bytes as a process sees them, directory by directory. Compare two results to see that nothing changed.
+    /// All files and their bytes as a process sees them, directory by directory. Compare two results to see that
+    /// nothing changed.
     #[must_use]
     pub fn contents(&self) -> Vec<(PathBuf, Vec<u8>)> {
         self.0.lock().image.all()
     }
 
-    /// Changes a file without the process's knowledge. `damage` is called twice: for the bytes a process sees, and for those on
-    /// stable storage. Unsynced writes are applied to the latter afterwards.
+    /// Changes a file without the process's knowledge. `damage` is called twice: for the bytes a process sees, and for
+    /// those on stable storage. Unsynced writes are applied to the latter afterwards.
     pub fn damage(&self, path: &Path, damage: impl Fn(&mut Vec<u8>)) {
         let mut state = self.0.lock();
         let file = file(&state, path);
@@ -124,8 +127,8 @@ impl Disk {
         state.happen(Operation::Damage { path: path.into(), file, live, durable });
     }
 
-    /// Flips the bits of `mask` in the byte at `position` for good: in the bytes a process sees, on stable storage and in unsynced
-    /// writes.
+    /// Flips the bits of `mask` in the byte at `position` for good: in the bytes a process sees, on stable storage and
+    /// in unsynced writes.
     pub fn flip(&self, path: &Path, position: u64, mask: u8) {
         let mut state = self.0.lock();
         let file = file(&state, path);
@@ -141,15 +144,15 @@ impl Disk {
         state.happen(Operation::Lose { path: path.into() });
     }
 
-    /// Limits the total size of all files; `None`, the default, sets no limit. Existing data stays, even beyond the limit.
-    /// Operations that need more room fail with `StorageFull`; a write first writes what fits. Removed files free their room at
-    /// once.
+    /// Limits the total size of all files; `None`, the default, sets no limit. Existing data stays, even beyond the
+    /// limit. Operations that need more room fail with `StorageFull`; a write first writes what fits. Removed files
+    /// free their room at once.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.0.lock().capacity_bytes = bytes;
     }
 
-    /// Limits the number of files that the process can have open; `None`, the default, sets no limit. At the limit, the process
-    /// cannot open or create files, nor list or sync directories, since that also takes an open file.
+    /// Limits the number of files that the process can have open; `None`, the default, sets no limit. At the limit, the
+    /// process cannot open or create files, nor list or sync directories, since that also takes an open file.
     pub fn set_open_files_max(&self, files: Option<usize>) {
         self.0.lock().open_files_max = files;
     }
@@ -173,8 +176,8 @@ fn file(state: &State, path: &Path) -> FileId {
 
 /// Faults.
 impl Disk {
-    /// Adds a fault for the matching operations. If several faults strike the same operation, the one added first counts, but all
-    /// delays add up. Faults survive processes and power cuts.
+    /// Adds a fault for the matching operations. If several faults strike the same operation, the one added first
+    /// counts, but all delays add up. Faults survive processes and power cuts.
     ///
     /// Panics if the fault can never strike.
     pub fn inject(&self, filter: Filter, fault: Fault) -> FaultId {

@@ -1,4 +1,4 @@
-//! The faults that a disk can have.
+//! The faults that can be injected into a disk.
 
 use std::{io, time::Duration};
 
@@ -10,25 +10,25 @@ pub const DELAY_MAX: Duration = Duration::from_secs(10);
 /// A fault that strikes an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The operation fails, as with EIO, and has no effect. After a failed sync, the file's unsynced pages look clean but never
-    /// reach the disk: later syncs skip them, and the next power cut loses them. A directory's unsynced changes wait for its next
-    /// sync.
+    /// The operation fails, as with EIO, and has no effect. After a failed sync, the file's unsynced pages look clean
+    /// but never reach the disk: later syncs skip them, and the next power cut loses them. A directory's unsynced
+    /// changes wait for its next sync.
     Broken,
-    /// As [`Fault::Broken`], but with an error of the kind `StorageFull`. For a disk that fills up and gets room again, see
-    /// [`Disk::set_capacity`](crate::Disk::set_capacity).
+    /// Like [`Fault::Broken`], but with an error of the kind `StorageFull`. For a disk that fills up and gets room
+    /// again, see [`Disk::set_capacity`](crate::Disk::set_capacity).
     Full,
     /// For writes: writes some of the first bytes, possibly none but never all, then fails as [`Fault::Broken`] does.
     PartialWrite,
     /// For reads: returns at least one byte, but fewer than it could.
     ShortRead,
-    /// For reads: flips one bit in the returned bytes. The disk itself is sound, so the next read is right.
+    /// For reads: flips one bit in the returned bytes. The disk itself is intact, so the next read is right.
     FlipInRead,
     /// For reads: flips one bit in the returned bytes and on the disk, for good.
     FlipOnDisk,
     /// For syncs: returns success but makes nothing durable.
     IgnoredSync,
-    /// Delays the operation by a random time between `min` and `max`, at most [`DELAY_MAX`]; the thread really sleeps. Then other
-    /// faults may still strike it.
+    /// Delays the operation by a random time between `min` and `max`, at most [`DELAY_MAX`]; the thread really sleeps.
+    /// Then other faults may still strike it.
     Slow {
         /// The shortest delay.
         min: Duration,

@@ -1,4 +1,4 @@
-//! Filters: which operations a fault strikes.
+//! Filters that select the operations affected by a fault.
 
 use std::{ops::Range, path::Path};
 
@@ -72,8 +72,8 @@ impl Kinds {
     }
 }
 
-/// Selects the operations that a fault strikes: by kind, then by the end of the path, then by occurrence, then by chance. Without
-/// further conditions, a filter selects all operations of its kinds.
+/// Selects the operations that a fault strikes: by kind, then by the end of the path, then by occurrence, then by
+/// chance. Without further conditions, a filter selects all operations of its kinds.
 #[derive(Clone, Debug)]
 pub struct Filter {
     pub(crate) kinds: Kinds,
@@ -142,7 +142,7 @@ impl Filter {
         self
     }
 
-    /// Whether kind and path match.
+    /// Returns true if kind and path match.
     pub(crate) fn matches(&self, kind: OperationKind, paths: [&Path; 2]) -> bool {
         let ends_so =
             |suffix: &String| paths.iter().any(|path| path.as_os_str().as_encoded_bytes().ends_with(suffix.as_bytes()));

@@ -1,4 +1,4 @@
-//! Gates: while a test closes one, operations of its kind wait.
+//! Gates that block operations of one kind while a test keeps them closed.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The contents of the disk and the effects of operations. Not here: locks, faults, processes.
+//! The contents of the disk and the effects of operations. Locks, faults and processes are handled elsewhere.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ struct File {
     contents: Contents,
     /// The file's name, or its last one.
     path: Arc<Path>,
-    /// Whether it has a name.
+    /// True if it has a name.
     named: bool,
 }
 
@@ -220,7 +220,7 @@ impl Image {
         debug_assert!(self.is_valid());
     }
 
-    /// Whether the invariants hold.
+    /// Returns true if the invariants hold.
     fn is_valid(&self) -> bool {
         let sizes = self.live().map(|(_, file)| self.contents(file).live().len() as u64);
         let named = self.files.iter().filter(|file| file.named).count();

@@ -41,7 +41,7 @@ impl Journal {
         self.operations.len()
     }
 
-    /// Whether there are no operations.
+    /// Returns true if there are no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()

@@ -1,14 +1,14 @@
-//! A disk in memory that fails as real disks do. Its faults are random but reproducible from a seed.
+//! An in-memory disk with fault injection. Its faults are random but reproducible from a seed.
 //!
-//! A [`Disk`] is the test's side; [`Disk::vfs`] gives a process its file system. The disk knows which changes were synced, and
-//! loses the others at a [`PowerCut`]. A [`Fault`] strikes the operations that its [`Filter`] selects. A [`Journal`] records all
-//! changes, and can restore the disk as it was after any of them.
+//! A [`Disk`] is the test's handle; [`Disk::vfs`] gives a process its file system. The disk tracks which changes were
+//! synced, and loses the others at a [`PowerCut`]. A [`Fault`] affects the operations that its [`Filter`] selects. A
+//! [`Journal`] records all changes, and can restore the disk as it was after any of them.
 //!
-//! Everything depends only on the seeds and on the order of the operations. With one process and one writing thread, each run is
-//! the same.
+//! Everything depends only on the seeds and on the order of the operations. With one process and one writing thread,
+//! each run is the same.
 //!
-//! Not here: hard links, renames between directories, permissions, and disks that claim to have written data but never do, except
-//! by [`Disk::ignore_syncs`].
+//! Not simulated: hard links, renames between directories, permissions, and disks that claim to have written data but
+//! never do, except by [`Disk::ignore_syncs`].
 //!
 //! ```
 //! use std::{io::IoSlice, path::Path};

@@ -1,4 +1,4 @@
-//! What a power cut does to unsynced changes.
+//! The effect of a power cut on unsynced changes.
 
 use crate::random::SplitMix64;
 
@@ -7,17 +7,18 @@ pub const SECTOR_BYTES: u64 = 512;
 
 /// What a power cut does to unsynced changes. Synced data and names always survive.
 ///
-/// The seeded modes decide separately for each file's data and each directory's names. So a file's data may survive without its
-/// name, or a later write without an earlier one to another file. The same seed has the same effect on the same disk.
+/// The seeded modes decide separately for each file's data and each directory's names. So a file's data may survive
+/// without its name, or a later write without an earlier one to another file. The same seed has the same effect on the
+/// same disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PowerCut {
     /// All unsynced changes are lost.
     LoseAll,
-    /// For each file and each directory, the first few changes survive: any number from none to all. The first write that does not
-    /// survive completely may be torn at a sector boundary.
+    /// For each file and each directory, the first few changes survive: any number from none to all. The first write
+    /// that does not survive completely may be torn at a sector boundary.
     KeepPrefix(u64),
-    /// Each sector written, and each truncation, creation, removal and rename, survives or not, as disks reorder writes. If a write
-    /// made the file longer, the new length may survive without the bytes, which then are zeros.
+    /// Each sector written, and each truncation, creation, removal and rename, survives or not, as disks reorder
+    /// writes. If a write made the file longer, the new length may survive without the bytes, which then are zeros.
     KeepSome(u64),
     /// All unsynced changes survive, as if they had just been written back.
     KeepAll,
@@ -39,8 +40,8 @@ pub(crate) enum Mode {
 
 const MODES: [Mode; 5] = [Mode::LoseAll, Mode::KeepPrefix, Mode::KeepSome, Mode::KeepAll, Mode::TearLast];
 
-/// The choices of [`PowerCut::Any`]: one mode for the whole disk, or `None` for a different one each. The modes with only one
-/// outcome are rare, so that fewer cases repeat.
+/// The choices of [`PowerCut::Any`]: one mode for the whole disk, or `None` for a different one each. The modes with
+/// only one outcome are rare, so that fewer cases repeat.
 const ANY: [Option<Mode>; 10] = [
     Some(Mode::LoseAll),
     Some(Mode::KeepAll),
@@ -54,7 +55,8 @@ const ANY: [Option<Mode>; 10] = [
     None,
 ];
 
-/// The chance that a change survives [`Mode::KeepSome`], in eighths. Rare losses and rare survivals reveal different faults.
+/// The chance that a change survives [`Mode::KeepSome`], in eighths. Rare losses and rare survivals reveal different
+/// faults.
 const SURVIVAL_EIGHTHS: [u64; 3] = [1, 4, 7];
 
 /// How a power cut treats one file or one directory.
@@ -84,7 +86,7 @@ impl PowerCut {
 }
 
 impl Fate {
-    /// Whether one change survives [`Mode::KeepSome`].
+    /// Returns true if one change survives [`Mode::KeepSome`].
     pub(crate) fn survives(&mut self) -> bool {
         self.random.chance(self.survival_eighths, 8)
     }

@@ -1,7 +1,7 @@
-//! Random numbers that are the same for ever, given the seed.
+//! A random number generator whose output for a given seed never changes.
 
-/// The generator SplitMix64 by Sebastiano Vigna, <https://prng.di.unimi.it/splitmix64.c> (public domain). It is small, and a seed
-/// gives the same sequence with every version of any crate.
+/// The generator SplitMix64 by Sebastiano Vigna, <https://prng.di.unimi.it/splitmix64.c> (public domain). It is small,
+/// and a seed gives the same sequence with every version of any crate.
 #[derive(Clone, Debug)]
 pub struct SplitMix64(u64);
 

@@ -1,4 +1,4 @@
-//! The faults of a disk, and the choice of those that strike an operation.
+//! The active faults of a disk, and the selection of those that affect an operation.
 
 use std::{path::Path, time::Duration};
 
@@ -70,8 +70,8 @@ impl Rules {
         let mut strike = Strike::default();
         for rule in self.0.iter_mut().filter(|rule| !rule.healed && rule.filter.matches(kind, paths)) {
             rule.matched += 1;
-            // Draw a number for every matching operation, whatever other faults do. So one fault does not change the choices of
-            // another.
+            // Draw a number for every matching operation, whatever other faults do. So one fault does not change the
+            // choices of another.
             let strikes = rule.random.chance(1, rule.filter.one_in);
             let random = rule.random.next_number();
             if !strikes || !rule.filter.occurrences.contains(&(rule.matched - 1)) {

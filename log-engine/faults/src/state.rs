@@ -146,7 +146,7 @@ impl Shared {
         Ok((state, strike))
     }
 
-    /// As [`Shared::enter`], for operations that can only fail without effect.
+    /// Like [`Shared::enter`], for operations that can only fail without effect.
     pub(crate) fn enter_sound(
         &self,
         epoch: u64,

@@ -21,7 +21,7 @@ pub(crate) const FIELDS: [(usize, usize); 14] = [
     (89, 4),
 ];
 
-/// Whether this is the code of a kind that holds a batch.
+/// Returns true if this is the code of a kind that holds a batch.
 fn is_batch(code: u8) -> bool {
     [FrameKind::Batch, FrameKind::KafkaBatch, FrameKind::KeyedBatch].iter().any(|kind| *kind as u8 == code)
 }
@@ -119,7 +119,7 @@ fn encode(frame: &Frame) -> Bytes {
     parts.concat().into()
 }
 
-/// Whether the error says that bytes are missing. Checks that it states their number correctly.
+/// Returns true if the error says that bytes are missing. Checks that it states their number correctly.
 fn check_short(error: FrameError, size: usize) -> bool {
     let FrameError::Short { expected, found } = error else { return false };
     assert!(found == size as u64 && found < expected, "{error}, of {size}");

@@ -4,7 +4,7 @@ use super::{Mode, Outcome, bounded, put_checksum, put_u32};
 
 const HEAD_SIZE: usize = 56;
 const POINT_SIZE: usize = 16;
-/// The most points for which lookups are tried. More would only repeat the same cases.
+/// The maximum number of points for which lookups are tried. More would only repeat the same cases.
 const PROBES_MAX: usize = 8;
 
 /// Position and size of the header fields, and of the first points.

@@ -1,5 +1,5 @@
-//! The attributes of a batch. Quorate uses only the codec. Kafka's other attributes change the meaning of a batch, so a batch with
-//! one of them is refused.
+//! The attributes of a batch. Quorate uses only the codec. Kafka's other attributes change the meaning of a batch, so a
+//! batch that sets one of them is rejected.
 
 use crate::{BatchError, Codec};
 

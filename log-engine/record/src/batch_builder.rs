@@ -6,13 +6,13 @@ use crate::{
     compression, record_encoding, varint,
 };
 
-/// Greatest size of a batch, in bytes: what its length field can express.
+/// Maximum size of a batch, in bytes: what its length field can express.
 const BATCH_SIZE_MAX: usize = i32::MAX as usize + LENGTH_OVERHEAD;
 
 /// Collects records into one batch.
 ///
-/// Records are encoded as they are pushed, directly into the buffer of the batch. So a record costs no allocation, and `push` only
-/// borrows it. The header is filled in at the end.
+/// Records are encoded as they are pushed, directly into the buffer of the batch. So a record costs no allocation, and
+/// `push` only borrows it. The header is filled in at the end.
 #[derive(Debug)]
 pub struct BatchBuilder {
     compression: Compression,
@@ -29,7 +29,7 @@ impl BatchBuilder {
         Self::with_capacity(compression, HEADER_SIZE)
     }
 
-    /// As [`new`](Self::new), with room for a batch of `capacity` bytes before compression.
+    /// Like [`new`](Self::new), with capacity for a batch of `capacity` bytes before compression.
     pub fn with_capacity(compression: Compression, capacity: usize) -> Self {
         let mut buffer = BytesMut::with_capacity(capacity.max(HEADER_SIZE));
         buffer.resize(HEADER_SIZE, 0);
@@ -50,7 +50,7 @@ impl BatchBuilder {
         self.estimated_size()
     }
 
-    /// What [`push`](Self::push) of this record would return, without adding it.
+    /// Returns the size that [`push`](Self::push) would return for this record, without adding it.
     pub fn size_after(&self, record: &Record) -> usize {
         let (timestamp_delta, offset_delta) = self.deltas(record);
         let body_size = record_encoding::body_size(record, timestamp_delta, offset_delta);
@@ -62,7 +62,7 @@ impl BatchBuilder {
         self.record_count
     }
 
-    /// Whether there is no record yet.
+    /// Returns true if the batch has no records.
     pub fn is_empty(&self) -> bool {
         self.record_count == 0
     }
@@ -74,7 +74,7 @@ impl BatchBuilder {
 
     /// Compresses the records and fills in the header, with base offset 0 and leader epoch -1.
     ///
-    /// If the codec cannot make the records smaller, they stay uncompressed, and the header names
+    /// If the codec cannot make the records smaller, they stay uncompressed, and the header specifies
     /// [`Codec::None`](crate::Codec::None).
     ///
     /// # Errors
@@ -114,8 +114,8 @@ impl BatchBuilder {
         Ok(batch.freeze())
     }
 
-    /// Timestamp and offset of the next record, relative to the first. Timestamps can be any 64-bit values, so the difference may
-    /// wrap around. Adding it to the base timestamp wraps back.
+    /// Timestamp and offset of the next record, relative to the first. Timestamps can be any 64-bit values, so the
+    /// difference may wrap around. Adding it to the base timestamp wraps back.
     fn deltas(&self, record: &Record) -> (i64, i64) {
         let base_timestamp = if self.is_empty() { record.timestamp_ms } else { self.base_timestamp };
         (record.timestamp_ms.wrapping_sub(base_timestamp), self.record_count as i64)

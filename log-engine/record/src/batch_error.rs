@@ -2,14 +2,14 @@ use thiserror::Error;
 
 use crate::{Compression, RecordError};
 
-/// Why bytes are not a batch that Quorate accepts.
+/// The reason Quorate rejects a batch.
 ///
-/// Each error depends on the bytes alone: every node refuses the same bytes every time, so a retry is useless.
+/// Each error depends only on the bytes: every node rejects the same bytes every time, so retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BatchError {
     /// The bytes end before the header or the batch does.
-    #[error("the batch is cut short: expected {expected} bytes, found {found}")]
+    #[error("the batch is truncated: expected {expected} bytes, found {found}")]
     Truncated {
         /// Size of the header, or of the batch by its length field.
         expected: usize,
@@ -17,14 +17,14 @@ pub enum BatchError {
         found: usize,
     },
     /// More bytes follow the end of the batch.
-    #[error("bytes follow the batch: expected {expected} bytes, found {found}")]
+    #[error("trailing bytes after the batch: expected {expected} bytes, found {found}")]
     TrailingBytes {
         /// Size of the batch by its length field.
         expected: usize,
         /// Bytes found.
         found: usize,
     },
-    /// The batch has another version of the format.
+    /// The batch has a different format version.
     #[error("unsupported batch version (magic): expected {expected}, found {found}")]
     UnsupportedMagic {
         /// [`layout::MAGIC_V2`](crate::layout::MAGIC_V2).
@@ -40,7 +40,7 @@ pub enum BatchError {
         /// Length in the header.
         found: i32,
     },
-    /// The bytes do not match the batch's checksum: they were damaged on the way.
+    /// The batch fails its checksum: it was corrupted in transit.
     #[error("the batch is damaged: expected CRC-32C {expected:#010x}, found {found:#010x}")]
     CrcMismatch {
         /// Checksum in the header.
@@ -48,19 +48,19 @@ pub enum BatchError {
         /// Checksum of the bytes.
         found: u32,
     },
-    /// A codec that only batches of Kafka's clients may have: see [`validate`](crate::validate).
+    /// The codec is allowed only in batches from Kafka clients: see [`validate`](crate::validate).
     #[error("compression {codec} is not supported: expected none, lz4 or zstd")]
     UnsupportedCompression {
         /// Name of the codec.
         codec: &'static str,
     },
-    /// A codec that Kafka does not have.
+    /// The codec is not one that Kafka defines.
     #[error("unknown compression code {code}: expected none (0), gzip (1), snappy (2), lz4 (3) or zstd (4)")]
     UnknownCompression {
         /// Code in the attributes.
         code: i16,
     },
-    /// The attributes ask for a feature that Quorate does not have.
+    /// The attributes request a feature that Quorate does not support.
     #[error("{feature} are not supported (attributes {attributes:#06x})")]
     UnsupportedAttributes {
         /// Name of the feature.
@@ -90,8 +90,8 @@ pub enum BatchError {
         /// Count in the header.
         record_count: i32,
     },
-    /// Producer id, epoch and base sequence must all be -1, or none negative. In batches of Kafka's clients, epoch and base sequence
-    /// may be anything if the id is -1.
+    /// Producer id, epoch and base sequence must all be -1, or none negative. In batches of Kafka clients, epoch and
+    /// base sequence may be anything if the id is -1.
     #[error(
         "invalid producer fields: id {producer_id}, epoch {producer_epoch}, base sequence {base_sequence}; \
          expected all -1 or none negative"
@@ -136,7 +136,7 @@ pub enum BatchError {
         /// The codec's error.
         reason: String,
     },
-    /// As [`DecompressedTooLarge`](Self::DecompressedTooLarge), of a codec that only other clients of Kafka write.
+    /// Like [`DecompressedTooLarge`](Self::DecompressedTooLarge), for a codec that only Kafka clients write.
     #[error("the {codec} records decompress to more than the limit of {size_max} bytes")]
     ForeignTooLarge {
         /// Name of the codec.
@@ -144,7 +144,7 @@ pub enum BatchError {
         /// The limit, in bytes.
         size_max: usize,
     },
-    /// As [`MalformedCompression`](Self::MalformedCompression), of a codec that only other clients of Kafka write.
+    /// Like [`MalformedCompression`](Self::MalformedCompression), for a codec that only Kafka clients write.
     #[error("the records are not valid {codec}: {reason}")]
     MalformedForeign {
         /// Name of the codec.
@@ -157,7 +157,7 @@ pub enum BatchError {
     MalformedRecord {
         /// Position of the record in the batch, from 0.
         index: i32,
-        /// What is wrong with it.
+        /// The error in the record.
         source: RecordError,
     },
 }

@@ -6,26 +6,26 @@ use crate::{BatchError, Codec, Compression, ProducerStamp, advance_sequence, att
 /// The header of a stored batch.
 pub type BatchHeader = HeaderOf<Codec>;
 
-/// The header of a batch as programs have known it since before other clients of Kafka wrote batches.
+/// The header of a batch with its codec as a [`Compression`], for compatibility with existing applications.
 ///
-/// [`Compression`] has neither gzip nor snappy. For a batch compressed with one of them it says `None` here.
+/// [`Compression`] has neither gzip nor snappy, so a batch compressed with one of them reports `None` here.
 /// [`decode_batch`](crate::decode_batch) decompresses the records of all batches.
 pub type KnownBatchHeader = HeaderOf<Compression>;
 
-/// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec, because all
-/// others are refused.
+/// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec,
+/// because all others are rejected.
 ///
 /// Invariants of a parsed header: `batch_length >= 49`, `record_count >= 1`, `last_offset_delta == record_count - 1`,
 /// no offset exceeds `i64::MAX`, and the [producer](Self::producer) is valid.
 ///
-/// Without a producer, `producer_epoch` and `base_sequence` mean nothing: clients write -1 or 0 there.
+/// Without a producer, `producer_epoch` and `base_sequence` are meaningless: clients write -1 or 0 there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeaderOf<C> {
     /// Offset of the first record. Outside the CRC.
     pub base_offset: i64,
     /// Size of the batch without its first 12 bytes, in bytes. Outside the CRC.
     pub batch_length: i32,
-    /// Leader epoch under which the batch was appended; -1 before. Outside the CRC.
+    /// Leader epoch under which the batch was appended; -1 until it is appended. Outside the CRC.
     pub leader_epoch: i32,
     /// CRC-32C of everything from byte 21 to the end of the batch. Parsing does not verify it.
     pub crc: u32,
@@ -35,7 +35,8 @@ pub struct HeaderOf<C> {
     pub last_offset_delta: i32,
     /// Timestamp of the first record, milliseconds since the Unix epoch.
     pub base_timestamp: i64,
-    /// Greatest timestamp, milliseconds since the Unix epoch, as stated by the producer. The records may contradict it.
+    /// Greatest timestamp, milliseconds since the Unix epoch, as declared by the producer. The records may contradict
+    /// it.
     pub max_timestamp: i64,
     /// Producer id; -1 is none.
     pub producer_id: i64,
@@ -52,8 +53,8 @@ impl BatchHeader {
     ///
     /// # Errors
     ///
-    /// If there are too few bytes, or the header is not one that Quorate accepts. Neither the CRC nor the actual size of the batch
-    /// is checked: see [`validate`](crate::validate).
+    /// If there are too few bytes, or the header is not one that Quorate accepts. Neither the CRC nor the actual size
+    /// of the batch is checked: see [`validate`](crate::validate).
     pub fn parse(batch: &[u8]) -> Result<Self, BatchError> {
         let Some(mut fields) = batch.get(..HEADER_SIZE) else {
             return Err(BatchError::Truncated { expected: HEADER_SIZE, found: batch.len() });
@@ -62,7 +63,7 @@ impl BatchHeader {
         let batch_length = fields.get_i32();
         let leader_epoch = fields.get_i32();
         let magic = fields.get_i8();
-        // Check the magic first: with another one, the other fields lie elsewhere.
+        // Check the magic first: other versions have a different layout.
         if magic != MAGIC_V2 {
             return Err(BatchError::UnsupportedMagic { expected: MAGIC_V2, found: magic });
         }
@@ -84,7 +85,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// Refuses what only Kafka's clients write: builds before those took it for damage.
+    /// Rejects headers that only Kafka clients write, because builds without Kafka support treat them as damaged.
     pub(crate) fn check_own(&self) -> Result<(), BatchError> {
         Compression::try_from(self.compression)
             .map_err(|foreign| BatchError::UnsupportedCompression { codec: foreign.name() })?;
@@ -97,8 +98,8 @@ impl KnownBatchHeader {
     ///
     /// # Errors
     ///
-    /// If there are too few bytes, or the header is not one that Quorate accepts. Neither the CRC nor the actual size of the batch
-    /// is checked.
+    /// If there are too few bytes, or the header is not one that Quorate accepts. Neither the CRC nor the actual size
+    /// of the batch is checked.
     pub fn parse(batch: &[u8]) -> Result<Self, BatchError> {
         BatchHeader::parse(batch).map(Self::from)
     }
@@ -181,7 +182,7 @@ impl<C: Copy + Into<Codec>> HeaderOf<C> {
         }
     }
 
-    /// The producer's fields as they stand in the batch.
+    /// The producer's fields exactly as stored in the batch.
     fn stated_producer(&self) -> ProducerStamp {
         ProducerStamp {
             producer_id: self.producer_id,

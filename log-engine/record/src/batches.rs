@@ -12,8 +12,8 @@ pub struct Batches {
 
 /// Splits a concatenation of batches, without copying.
 ///
-/// Each item is one batch with a well-formed header. Its CRC is checked when it is decoded. A malformed header or an incomplete
-/// last batch yields an error and ends the iteration.
+/// Each item is one batch with a well-formed header. Its CRC is checked when it is decoded. A malformed header or an
+/// incomplete last batch yields an error and ends the iteration.
 pub fn split_batches(batches: Bytes) -> Batches {
     Batches { remaining: batches }
 }
@@ -37,7 +37,7 @@ impl Iterator for Batches {
         }
         let next = self.split_next();
         if next.is_err() {
-            // Where the next batch would start is unknown.
+            // The start of the next batch is unknown.
             self.remaining.clear();
         }
         Some(next)

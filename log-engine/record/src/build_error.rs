@@ -2,7 +2,7 @@ use thiserror::Error;
 
 use crate::{Compression, ProducerStamp};
 
-/// Why a batch could not be built.
+/// An error building a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BuildError {
@@ -14,7 +14,7 @@ pub enum BuildError {
     TooLarge {
         /// Size of the batch before compression, in bytes.
         size: usize,
-        /// Greatest size of a batch, in bytes.
+        /// Maximum size of a batch, in bytes.
         size_max: usize,
     },
     /// The stamp must be [`ProducerStamp::NONE`] or have no negative field.

@@ -2,10 +2,10 @@ use std::fmt;
 
 use crate::Compression;
 
-/// The codec of the records in a batch: any that Kafka has.
+/// The compression codec of the records in a batch: any codec that Kafka defines.
 ///
-/// [`Compression`] is what a [`BatchBuilder`](crate::BatchBuilder) writes. Other clients write batches of every codec, and those
-/// are stored and decoded, too.
+/// A [`BatchBuilder`](crate::BatchBuilder) writes only the codecs in [`Compression`]. Kafka clients write batches with
+/// every codec, and those are also stored and decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Codec {

@@ -13,8 +13,8 @@ use thiserror::Error;
 
 use crate::{BatchError, BuildError, Codec};
 
-/// How a [`BatchBuilder`](crate::BatchBuilder) compresses the records of a batch. Batches of other clients may have another
-/// [`Codec`].
+/// The codec with which a [`BatchBuilder`](crate::BatchBuilder) compresses the records of a batch. Batches from Kafka
+/// clients may use another [`Codec`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Compression {
     /// No compression.
@@ -22,7 +22,7 @@ pub enum Compression {
     None,
     /// LZ4 in its frame format, with independent blocks. Uses the least CPU time.
     Lz4,
-    /// Zstandard. Gives the smallest batches.
+    /// Zstandard. Produces the smallest batches.
     Zstd,
 }
 
@@ -43,11 +43,11 @@ impl fmt::Display for Compression {
     }
 }
 
-/// The error for a text that names no codec.
+/// The error for a string that is not a valid codec name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("unknown compression {found:?}: expected none, lz4 or zstd")]
 pub struct ParseCompressionError {
-    /// The text.
+    /// The invalid string.
     pub found: String,
 }
 
@@ -62,8 +62,8 @@ impl FromStr for Compression {
     }
 }
 
-/// Compresses `plain` and writes the result after `head_size` zero bytes. `None` if the codec is none, or if it notices that the
-/// result would not be smaller.
+/// Compresses `plain` and writes the result after `head_size` zero bytes. `None` if the codec is none, or if it notices
+/// that the result would not be smaller.
 pub(crate) fn compress(codec: Compression, plain: &[u8], head_size: usize) -> Result<Option<Vec<u8>>, BuildError> {
     let compressed = match codec {
         Compression::None => return Ok(None),
@@ -77,8 +77,8 @@ pub(crate) fn compress(codec: Compression, plain: &[u8], head_size: usize) -> Re
 ///
 /// # Errors
 ///
-/// If the records are malformed or would exceed `size_max` bytes. The memory used is bounded by `size_max` plus the codec's own
-/// needs. Uncompressed records use no memory, so the limit does not apply to them.
+/// If the records are malformed or would exceed `size_max` bytes. The memory used is bounded by `size_max` plus the
+/// codec's own needs. Uncompressed records use no memory, so the limit does not apply to them.
 pub(crate) fn decompress(codec: Codec, records: &Bytes, size_max: usize) -> Result<Bytes, BatchError> {
     let plain = match codec {
         Codec::None => return Ok(records.clone()),
@@ -97,7 +97,7 @@ pub(crate) fn decompress(codec: Codec, records: &Bytes, size_max: usize) -> Resu
     })
 }
 
-/// Why a codec did not decompress.
+/// A decompression error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum DecompressError {
     TooLarge,

@@ -1,4 +1,4 @@
-//! Where each field of the batch header lies, in bytes from the start of the batch. All fields are big-endian.
+//! The byte position of each field of the batch header, from the start of the batch. All fields are big-endian.
 
 /// First offset of the batch, `i64`.
 pub const BASE_OFFSET: usize = 0;
@@ -31,8 +31,8 @@ pub const RECORDS: usize = RECORD_COUNT + size_of::<i32>();
 
 /// Size of the batch header, in bytes.
 pub const HEADER_SIZE: usize = 61;
-/// Size of the head of the batch that lies outside the CRC, in bytes: base offset, batch length, leader epoch, magic
-/// and the CRC itself.
+/// Size of the prefix of the batch that the CRC does not cover, in bytes: base offset, batch length, leader epoch,
+/// magic and the CRC itself.
 pub const UNPROTECTED_SIZE: usize = 21;
 /// The bytes that the batch length does not count: the base offset and the length itself.
 pub const LENGTH_OVERHEAD: usize = 12;

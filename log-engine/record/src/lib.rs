@@ -1,20 +1,21 @@
 //! The record batch format of Quorate: Kafka's RecordBatch v2, byte for byte.
 //!
-//! A batch keeps the same bytes all the way: the producer sends them, Raft replicates them, the disk stores them, and the consumer
-//! gets them. This crate builds batches ([`BatchBuilder`]), checks them where they enter the system ([`validate`]), stamps their
-//! position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
+//! A batch keeps the same bytes end to end: the producer sends them, Raft replicates them, the disk stores them, and
+//! the consumer gets them. This crate builds batches ([`BatchBuilder`]), checks them where they enter the system
+//! ([`validate`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
 //!
-//! A batch is a 61-byte big-endian header ([`layout`]), followed by the records, which may be compressed. The CRC-32C covers
-//! everything from byte 21 on. The bytes before it ([`UNPROTECTED_SIZE`]) change when the leader assigns offsets.
+//! A batch is a 61-byte big-endian header ([`layout`]), followed by the records, which may be compressed. The CRC-32C
+//! covers everything from byte 21 on. The bytes before it ([`UNPROTECTED_SIZE`]) change when the leader assigns
+//! offsets.
 //!
-//! Every decoder here accepts hostile input: it returns an error and never panics. It checks each length against the remaining
-//! bytes, or against a limit, before it allocates.
+//! Every decoder here is safe on untrusted input: it returns an error and never panics. It checks each length against
+//! the remaining bytes, or against a limit, before it allocates.
 //!
-//! Our own clients write batches with LZ4, Zstandard or no compression. [`validate_of_kafka`] also accepts what other clients of
-//! Kafka write, and [`decode_batch`] reads it.
+//! Quorate's own clients write batches with LZ4, Zstandard or no compression. [`validate_of_kafka`] also accepts
+//! batches from Kafka clients, and [`decode_batch`] reads them.
 //!
-//! Deliberately not here: frames on disk and on the wire (`quorate-log-engine`), transactions, control batches,
-//! log-append timestamps and the older message formats of Kafka, none of which Quorate has.
+//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not support transactions, control batches,
+//! log-append timestamps or Kafka's older message formats.
 //!
 //! ```
 //! use quorate_record::{BatchBuilder, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};

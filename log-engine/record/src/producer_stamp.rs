@@ -1,11 +1,11 @@
 use crate::BatchError;
 
-/// Identifies a producer's batch, so that the leader recognizes it when it is sent again.
+/// Identifies a producer's batch, so that the leader can detect a duplicate when the batch is retried.
 ///
 /// Invariant of a valid stamp: all fields are -1 ([`NONE`](Self::NONE)), or none is negative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ProducerStamp {
-    /// Id of the producer, given by the cluster; -1 is none.
+    /// Id of the producer, assigned by the cluster; -1 is none.
     pub producer_id: i64,
     /// Epoch of the producer: a greater epoch fences all smaller ones. -1 is none.
     pub producer_epoch: i16,
@@ -17,7 +17,7 @@ impl ProducerStamp {
     /// The stamp of a batch that is not protected against duplicates.
     pub const NONE: Self = Self { producer_id: -1, producer_epoch: -1, base_sequence: -1 };
 
-    /// Whether the fields belong together: all -1, or none negative.
+    /// Returns true if the fields are consistent: all -1, or none negative.
     pub fn is_valid(self) -> bool {
         self == Self::NONE || (self.producer_id >= 0 && self.producer_epoch >= 0 && self.base_sequence >= 0)
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// A null key or value (`None`) differs from an empty one. Neither needs to be text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Key: decides the partition.
+    /// The key, which determines the partition.
     pub key: Option<Bytes>,
     /// Value.
     pub value: Option<Bytes>,
@@ -18,8 +18,8 @@ pub struct Record {
 /// One header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Key, UTF-8. Decoding copies it into a `String`: header keys are short, and callers profit from the plain type. Values are
-    /// not copied.
+    /// Key, UTF-8. Decoding copies it into a `String`: header keys are short, and callers benefit from the plain type.
+    /// Values are not copied.
     pub key: String,
     /// Value; null differs from empty.
     pub value: Option<Bytes>,
@@ -31,14 +31,14 @@ impl Record {
         Self { key: None, value: Some(value.into()), headers: Vec::new(), timestamp_ms }
     }
 
-    /// The record with this key.
+    /// Returns the record with this key.
     #[must_use]
     pub fn with_key(mut self, key: impl Into<Bytes>) -> Self {
         self.key = Some(key.into());
         self
     }
 
-    /// The record with one more header, after those it has.
+    /// Returns the record with this header appended.
     #[must_use]
     pub fn with_header(mut self, key: impl Into<String>, value: impl Into<Bytes>) -> Self {
         self.headers.push(Header { key: key.into(), value: Some(value.into()) });

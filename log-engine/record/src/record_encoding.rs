@@ -1,4 +1,4 @@
-//! The bytes of one record within a batch, before compression.
+//! The encoding of one record within a batch, before compression.
 
 use bytes::{BufMut, BytesMut};
 
@@ -7,7 +7,7 @@ use crate::{Record, varint};
 /// Length that stands for null.
 const NULL: i64 = -1;
 
-/// Size of a record behind its length field, in bytes.
+/// Size of a record after its length field, in bytes.
 pub(crate) fn body_size(record: &Record, timestamp_delta: i64, offset_delta: i64) -> usize {
     let headers: usize =
         record.headers.iter().map(|header| bytes_size(header.key.as_bytes()) + nullable_size(&header.value)).sum();

@@ -1,17 +1,17 @@
 use thiserror::Error;
 
-/// Why the bytes of one record within a batch are malformed.
+/// An error decoding one record of a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RecordError {
     /// The bytes end within a field.
-    #[error("the bytes end within the {field}")]
+    #[error("unexpected end of data in the {field}")]
     Truncated {
-        /// The field that is cut short.
+        /// The field that is truncated.
         field: &'static str,
     },
     /// A variable-length integer does not fit its type.
-    #[error("the {field} does not fit {bits} bits")]
+    #[error("the {field} does not fit in {bits} bits")]
     VarintTooLong {
         /// The field that holds it.
         field: &'static str,
@@ -25,7 +25,7 @@ pub enum RecordError {
         field: &'static str,
         /// Its value.
         found: i32,
-        /// Bytes left behind the field.
+        /// Bytes remaining after the field.
         remaining: usize,
     },
     /// The offset deltas of a batch must count from 0 without gaps.
@@ -44,8 +44,8 @@ pub enum RecordError {
         /// Count in the record.
         found: usize,
     },
-    /// A header's key is not text.
-    #[error("a header key is not UTF-8 from byte {valid_up_to} on")]
+    /// A header key is not valid UTF-8.
+    #[error("a header key is not valid UTF-8 at byte {valid_up_to}")]
     HeaderKeyNotUtf8 {
         /// Bytes of the key that are valid.
         valid_up_to: usize,
@@ -53,7 +53,7 @@ pub enum RecordError {
     /// Bytes are left after the record's last field, or after the batch's last record.
     #[error("{count} bytes follow the last field")]
     TrailingBytes {
-        /// How many.
+        /// The number of extra bytes.
         count: usize,
     },
 }

@@ -9,17 +9,17 @@ use crate::{BatchError, BatchHeader, Header, KnownBatchHeader, Record, RecordErr
 
 /// A header has a key length and a value length, one byte each.
 const HEADER_SIZE_MIN: usize = 2;
-/// The most headers for which memory is allocated before they are read: a record may state a wrong count.
+/// The maximum number of headers for which memory is allocated before they are read: a record may state a wrong count.
 const HEADERS_TRUSTED: usize = 16;
 
 /// The limits for decoding a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecodeLimits {
-    /// Greatest size of a batch's records after decompression, in bytes. Uncompressed records are not limited, because they take no
-    /// extra memory. Default: 64 MiB.
+    /// Maximum size of a batch's records after decompression, in bytes. Uncompressed records are not limited, because
+    /// they take no extra memory. Default: 64 MiB.
     pub decompressed_bytes_max: usize,
-    /// Greatest number of headers in a record. A header can take two bytes in the batch, but about fifty in memory. Default:
-    /// 65,536.
+    /// Maximum number of headers in a record. A header can take two bytes in the batch, but about fifty in memory.
+    /// Default: 65,536.
     pub header_count_max: usize,
 }
 
@@ -50,15 +50,16 @@ pub struct RecordsIter {
     index: i32,
 }
 
-/// Checks a batch, decompresses it if need be, and iterates over its records.
+/// Checks a batch, decompresses it if necessary, and iterates over its records.
 ///
-/// `batch` must be exactly one batch: see [`split_batches`](crate::split_batches). Keys, values and header values are slices of the
-/// batch, or of the buffer it was decompressed into, and keep that memory alive.
+/// `batch` must be exactly one batch: see [`split_batches`](crate::split_batches). Keys, values and header values are
+/// slices of the batch, or of the buffer it was decompressed into, and keep that memory alive.
 ///
 /// # Errors
 ///
-/// If the header, the size, the CRC or the compression is wrong, or a limit is exceeded. A malformed record only yields an error
-/// when the iteration reaches it. No leader checks the records themselves, so any producer can write a malformed one.
+/// If the header, the size, the CRC or the compression is wrong, or a limit is exceeded. A malformed record only yields
+/// an error when the iteration reaches it. The leader does not validate individual records, so any producer can write a
+/// malformed one.
 pub fn decode_batch(batch: Bytes, limits: &DecodeLimits) -> Result<RecordsIter, BatchError> {
     let header = BatchHeader::parse(&batch)?;
     check_intact(&batch, &header)?;
@@ -123,7 +124,7 @@ impl Iterator for RecordsIter {
             return None;
         }
         let decoded = self.decode_next().map_err(|source| BatchError::MalformedRecord { index, source });
-        // Where the next record would start is unknown after an error.
+        // After an error, the start of the next record is unknown.
         self.index = if decoded.is_ok() { index + 1 } else { self.header.record_count };
         Some(decoded)
     }

@@ -1,4 +1,4 @@
-//! Stamping a position into a batch, without changing any byte that the CRC covers.
+//! Writes the base offset and leader epoch into a batch, without changing any byte that the CRC covers.
 
 use crate::layout::{BASE_OFFSET, BATCH_LENGTH, LEADER_EPOCH, MAGIC, UNPROTECTED_SIZE};
 
@@ -9,8 +9,8 @@ pub const UNSTAMPED_LEADER_EPOCH: i32 = -1;
 
 /// The unprotected bytes of a batch, with base offset and leader epoch replaced.
 ///
-/// `head` is the start of a batch; only its first [`UNPROTECTED_SIZE`] bytes are read. The stamped batch is the result followed by
-/// the batch's other bytes. Its CRC still matches, and only these 21 bytes are copied.
+/// `head` is the start of a batch; only its first [`UNPROTECTED_SIZE`] bytes are read. The stamped batch is the result
+/// followed by the batch's other bytes. Its CRC still matches, and only these 21 bytes are copied.
 ///
 /// # Panics
 ///

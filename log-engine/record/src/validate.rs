@@ -1,4 +1,4 @@
-//! Checks of a whole batch, except its records.
+//! Validation of a batch as a whole. Individual records are not checked.
 
 use crate::layout::{ATTRIBUTES, CRC, HEADER_SIZE};
 use crate::{BatchError, BatchHeader};
@@ -6,15 +6,17 @@ use crate::{BatchError, BatchHeader};
 /// The limits that the leader sets for producers' batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchLimits {
-    /// Greatest size of a batch as sent, header included, in bytes.
+    /// Maximum size of a batch as sent, header included, in bytes.
     pub batch_bytes_max: usize,
-    /// Greatest number of records in a batch.
+    /// Maximum number of records in a batch.
     pub record_count_max: i32,
 }
 
-/// Checks a batch of one of Quorate's own clients where it enters the cluster: header, limits, exact size, CRC. Does not decompress.
+/// Validates a batch from one of Quorate's own clients as it enters the cluster: header, limits, exact size and CRC.
+/// Does not decompress.
 ///
-/// `batch` must be exactly one batch. Such batches have no codec but LZ4 and Zstandard, and without a producer all its fields are -1.
+/// `batch` must be exactly one batch. It must be uncompressed or use LZ4 or Zstandard, and without a producer all
+/// producer fields must be -1.
 ///
 /// # Errors
 ///
@@ -25,8 +27,8 @@ pub fn validate(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, Batch
     check(batch, limits, header)
 }
 
-/// As [`validate`], for a batch as any client of Kafka writes it: of every codec, and with any epoch and sequence if the producer id
-/// is -1.
+/// Like [`validate`], for a batch from any Kafka client: accepts every codec, and any epoch and sequence if the
+/// producer id is -1.
 ///
 /// # Errors
 ///
@@ -49,7 +51,8 @@ fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader) -> Result<Batc
 
 /// Checks the CRC of a batch.
 ///
-/// `batch` must be exactly one batch. The CRC covers every byte from [`ATTRIBUTES`] on; the bytes before are not checked here.
+/// `batch` must be exactly one batch. The CRC covers every byte from [`ATTRIBUTES`] on; the bytes before are not
+/// checked here.
 ///
 /// # Errors
 ///

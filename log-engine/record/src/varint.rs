@@ -2,12 +2,12 @@
 
 use bytes::BufMut;
 
-/// Greatest size of a 32-bit integer, in bytes.
+/// Maximum size of a 32-bit integer, in bytes.
 const VARINT_SIZE_MAX: usize = 5;
-/// Greatest size of a 64-bit integer, in bytes.
+/// Maximum size of a 64-bit integer, in bytes.
 const VARLONG_SIZE_MAX: usize = 10;
 
-/// Why a variable-length integer could not be read.
+/// An error reading a variable-length integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VarintError {
     /// The bytes end within the integer.

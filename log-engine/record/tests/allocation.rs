@@ -1,10 +1,10 @@
-//! The memory that decoding and building take, measured by an allocator that wraps the system's.
+//! The memory used by decoding and building, measured by an allocator that wraps the system allocator.
 //!
-//! Decoding may only allocate what the input's bytes justify: their own size, or the most that a codec can make of them, within the
-//! limit. A size that is only claimed allocates nothing.
+//! Decoding may only allocate what the input's bytes justify: their own size, or the most that a codec can expand them
+//! to, within the limit. A size that is only claimed allocates nothing.
 //!
-//! Not counted: the C library of Zstandard allocates its own context, and a window for frames that do not state their size. A unit
-//! test of that codec checks the limit of the window.
+//! Not counted: the C library of Zstandard allocates its own context, and a window for frames that do not state their
+//! size. A unit test of that codec checks the limit of the window.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -75,7 +75,7 @@ fn repaired(mut batch: Vec<u8>) -> Bytes {
     Bytes::from(batch)
 }
 
-/// The most memory that decompression may hold at once.
+/// The maximum number of memory that decompression may hold at once.
 fn decompression_bytes_max(batch: &[u8], limits: &DecodeLimits) -> usize {
     let (state, expansion_max) = match BatchHeader::parse(batch).map(|header| header.compression) {
         // 258 bytes take at least two bits.
@@ -89,7 +89,7 @@ fn decompression_bytes_max(batch: &[u8], limits: &DecodeLimits) -> usize {
     SMALL + state + GROWTH * limits.decompressed_bytes_max.min((batch.len() - HEADER_SIZE) * expansion_max)
 }
 
-/// The most memory that iteration may hold at once, beyond the `size` bytes of the records.
+/// The maximum number of memory that iteration may hold at once, beyond the `size` bytes of the records.
 fn iteration_bytes_max(size: usize) -> usize {
     // Only headers are larger in memory than in the batch, where they can have two bytes; their keys are copied.
     SMALL + size * (GROWTH * size_of::<Header>() / 2 + 1)
@@ -132,8 +132,8 @@ fn recompressed(batch: &[u8], codec: Codec) -> Vec<u8> {
     [&BatchHeader { compression: codec, ..header }.encode()[..], &records].concat()
 }
 
-/// Bytes that turn the fields they replace into large numbers: varints up to 2^31 - 1, descriptors of large blocks and windows, or
-/// random bytes.
+/// Bytes that turn the fields they replace into large numbers: varints up to 2^31 - 1, descriptors of large blocks and
+/// windows, or random bytes.
 fn damage() -> impl Strategy<Value = Vec<u8>> {
     let claims: [&[u8]; 6] =
         [&[0xfe, 0xff, 0xff, 0xff, 0x0f], &[0x80, 0x80, 0x80, 0x80, 0x08], &[0x80; 4], &[0xff, 0x7f], &[0x70], &[0xe0]];

@@ -1,4 +1,4 @@
-//! Batches that Kafka's own clients have written: see `clients/README.md`.
+//! Batches that Kafka clients have written: see `clients/README.md`.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

@@ -1,13 +1,13 @@
 //! The format, tested against other code: `kafka-protocol` reads our batches, and we read its batches.
 //!
-//! Its LZ4 is the reference implementation in C; ours is not. For Zstandard, both use the same C library and differ only in how
-//! they call it. Both also use the same CRC-32C crate, hence [`crc32c_by_bits`].
+//! Its LZ4 is the reference implementation in C; ours is not. For Zstandard, both use the same C library and differ
+//! only in how they call it. Both also use the same CRC-32C crate, hence [`crc32c_by_bits`].
 //!
-//! Differences between `kafka-protocol` and Kafka's own clients, and how these tests handle them:
-//! * It keeps headers in a map: for repeated keys, it has the last value at the first position. So the tests parse the headers of
-//!   our batches themselves, and it gets no records with repeated keys ([`without_repeated_headers`]).
-//! * Without a producer, it increments the sequence from -1. After `i32::MAX` it continues with `i32::MIN` instead of 0. It starts
-//!   a new batch wherever the sequences do not match this.
+//! Differences between `kafka-protocol` and Kafka clients, and how these tests handle them:
+//! * It keeps headers in a map: for repeated keys, it has the last value at the first position. So the tests parse the
+//!   headers of our batches themselves, and it gets no records with repeated keys ([`without_repeated_headers`]).
+//! * Without a producer, it increments the sequence from -1. After `i32::MAX` it continues with `i32::MIN` instead
+//!   of 0. It starts a new batch wherever the sequences do not match this.
 //! * Its base timestamp is the smallest one, not the first. Its deltas must not overflow, while Kafka's wrap around.
 //! * It always compresses, even if the result is larger. We leave such records uncompressed.
 //! * It ignores the last offset delta, the greatest timestamp and extra bytes in a record.

@@ -1,4 +1,4 @@
-//! Decoding returns what was built, and refuses damaged batches.
+//! Round trips: decoding returns the records that were built, and rejects damaged batches.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 

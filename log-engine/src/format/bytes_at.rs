@@ -1,4 +1,4 @@
-//! Reading little-endian integers at known positions.
+//! Helpers that read little-endian integers at fixed positions.
 
 pub(crate) fn u16_at(bytes: &[u8], at: usize) -> u16 {
     u16::from_le_bytes([bytes[at], bytes[at + 1]])

@@ -1,4 +1,4 @@
-//! A checkpoint: with it, recovery can start at a segment instead of the beginning of the log.
+//! The checkpoint file, which lets recovery start at a segment instead of at the beginning of the log.
 //!
 //! ```text
 //!  0  magic u32 = "QCKP"   4  format u8   5  reserved [u8; 3]
@@ -10,8 +10,8 @@
 //!  …  the caller's state
 //!  …  checksum u32: CRC-32C of all before it
 //! ```
-//! It describes the log before the segment's first entry: the terms that began there, the segments that hold it (oldest first), and
-//! the state that the caller has derived from those entries.
+//! It describes the log before the segment's first entry: the terms that began there, the segments that hold it (oldest
+//! first), and the state that the caller has derived from those entries.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -34,7 +34,7 @@ pub struct TermStart {
     pub index: u64,
 }
 
-/// A segment's place in the log. For a finished segment it is fixed, unless a truncation cuts into the segment.
+/// A segment's position in the log. For a sealed segment it is fixed, unless a truncation cuts into the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentExtent {
     /// Its number.
@@ -68,11 +68,11 @@ pub struct Checkpoint {
     pub state: Bytes,
 }
 
-/// What is wrong with a checkpoint file. Recovery then takes longer. If earlier entries were trimmed away, the log cannot be
-/// opened.
+/// An error decoding a checkpoint file. Without the checkpoint, recovery takes longer. If earlier entries were trimmed,
+/// the log cannot be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
-    /// It is no checkpoint, is cut short or does not match its checksum.
+    /// The file is not a checkpoint, is truncated or fails its checksum.
     #[error("{0}")]
     Damaged(&'static str),
     /// Another disk format.
@@ -132,7 +132,7 @@ impl Checkpoint {
             return Err(CheckpointError::Format(bytes[4]));
         }
         if bytes.len() < HEAD_SIZE + 4 {
-            return Err(Damaged("cut short"));
+            return Err(Damaged("truncated"));
         }
         let count = |at: usize| u32_at(bytes, at) as usize;
         // Cannot overflow: three 32-bit values times at most 48.
@@ -166,10 +166,10 @@ impl Checkpoint {
         let terms_ascend = checkpoint.terms.is_sorted_by(|a, b| a.term < b.term && a.index < b.index);
         let follows = |a: &SegmentExtent, b: &SegmentExtent| a.number < b.number && a.base_index <= b.base_index;
         if !terms_ascend || !checkpoint.segments.is_sorted_by(follows) {
-            return Err(Damaged("its parts do not ascend"));
+            return Err(Damaged("its terms or segments are not in ascending order"));
         }
         if checkpoint.segments.last().is_some_and(|last| last.number >= checkpoint.segment) {
-            return Err(Damaged("it lists a segment that does not come before its own"));
+            return Err(Damaged("it lists a segment that does not precede its own"));
         }
         let fits = |extent: &SegmentExtent| {
             [extent.base_index, extent.base_offset, extent.end].into_iter().all(|value| value <= VALUE_MAX)

@@ -1,13 +1,15 @@
-//! Giving bytes a required CRC, by choosing the value of 32 reserved bits.
+//! CRC forcing: chooses the value of 32 reserved bits so that a structure gets a required checksum.
 //!
-//! A CRC is affine over GF(2): flipping one input bit flips the same checksum bits, whatever the other bits are. A 32-bit CRC
-//! detects every burst of up to 32 bits, so the effects of the field's 32 bits are linearly independent. Each checksum is therefore
-//! reached by exactly one value of the field, which Gaussian elimination finds. (Stigge, Plötz, Müller and Redlich, "Reversing CRC
-//! – Theory and Practice", 2006, do the same by running the register backwards.)
+//! A CRC is affine over GF(2): flipping one input bit flips the same checksum bits, whatever the other bits are. A
+//! 32-bit CRC detects every burst of up to 32 bits, so the effects of the field's 32 bits are linearly independent.
+//! Each checksum is therefore reached by exactly one value of the field, which Gaussian elimination finds. (Stigge,
+//! Plötz, Müller and Redlich, "Reversing CRC – Theory and Practice", 2006, do the same by running the register
+//! backwards.)
 //!
 //! This hides no damage: callers have checked all other bytes by other means.
 
-/// The value of a 32-bit field that makes the checksum `wanted`. `checksum` computes the checksum for a value of the field.
+/// The value of a 32-bit field that makes the checksum `wanted`. `checksum` computes the checksum for a value of the
+/// field.
 pub(super) fn correction(wanted: u32, checksum: impl Fn(u32) -> u32) -> u32 {
     let zero = checksum(0);
     // For each bit position: a checksum difference whose highest bit is there, and the field bits that cause it.

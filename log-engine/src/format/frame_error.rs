@@ -1,16 +1,16 @@
-//! The errors of decoding and checking a frame.
+//! Errors from decoding and validating a frame.
 
 use crate::FrameKind;
 
-/// What is wrong with bytes that should be a frame.
+/// An error decoding or validating a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Fewer bytes than the frame needs.
-    #[error("cut short: {found} of {expected} bytes")]
+    #[error("truncated: {found} of {expected} bytes")]
     Short {
         /// Bytes needed.
         expected: u64,
-        /// Bytes there.
+        /// Bytes available.
         found: u64,
     },
     /// The bytes do not start with a frame's magic number.

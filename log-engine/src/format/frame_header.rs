@@ -7,8 +7,8 @@
 //! 40  expected end offset u64 (all ones: none)
 //! 48  durable through u64: greatest log index known to be on stable storage when this was written (all ones: none)
 //! 56  durable position u64: bytes of this segment known to be on stable storage when this was written
-//! 64  reserved [u8; 16], zero; of a frame that a repair has rebuilt, the first 4 may hold what gives the header the
-//!    checksum that the next one names. Ignored.
+//! 64  reserved [u8; 16], zero; of a frame that a repair has rebuilt, the first 4 may hold a value that forces the
+//!    header's checksum to the one that the next frame references. Ignored.
 //! 80  checksum of the previous frame's header (of the segment header for the first)
 //! 84  checksum u32: CRC-32C of the salt, bytes 0 to 83 and, for a batch, its 61-byte header, so that a recovery
 //!    may trust the header of a batch without reading the records
@@ -44,7 +44,7 @@ fn checksum_of(salt: u32, fields: &[u8], batch_header: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(salt, fields), batch_header)
 }
 
-/// What a frame holds.
+/// The type of a frame's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum FrameKind {
@@ -58,16 +58,17 @@ pub enum FrameKind {
     Trim = 4,
     /// Removes idle producers from the producer table.
     ProducerExpiry = 5,
-    /// A vote. No entry: it has no log index of its own.
+    /// A vote. Not an entry: it has no log index of its own.
     Vote = 6,
     /// A command of the metadata group.
     Command = 7,
-    /// Where the log starts after entries were trimmed away. No entry.
+    /// The start of the log after a trim. Not an entry.
     Start = 8,
-    /// A record batch of one of Kafka's clients. Builds before this kind would take some of these batches for damage, and decide
-    /// others differently. They refuse the kind instead.
+    /// A record batch written by a Kafka client. Builds that predate this kind would treat some of these batches as
+    /// damaged and reach a different decision on others, so a separate kind makes them reject the frame instead.
     KafkaBatch = 9,
-    /// A record batch with an idempotency key in place of a producer. Builds before this kind would take the key for a producer.
+    /// A record batch with an idempotency key in place of a producer. Builds that predate this kind would mistake the
+    /// key for a producer.
     KeyedBatch = 10,
 }
 
@@ -88,20 +89,20 @@ impl FrameKind {
         })
     }
 
-    /// Whether frames of this kind take a log index.
+    /// Returns true if frames of this kind occupy a log index.
     #[must_use]
     pub fn is_entry(self) -> bool {
         !matches!(self, Self::Vote | Self::Start)
     }
 
-    /// Whether frames of this kind hold a record batch.
+    /// Returns true if frames of this kind hold a record batch.
     #[must_use]
     pub fn is_batch(self) -> bool {
         matches!(self, Self::Batch | Self::KafkaBatch | Self::KeyedBatch)
     }
 }
 
-/// What was known to be on stable storage when a frame was written.
+/// The part of the log that was known to be on stable storage when a frame was written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DurableMark {
     /// The greatest log index.
@@ -110,24 +111,24 @@ pub(crate) struct DurableMark {
     pub(crate) position: u64,
 }
 
-/// The values that tie a frame to its place in a segment.
+/// The values that bind a frame to its position in a segment.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct FrameContext {
     /// The checksum of the segment's header.
     pub(crate) salt: u32,
     /// The checksum of the previous frame's header.
     pub(crate) previous_checksum: u32,
     pub(crate) mark: DurableMark,
-    /// The checksum that the header must get, because the next frame already names it.
+    /// The checksum that the header must have, because the next frame already references it.
     pub(crate) checksum: Option<u32>,
 }
 
 /// A frame header, decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// What the frame holds.
+    /// The type of the frame's contents.
     pub kind: FrameKind,
-    /// Whether the batch was rejected (see the module).
+    /// True if the batch was rejected (see the module).
     pub rejected: bool,
     /// Bytes of the payload.
     pub payload_bytes: u32,
@@ -141,11 +142,11 @@ pub struct FrameHeader {
     pub leader_time_ms: i64,
     /// If given, the batch is rejected unless the partition ends at this offset.
     pub expected_end_offset: Option<u64>,
-    /// See the module.
+    /// The greatest log index known to be on stable storage when the frame was written.
     pub durable_through: Option<u64>,
-    /// See the module.
+    /// The bytes of the segment known to be on stable storage when the frame was written.
     pub durable_position: u64,
-    /// See the module.
+    /// The checksum of the previous frame's header, or of the segment header for the first frame.
     pub previous_checksum: u32,
     /// The header's own checksum.
     pub checksum: u32,
@@ -163,9 +164,9 @@ impl FrameHeader {
         checksum
     }
 
-    /// As [`FrameHeader::encode`], with the values of a place in a segment. Returns the header's checksum.
-    pub(crate) fn encode_at(&self, place: Place, batch_header: &[u8], buffer: &mut BytesMut) -> u32 {
-        let Place { salt, previous_checksum, mark, checksum } = place;
+    /// Like [`FrameHeader::encode`], but binds the frame to a position in a segment. Returns the header's checksum.
+    pub(crate) fn encode_at(&self, context: FrameContext, batch_header: &[u8], buffer: &mut BytesMut) -> u32 {
+        let FrameContext { salt, previous_checksum, mark, checksum } = context;
         let (durable_through, durable_position) = (mark.through, mark.position);
         let header = Self { durable_through, durable_position, previous_checksum, ..*self };
         let Some(checksum) = checksum else { return header.encode(salt, batch_header, buffer) };
@@ -205,8 +206,8 @@ impl FrameHeader {
         buffer.put_u32_le(self.previous_checksum);
     }
 
-    /// Decodes the header at the start of `bytes`. The checksum covers a batch's header too, so for a batch `bytes` must include
-    /// that. `salt` is as in [`FrameHeader::encode`].
+    /// Decodes the header at the start of `bytes`. The checksum covers a batch's header too, so for a batch `bytes`
+    /// must include that. `salt` is as in [`FrameHeader::encode`].
     ///
     /// # Errors
     /// See [`FrameError`]. The payload is not checked.
@@ -256,8 +257,8 @@ impl FrameHeader {
         })
     }
 
-    /// The format of a frame header that another build wrote: its checksum is valid, but its format or kind is unknown. `None`
-    /// otherwise. `bytes` and `salt` are as in [`FrameHeader::decode`].
+    /// The format of a frame header that another build wrote: its checksum is valid, but its format or kind is unknown.
+    /// `None` otherwise. `bytes` and `salt` are as in [`FrameHeader::decode`].
     pub(crate) fn foreign(bytes: &[u8], salt: u32) -> Option<u8> {
         let head = bytes.first_chunk::<FRAME_HEADER_SIZE>()?;
         if u16_at(head, 0) != MAGIC || (head[2] == FORMAT && FrameKind::from_code(head[3]).is_some()) {
@@ -303,8 +304,8 @@ mod tests {
     use super::*;
     use crate::{Frame, Stamp};
 
-    /// An entry's bytes at a place, and its header.
-    fn encoded(kind: FrameKind, place: Place) -> (Vec<u8>, FrameHeader) {
+    /// Returns an entry's bytes in this context, and its header.
+    fn encoded(kind: FrameKind, context: FrameContext) -> (Vec<u8>, FrameHeader) {
         let payload = if kind.is_batch() {
             let mut builder = BatchBuilder::new(Compression::None);
             builder.push(&Record::new("value", 7));
@@ -324,9 +325,9 @@ mod tests {
             next_offset: 6,
         };
         let mut parts = Vec::new();
-        let checksum = frame.encode_for_disk(place, &mut BytesMut::new(), &mut parts);
+        let checksum = frame.encode_for_disk(context, &mut BytesMut::new(), &mut parts);
         let bytes = parts.concat();
-        let header = FrameHeader::decode(&bytes, place.salt, 1 << 20).unwrap();
+        let header = FrameHeader::decode(&bytes, context.salt, 1 << 20).unwrap();
         assert_eq!(header.checksum, checksum);
         (bytes, header)
     }
@@ -334,17 +335,17 @@ mod tests {
     #[test]
     fn a_frame_made_for_a_checksum_differs_in_that_and_in_reserved_bytes_alone() {
         let mark = DurableMark { through: Some(1), position: 128 };
-        let place = Place { salt: 0x1234, previous_checksum: 0x5678, mark, checksum: None };
+        let context = FrameContext { salt: 0x1234, previous_checksum: 0x5678, mark, checksum: None };
         for kind in [FrameKind::Batch, FrameKind::KafkaBatch, FrameKind::KeyedBatch, FrameKind::Command] {
-            let (free, free_header) = encoded(kind, place);
+            let (free, free_header) = encoded(kind, context);
             for checksum in [0, 1, 0xdead_beef, u32::MAX] {
-                let (bound, header) = encoded(kind, Place { checksum: Some(checksum), ..place });
+                let (bound, header) = encoded(kind, FrameContext { checksum: Some(checksum), ..context });
                 assert_eq!(header, FrameHeader { checksum, ..free_header });
                 let differs = |at: &usize| free[*at] != bound[*at];
                 let corrected = CORRECTION_AT..CORRECTION_AT + 4;
                 assert!((0..free.len()).filter(differs).all(|at| corrected.contains(&at) || (84..88).contains(&at)));
             }
-            let (bound, _) = encoded(kind, Place { checksum: Some(free_header.checksum), ..place });
+            let (bound, _) = encoded(kind, FrameContext { checksum: Some(free_header.checksum), ..context });
             assert_eq!(bound, free, "the checksum it has anyway takes no correction");
         }
     }

@@ -1,5 +1,5 @@
-//! The sparse index of a segment, and its file. The index maps a log index, offset or leader time to a byte position at or before
-//! the matching entry. The file is written when the segment is finished.
+//! The sparse index of a segment, and its file. The index maps a log index, offset or leader time to a byte position at
+//! or before the matching entry. The file is written when the segment is sealed.
 //!
 //! ```text
 //!  0  magic u32 = "QIDX"   4  format u8   5  reserved [u8; 3]
@@ -19,7 +19,8 @@ use super::{
 
 /// Log bytes between two points, until the index is full.
 const SPACING_MIN: u64 = 8 << 10;
-/// The most points in an index besides its base: 32 KiB of memory. A full index drops every second point and doubles the spacing.
+/// The maximum number of points in an index besides its base: 32 KiB of memory. A full index drops every second point
+/// and doubles the spacing.
 const POINTS_MAX: usize = 2_048;
 
 const MAGIC: &[u8; 4] = b"QIDX";
@@ -35,8 +36,8 @@ pub struct IndexPoint {
     pub index: u64,
     /// The partition's end offset before the entry.
     pub offset: u64,
-    /// The greatest leader time in the log up to this entry, milliseconds since 1970. If no entry so far has one, that of a later
-    /// entry.
+    /// The greatest leader time in the log up to this entry, milliseconds since 1970. If no entry so far has one, that
+    /// of a later entry.
     pub time_ms: i64,
     /// The entry's byte position.
     pub position: u64,
@@ -61,9 +62,9 @@ impl SparseIndex {
         if point.position < self.last_position + self.spacing {
             return;
         }
-        // A log begins with entries that have no leader time (0). Times are stored relative to the base in 32 bits, so from a base
-        // of 0 no later point would fit. The base therefore takes the first real time. That is too late for the first entries, and
-        // a search for a time then starts at an earlier point.
+        // A log begins with entries that have no leader time (0). Times are stored relative to the base in 32 bits, so
+        // from a base of 0 no later point would fit. The base therefore takes the first real time. That is too late for
+        // the first entries, and a search for a time then starts at an earlier point.
         if base.time_ms == 0 {
             base.time_ms = point.time_ms;
         }
@@ -97,8 +98,8 @@ impl SparseIndex {
         self.base.into_iter().chain((0..self.points.len()).filter_map(|at| self.at(at)))
     }
 
-    /// The last point before the byte position `end` for which `is_before` holds. `is_before` must hold for a first part of the
-    /// points and for none after it.
+    /// Returns the last point before the byte position `end` for which `is_before` is true. `is_before` must be true
+    /// for a prefix of the points and false for the rest.
     #[must_use]
     pub fn last_before(&self, end: u64, is_before: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
         let holds = |point: &IndexPoint| point.position < end && is_before(point);
@@ -130,7 +131,7 @@ impl SparseIndex {
         usize::from(self.base.is_some()) + self.points.len()
     }
 
-    /// Whether there are no points.
+    /// Returns true if there are no points.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.base.is_none()
@@ -146,7 +147,7 @@ fn relative(base: &IndexPoint, point: &IndexPoint) -> Option<[u32; 4]> {
     ])
 }
 
-/// The index file of a finished segment, decoded.
+/// The index file of a sealed segment, decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexFile {
     /// The segment's number.
@@ -157,10 +158,10 @@ pub struct IndexFile {
     pub index: SparseIndex,
 }
 
-/// What is wrong with an index file. This only costs time: the index is rebuilt from the segment.
+/// An error decoding an index file. It only costs time: the index is rebuilt from the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IndexFileError {
-    /// It is no index, is cut short or does not match its checksum.
+    /// The file is not an index, is truncated or fails its checksum.
     #[error("{0}")]
     Damaged(&'static str),
     /// Another disk format.
@@ -204,7 +205,7 @@ impl IndexFile {
         if bytes[4] != FORMAT {
             return Err(IndexFileError::Format(bytes[4]));
         }
-        let Some(points) = bytes.len().checked_sub(HEAD_SIZE + 4) else { return Err(Damaged("cut short")) };
+        let Some(points) = bytes.len().checked_sub(HEAD_SIZE + 4) else { return Err(Damaged("truncated")) };
         let count = u32_at(bytes, 20) as usize;
         if count > POINTS_MAX || points != count * POINT_SIZE {
             return Err(Damaged("its size does not match its count"));
@@ -227,7 +228,7 @@ impl IndexFile {
         let points: Vec<[u32; 4]> = content[HEAD_SIZE..].chunks_exact(POINT_SIZE).map(point).collect();
         let ascends = |a: &[u32; 4], b: &[u32; 4]| a[0] < b[0] && a[1] <= b[1] && a[2] <= b[2] && a[3] < b[3];
         if !points.first().is_none_or(|first| ascends(&[0; 4], first)) || !points.is_sorted_by(ascends) {
-            return Err(Damaged("its points do not ascend"));
+            return Err(Damaged("its points are not in ascending order"));
         }
         let last_position = points.last().map_or(0, |point| u64::from(point[3]) * ALIGNMENT) + base.position;
         let index = SparseIndex { base: Some(base), points, spacing: SPACING_MIN, last_position };

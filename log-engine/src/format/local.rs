@@ -1,5 +1,5 @@
-//! Local frames: votes and log starts, which a replica writes for itself. They go through the same queue as the entries, so they
-//! cannot be reordered, and have no log index. Only the newest of each kind counts.
+//! Local frames: votes and log starts, which a replica writes for itself. They go through the same queue as the
+//! entries, so they cannot be reordered, and have no log index. Only the newest of each kind counts.
 //!
 //! ```text
 //! vote:   0  term u64    8  voted for u64    16  committed u8    17  reserved [u8; 7]
@@ -8,7 +8,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{ALIGNMENT, FRAME_HEADER_SIZE, FrameError, FrameHeader, FrameKind, Place, bytes_at::u64_at};
+use super::{ALIGNMENT, FRAME_HEADER_SIZE, FrameContext, FrameError, FrameHeader, FrameKind, bytes_at::u64_at};
 
 /// A saved vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,11 +17,11 @@ pub struct Vote {
     pub term: u64,
     /// The replica voted for.
     pub voted_for: u64,
-    /// Whether a majority granted the vote. The replica is then the leader of the term.
+    /// True if a majority granted the vote. The replica is then the leader of the term.
     pub committed: bool,
 }
 
-/// Where a log starts. Earlier entries were trimmed away.
+/// The start of a log. Earlier entries were trimmed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStart {
     /// The log index of the first entry kept. If there is none yet, of the next one.
@@ -90,7 +90,7 @@ pub(crate) fn encode_local(
     kind: FrameKind,
     payload: [u8; PAYLOAD_SIZE],
     next_index: u64,
-    place: Place,
+    context: FrameContext,
 ) -> (Bytes, u32) {
     let header = FrameHeader {
         kind,
@@ -107,7 +107,7 @@ pub(crate) fn encode_local(
         checksum: 0,
     };
     let mut bytes = BytesMut::with_capacity(FRAME_HEADER_SIZE + PAYLOAD_SIZE);
-    let checksum = header.encode_at(place, &[], &mut bytes);
+    let checksum = header.encode_at(context, &[], &mut bytes);
     bytes.put_slice(&payload);
     (bytes.freeze(), checksum)
 }

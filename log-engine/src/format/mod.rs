@@ -1,33 +1,34 @@
-//! The disk format, in one place: version 1.
+//! The disk format, version 1.
 //!
 //! A replica's log is a directory of files named by a segment's number in 20 digits:
 //!
-//! | file | holds | made |
+//! | file | contents | created |
 //! |---|---|---|
 //! | `N.log` | a segment: its header ([`SegmentHeader`]), then frames ([`FrameHeader`]), then zeros | at the roll to it |
-//! | `N.index` | the sparse index of a finished segment ([`SparseIndex`]) | after the roll away from it |
+//! | `N.index` | the sparse index of a sealed segment ([`SparseIndex`]) | after the roll away from it |
 //! | `N.checkpoint` | the caller's state before the segment's first entry ([`Checkpoint`]) | after the roll to it |
-//! | `….new` | a file that was not finished: an index, a checkpoint or a repaired segment | renamed when it is whole |
+//! | `….new` | an incomplete file: an index, a checkpoint or a repaired segment | renamed when complete |
 //!
-//! The segments are the log. Indexes and checkpoints only save time and can be rebuilt, with one exception: after a trim, a
-//! checkpoint is all that is left of the trimmed entries. Integers are little-endian, but the record batch inside a frame is
-//! Kafka's and big-endian. Every structure names its format and ends with a CRC-32C.
+//! The segments are the log. Indexes and checkpoints only save time and can be rebuilt, with one exception: after a
+//! trim, a checkpoint is all that is left of the trimmed entries. Integers are little-endian, but the record batch
+//! inside a frame is Kafka's and big-endian. Every structure contains its format version and ends with a CRC-32C.
 //!
-//! *The next segment's header seals a segment*: it names the byte position where the segment ends, and the checksum of its last
-//! frame header. That header is written only after the sealed bytes are durable. Bytes after the end are stale or zero.
+//! *The next segment's header seals a segment*: it records the byte position where the segment ends, and the checksum
+//! of its last frame header. That header is written only after the sealed bytes are durable. Bytes after the end are
+//! stale or zero.
 //!
-//! *Local frames* ([`Vote`], [`LogStart`]) stand between the entries and have no log index. Each segment header repeats the newest
-//! of both, so that older segments can be removed.
+//! *Local frames* ([`Vote`], [`LogStart`]) are stored between the entries and have no log index. Each segment header
+//! repeats the newest of both, so that older segments can be removed.
 //!
-//! *Frame checksums are salted* with the checksum of the segment's header. So neither a frame of another segment nor a frame inside
-//! a record's value passes for a frame of this segment.
+//! *Frame checksums are salted* with the checksum of the segment's header. So neither a frame of another segment nor a
+//! frame inside a record's value can be mistaken for a frame of this segment.
 //!
-//! *A repaired segment* ([`crate::RepairReport`]) looks unchanged to its readers: same header checksum, seal and length. Lost local
-//! frames are replaced by log starts. To get the required checksums, a rebuilt frame header uses 4 reserved bytes, and a rebuilt
-//! segment header, which has no vote, uses 4 bytes of the vote's term.
+//! *A repaired segment* ([`crate::RepairReport`]) looks unchanged to its readers: same header checksum, seal and
+//! length. Lost local frames are replaced by log starts. To get the required checksums, a rebuilt frame header uses 4
+//! reserved bytes, and a rebuilt segment header, which has no vote, uses 4 bytes of the vote's term.
 //!
 //! Builds read every released version from 1 on; the fixture of each is in `tests/fixtures/`. Version 0 was never
-//! released and is refused.
+//! released and is rejected.
 
 mod bytes_at;
 mod checkpoint;
@@ -46,7 +47,7 @@ pub use local::{LogStart, Vote};
 pub use segment_header::{PreviousSegment, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError};
 
 pub(crate) use bytes_at::{u32_at, u64_at};
-pub(crate) use frame_header::{BATCH_FRAME_SIZE_MIN, DurableMark, Place};
+pub(crate) use frame_header::{BATCH_FRAME_SIZE_MIN, DurableMark, FrameContext};
 pub(crate) use local::{LOCAL_FRAME_SIZE, encode_local};
 
 /// The disk and wire format this build writes.

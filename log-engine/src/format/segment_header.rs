@@ -8,17 +8,17 @@
 //!  32  base offset u64: the partition's end offset before the segment's first entry
 //!  40  base time i64, ms: the greatest leader time before the segment's first entry, 0 if none
 //!  48  previous number u64 (all ones: none)
-//!  56  previous end u64: the byte position at which the previous segment ends: its seal. Bytes behind it are stale.
-//!  64  vote term u64        72  voted for u64; without a vote, both are ignored, and what a repair has rebuilt holds
-//!      in the first 4 bytes what gives the header the checksum it had
+//!  56  previous end u64: the byte position at which the previous segment ends: its seal. Bytes after it are stale.
+//!  64  vote term u64        72  voted for u64; without a vote, both are ignored, and in a header rebuilt
+//!      by a repair the first 4 bytes hold a value that forces the original checksum
 //!  80  start index u64      88  start term u64      96  start offset u64
-//! 104  owner u128: whose replica it is, so that a directory of another cluster is not taken for this one's
+//! 104  owner u128: the cluster id, so that a directory from another cluster is detected
 //! 120  previous checksum u32: that of the last frame header before the seal (of the segment header if there is none)
 //! 124  checksum u32: CRC-32C of bytes 0 to 123
 //! ```
-//! Vote and start are the last ones saved before the segment began. So a truncation that cuts off their frames loses neither. And
-//! while a damaged last frame can pass for a torn tail, a damaged header cannot. The chain goes from the newest segment back
-//! through `previous`. Segments that are not on it were truncated.
+//! Vote and start are the last ones saved before the segment began. So a truncation that cuts off their frames loses
+//! neither. And while a damaged last frame can be mistaken for a torn tail, a damaged header cannot. The chain goes
+//! from the newest segment back through `previous`. Segments that are not on it were truncated.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -39,7 +39,7 @@ const _: () = assert!(SEGMENT_HEADER_SIZE == CHECKSUM_AT + 4);
 const _: () = assert!((SEGMENT_HEADER_SIZE as u64).is_multiple_of(ALIGNMENT));
 const _: () = assert!(SEGMENT_HEADER_SIZE <= 512, "a header lies within one sector: a crash leaves all of it or none");
 
-/// Where a segment's predecessor ends.
+/// The end of a segment's predecessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreviousSegment {
     /// Its number.
@@ -69,14 +69,14 @@ pub struct SegmentHeader {
     pub previous: Option<PreviousSegment>,
     /// The last vote saved before the segment began.
     pub vote: Option<Vote>,
-    /// Where the log started when the segment began.
+    /// The start of the log when the segment was created.
     pub start: LogStart,
 }
 
-/// What is wrong with a segment header.
+/// An error decoding a segment header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SegmentHeaderError {
-    /// It is cut short, not a segment header, or does not match its checksum.
+    /// The bytes are truncated, are not a segment header, or fail their checksum.
     #[error("{0}")]
     Damaged(&'static str),
     /// Another disk format.
@@ -85,8 +85,8 @@ pub enum SegmentHeaderError {
 }
 
 impl SegmentHeader {
-    /// Encodes the header. Returns its bytes and its checksum, which salts the frames' checksums and is the first link of their
-    /// chain.
+    /// Encodes the header. Returns its bytes and its checksum, which salts the frames' checksums and is the first link
+    /// of their chain.
     #[must_use]
     pub fn encode(&self) -> (Bytes, u32) {
         let mut bytes = BytesMut::with_capacity(SEGMENT_HEADER_SIZE);
@@ -113,7 +113,8 @@ impl SegmentHeader {
         (bytes.freeze(), checksum)
     }
 
-    /// Encodes the header without its vote, so that it gets this checksum. Decoding returns the same header, without the vote.
+    /// Encodes the header without its vote, so that it gets this checksum. Decoding returns the same header, without
+    /// the vote.
     pub(crate) fn encode_with_checksum(&self, checksum: u32) -> Bytes {
         let (bytes, _) = Self { vote: None, ..*self }.encode();
         let mut bytes = BytesMut::from(&bytes[..]);
@@ -138,14 +139,14 @@ impl SegmentHeader {
             return Err(SegmentHeaderError::Format(bytes[4]));
         }
         let Some(bytes) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>() else {
-            return Err(SegmentHeaderError::Damaged("cut short"));
+            return Err(SegmentHeaderError::Damaged("truncated"));
         };
         let checksum = crc32c::crc32c(&bytes[..CHECKSUM_AT]);
         if checksum != u32_at(bytes, CHECKSUM_AT) {
             return Err(SegmentHeaderError::Damaged("the checksum does not match"));
         }
         if bytes[5] > 2 {
-            return Err(SegmentHeaderError::Damaged("its vote is neither given nor committed"));
+            return Err(SegmentHeaderError::Damaged("its vote state is invalid"));
         }
         let previous =
             PreviousSegment { number: u64_at(bytes, 48), end: u64_at(bytes, 56), checksum: u32_at(bytes, 120) };
@@ -166,7 +167,7 @@ impl SegmentHeader {
             return Err(SegmentHeaderError::Damaged("a value is out of range"));
         }
         if header.previous.is_some_and(|previous| previous.number >= header.number || previous.end > VALUE_MAX) {
-            return Err(SegmentHeaderError::Damaged("its predecessor does not come before it"));
+            return Err(SegmentHeaderError::Damaged("its reference to the previous segment is invalid"));
         }
         Ok((header, checksum))
     }

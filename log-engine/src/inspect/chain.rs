@@ -1,5 +1,5 @@
-//! The chain of a log's segments, for an inspection. Unlike recovery, it continues past an unreadable segment header if a
-//! checkpoint describes the segment.
+//! The chain of a log's segments, for an inspection. Unlike recovery, it continues past an unreadable segment header if
+//! a checkpoint describes the segment.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,12 +22,12 @@ pub(super) enum Head {
     Sound(SegmentHeader, u32),
     Unfinished,
     Unreadable(String),
-    /// The file was listed, but then removed.
+    /// The file was removed after the directory was listed.
     Vanished,
 }
 
-/// Reads the headers of all listed segments. The newest two may be written at this moment (the last one may be created ahead of its
-/// roll). So their headers are read up to three times before they count as damaged.
+/// Reads the headers of all listed segments. The newest two may be written at this moment (the last one may be created
+/// ahead of its roll). So their headers are read up to three times before they count as damaged.
 pub(super) fn heads(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> BTreeMap<u64, Head> {
     let older = listing.segments.len().saturating_sub(2);
     let looked = listing.segments.iter().enumerate().map(|(at, number)| {
@@ -66,10 +66,10 @@ fn look(vfs: &dyn Vfs, directory: &Path, number: u64) -> Head {
 /// A segment on the chain.
 #[derive(Debug)]
 pub(super) struct Link {
-    /// Where the segment ends, as sealed by the next one. Not known for the newest segment.
+    /// The extent of the segment, as sealed by the next one. The end of the newest segment is unknown.
     pub(super) extent: SegmentExtent,
     pub(super) header: Option<SegmentHeader>,
-    /// Why the header cannot be read; `None` if the file is missing.
+    /// The reason the header is unreadable; `None` if the file is missing.
     pub(super) unreadable: Option<String>,
     previous: Option<PreviousSegment>,
 }
@@ -164,7 +164,7 @@ fn reason(head: &Head) -> Option<String> {
     }
 }
 
-/// The segments that the newest sound checkpoint describes. `links` must be newest first.
+/// The segments that the newest intact checkpoint describes. `links` must be newest first.
 fn extents(vfs: &dyn Vfs, directory: &Path, listing: &Listing, links: &[Link]) -> Vec<SegmentExtent> {
     let extents = links.iter().map(|link| link.extent).filter(|extent| listing.checkpoints.contains(&extent.number));
     let mut sound = extents

@@ -1,6 +1,8 @@
-//! Inspecting a log without opening it. Read-only, continues after damage, and also works while a node has the log open.
+//! Read-only inspection of a log without opening it. It continues past damage and also works while a node has the log
+//! open.
 //!
-//! [`crate::read::Walk`] reads the frames. What the next open would do comes from the recovery code itself. Not here: any repair.
+//! [`crate::read::Walk`] reads the frames. The outcome of the next open is predicted by a dry run of the recovery code.
+//! This module repairs nothing.
 
 mod chain;
 mod read_only;
@@ -30,21 +32,22 @@ use totals::Totals;
 use crate::{
     Vfs,
     format::FileKind,
-    recover::{Foreseen, Listing, foresee, nonzero_end},
+    recover::{DryRun, Listing, dry_run, nonzero_end},
 };
 
-/// How often a bad end is read again before it counts, and the pause in between: a node may be writing there.
+/// The number of reads before an invalid end is reported, and the pause between them: a node may be writing there.
 const LOOKS: u32 = 3;
 const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
 
-/// Inspects the log in `directory` and changes nothing. Calls `visit` for each frame with a sound header, in the order of the
-/// files. Memory is bounded by the size of the report.
+/// Inspects the log in `directory` and changes nothing. Calls `visit` for each frame with an intact header, in the
+/// order of the files. Memory is bounded by the size of the report.
 ///
-/// The log may be in use. The report then shows it as it was at some moment during the call, with [`Inspection::in_motion`] set.
+/// The log may be in use. The report then shows it as it was at some moment during the call, with
+/// [`Inspection::in_motion`] set.
 ///
 /// # Errors
-/// If the directory cannot be listed, if a segment file cannot be opened, or if `visit` returns an error. Any other problem is in
-/// the report.
+/// If the directory cannot be listed, if a segment file cannot be opened, or if `visit` returns an error. Any other
+/// problem is in the report.
 pub fn inspect(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -68,13 +71,13 @@ pub fn inspect(
             (None, None) => None,
         });
     }
-    let foreseen = foresee(vfs, directory, &totals.open_options(&chain));
-    // No forecast for a log in use: its end changes all the time.
+    let prediction = dry_run(vfs, directory, &totals.open_options(&chain));
+    // Make no prediction for a log in use, because its end keeps changing.
     totals.in_motion |= pulse(vfs, directory, &Listing::read(vfs, directory)?)? != before;
     totals.judge_the_start(directory, &chain, &mut segments);
-    let next_open = match foreseen {
+    let next_open = match prediction {
         _ if totals.in_motion => None,
-        Ok(Foreseen { torn_bytes, scanned_from }) => Some(NextOpen::Opens { scanned_from, torn_bytes }),
+        Ok(DryRun { torn_bytes, scanned_from }) => Some(NextOpen::Opens { scanned_from, torn_bytes }),
         Err(error) => Some(NextOpen::Refused(error.to_string())),
     };
     let leftover = listing.leftover(directory, &on_chain);
@@ -82,8 +85,8 @@ pub fn inspect(
     Ok(totals.report(directory, &chain, segments, leftover, (file_count, bytes), next_open))
 }
 
-/// Values that change with every write to a log: its segments, and where the newest two end (the last one may be created ahead of
-/// its roll).
+/// Values that change with every write to a log: its segments, and where the newest two end (the last one may be
+/// created ahead of its roll).
 fn pulse(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> io::Result<(BTreeSet<u64>, Vec<u64>)> {
     let end = |number: &u64| match vfs.open_read_only(&segment_path(directory, *number)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),

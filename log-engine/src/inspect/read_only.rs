@@ -1,4 +1,4 @@
-//! A file system that refuses all writes, to be sure that an inspection changes nothing.
+//! A file system wrapper that rejects all writes, which guarantees that an inspection changes nothing.
 
 use std::{io, path::Path, sync::Arc};
 
@@ -8,7 +8,7 @@ use crate::{Vfs, VfsFile};
 pub(super) struct ReadOnly<'a>(pub(super) &'a dyn Vfs);
 
 fn refused<T>() -> io::Result<T> {
-    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "an inspection writes nothing"))
+    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "an inspection is read-only"))
 }
 
 impl Vfs for ReadOnly<'_> {

@@ -1,4 +1,4 @@
-//! The result of an inspection, as plain values. Not here: how to print them.
+//! The result of an inspection, as plain values. Formatting is up to the caller.
 
 use std::{ops::Range, path::PathBuf};
 
@@ -6,11 +6,11 @@ use quorate_record::BatchHeader;
 
 use crate::{FrameHeader, FrameKind, LogStart, SegmentHeader, TermStart, Vote};
 
-/// How to inspect a log.
+/// Options for inspecting a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InspectOptions {
-    /// Whether to read and check the payloads of finished segments too, which means to read the whole log. Otherwise only those of
-    /// the active segment are checked.
+    /// If true, also reads and verifies the payloads of sealed segments, which requires reading the whole log.
+    /// Otherwise only the payloads of the active segment are verified.
     pub verify: bool,
 }
 
@@ -25,15 +25,15 @@ pub struct Inspection {
     pub owner: Option<u128>,
     /// The last vote.
     pub vote: Option<Vote>,
-    /// Where the log starts.
+    /// The start of the log.
     pub start: LogStart,
     /// One past the last log index.
     pub next_index: u64,
     /// The partition's end offset after the last entry.
     pub end_offset: u64,
-    /// The first entry of each term, ascending, as far as the files tell.
+    /// The first entry of each term, ascending, as far as the files record it.
     pub terms: Vec<TermStart>,
-    /// The greatest log index that a frame calls durable.
+    /// The greatest log index that any frame marks as durable.
     pub durable_through: Option<u64>,
     /// Files of the log.
     pub file_count: u64,
@@ -45,23 +45,24 @@ pub struct Inspection {
     pub segments: Vec<SegmentInspection>,
     /// Files that do not belong to the log. The next open removes them.
     pub leftover: Vec<PathBuf>,
-    /// How the log ends.
+    /// The state of the end of the log.
     pub tail: Tail,
-    /// Damaged places, at most [`Inspection::DAMAGE_MAX`].
+    /// Damaged ranges, at most [`Inspection::DAMAGE_MAX`].
     pub damage: Vec<Damage>,
-    /// How many more damaged places there are.
+    /// The number of damaged ranges omitted from the report.
     pub damage_left_out: u64,
-    /// Whether the log was written to during the inspection. Missing files then do not count as damage.
+    /// True if the log was written to during the inspection. Missing files then do not count as damage.
     pub in_motion: bool,
-    /// What the next open would do; `None` if the log is in use.
+    /// The predicted outcome of the next open; `None` if the log is in use.
     pub next_open: Option<NextOpen>,
 }
 
 impl Inspection {
-    /// The most damaged places in a report.
+    /// The maximum number of damaged ranges in a report.
     pub const DAMAGE_MAX: usize = 1_000;
 
-    /// Whether the log has no damage and would open. A torn tail is normal after a crash and no damage.
+    /// Returns true if the log has no damage and would open. A torn tail is normal after a crash and does not count as
+    /// damage.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.damage.is_empty() && !matches!(self.next_open, Some(NextOpen::Refused(_)))
@@ -115,7 +116,7 @@ impl FrameCounts {
         self.iter().filter(|(other, _)| *other == kind).map(|(_, count)| count).sum()
     }
 
-    /// Frames that take a log index.
+    /// Frames that occupy a log index.
     #[must_use]
     pub fn entries(&self) -> u64 {
         self.iter().filter(|(kind, _)| kind.is_entry()).map(|(_, count)| count).sum()
@@ -133,15 +134,15 @@ pub struct SegmentInspection {
     pub state: SegmentState,
     /// Bytes of the file.
     pub file_bytes: u64,
-    /// Its header, if that is sound.
+    /// Its header, if that is intact.
     pub header: Option<SegmentHeader>,
     /// Its part of the log, if that is known.
     pub span: Option<SegmentSpan>,
-    /// Its frames with sound headers.
+    /// Its frames with intact headers.
     pub frames: FrameCounts,
     /// Zeros at the end of the file, written ahead.
     pub zero_bytes: u64,
-    /// In the active segment: bytes after the last sound frame, except the zeros written ahead.
+    /// In the active segment: bytes after the last intact frame, except the zeros written ahead.
     pub torn_bytes: u64,
     /// In other segments: truncated bytes after the end.
     pub stale_bytes: u64,
@@ -156,7 +157,7 @@ pub struct SegmentInspection {
 pub enum SegmentState {
     /// The newest segment, to which the log writes.
     Active,
-    /// On the chain and finished.
+    /// On the chain and no longer written to.
     Sealed,
     /// On the chain, but completely before the start of the log. It will be removed.
     Trimmed,
@@ -194,15 +195,15 @@ pub struct SegmentSpan {
 pub enum SideFile<T> {
     /// There is no such file.
     Absent,
-    /// It is sound and belongs to the segment.
+    /// It is intact and belongs to the segment.
     Sound(T),
-    /// What is wrong with it.
+    /// The file is damaged, for this reason.
     Damaged(String),
     /// The file exists, but its segment cannot be read.
     Unclaimed,
 }
 
-/// What a checkpoint holds.
+/// A summary of a checkpoint's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointSummary {
     /// Bytes of the caller's state.
@@ -213,33 +214,34 @@ pub struct CheckpointSummary {
     pub segments: usize,
 }
 
-/// How a log ends.
+/// The state of the end of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tail {
-    /// After a sound frame.
+    /// The log ends with an intact frame.
     Clean,
-    /// With bad bytes that no frame calls durable. A crash leaves such a torn tail, and the next open cuts it off.
+    /// The log ends with invalid bytes that no durable mark covers. A crash leaves such a torn tail, and the next open
+    /// truncates it.
     Torn {
         /// The byte position in the active segment.
         position: u64,
         /// Bytes from there on that are not zero.
         bytes: u64,
-        /// What is wrong with them.
+        /// A description of the problem.
         reason: String,
     },
-    /// With damage to bytes that were on stable storage. The next open is refused. This is the first such place in the active
-    /// segment.
+    /// Bytes that were on stable storage are damaged, so the next open fails. This describes the first such damage in
+    /// the active segment.
     Corrupt {
         /// The byte position in the active segment.
         position: u64,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// With a frame that was being written during the inspection.
+    /// The log ends with a frame that was being written during the inspection.
     InMotion,
 }
 
-/// A damaged place.
+/// A damaged range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The file.
@@ -248,31 +250,32 @@ pub struct Damage {
     pub position: u64,
     /// The log indexes of the lost entries. May be empty.
     pub indexes: Range<u64>,
-    /// What is wrong.
+    /// A description of the problem.
     pub reason: String,
 }
 
-/// What the next open would do, if the caller passes everything on stable storage as settled. The open starts at the newest
-/// checkpoint. Damage to earlier segments does not stop it, but reads and the scrubber will find it.
+/// The predicted outcome of the next open, assuming that the caller passes everything on stable storage as settled. The
+/// open starts at the newest checkpoint. Damage to earlier segments does not stop it, but reads and the scrubber will
+/// find it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NextOpen {
-    /// It succeeds.
+    /// The open succeeds.
     Opens {
         /// The first log index that is scanned.
         scanned_from: u64,
         /// Bytes of a torn tail that are cut off.
         torn_bytes: u64,
     },
-    /// It is refused, with this error.
+    /// The open fails with this error.
     Refused(String),
 }
 
-/// A frame with a sound header.
+/// A frame with an intact header.
 #[derive(Clone, Debug)]
 pub struct InspectedFrame {
     /// The number of its segment.
     pub segment: u64,
-    /// Whether that segment is on the chain.
+    /// True if that segment is on the chain.
     pub on_chain: bool,
     /// Its byte position.
     pub position: u64,

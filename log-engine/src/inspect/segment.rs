@@ -1,4 +1,4 @@
-//! Inspecting one segment: its role in the log, its frames and the files beside it.
+//! Inspection of one segment: its role in the log, its frames, and its index and checkpoint files.
 
 use std::{
     io,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{SegmentExtent, Vfs, VfsFile, format::FileKind, recover::Listing, state::extent_of};
 
-/// How far to read a segment.
+/// The point up to which a segment is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     /// Up to its seal. The next segment starts at this log index and offset.
@@ -54,8 +54,8 @@ impl Inspector<'_> {
             Head::Unfinished => segment.state = SegmentState::Unfinished,
             Head::Unreadable(reason) => {
                 segment.state = SegmentState::Unreadable;
-                // An unreadable old file may be a leftover. A file newer than the chain's end is part of the log, so this is
-                // damage.
+                // An unreadable old file may be a leftover. A file newer than the chain's end is part of the log, so
+                // this is damage.
                 if newest.is_none_or(|newest| number > newest) {
                     self.damaged(&segment.path, 0, 0..0, &format!("damaged segment header: {reason}"));
                 }

@@ -1,4 +1,4 @@
-//! The index and checkpoint files beside the segments.
+//! Inspection of the index and checkpoint files of a segment.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! The part of an inspection that adds up over all segments.
+//! Inspection results aggregated over all segments.
 
 use std::path::{Path, PathBuf};
 
@@ -73,9 +73,9 @@ impl Totals {
         follows
     }
 
-    /// Called when the start of the log is known: marks the segments before it as trimmed, and reports missing files after it as
-    /// damage. In a log that is in use, missing files may have been trimmed or truncated since the directory was listed, so they
-    /// are not reported.
+    /// Called when the start of the log is known: marks the segments before it as trimmed, and reports missing files
+    /// after it as damage. In a log that is in use, missing files may have been trimmed or truncated since the
+    /// directory was listed, so they are not reported.
     pub(super) fn judge_the_start(&mut self, directory: &Path, chain: &Chain, segments: &mut Vec<SegmentInspection>) {
         let start = self.start.index;
         let ends = chain.links.windows(2).map(|pair| (pair[0].extent, pair[1].extent.base_index));

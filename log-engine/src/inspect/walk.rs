@@ -1,4 +1,4 @@
-//! Reading the frames of one segment from end to end, past any damage.
+//! A scan of all frames of one segment that continues past damage.
 
 use std::{io, thread::sleep};
 
@@ -24,9 +24,9 @@ const CHUNK_FOR_HEADERS: u64 = 4 << 10;
 enum Step {
     /// A frame, with its payload if that was read.
     Frame(Found, Option<Bytes>),
-    /// A frame with a sound header and a damaged payload.
+    /// A frame with an intact header and a damaged payload.
     Payload(Found, ReadError),
-    /// No sound frame starts here.
+    /// No intact frame starts here.
     Broken(ReadError),
     End,
 }
@@ -150,7 +150,7 @@ impl Inspector<'_> {
         Ok(())
     }
 
-    /// Counts a frame with a sound header and passes it to `visit`.
+    /// Counts a frame with an intact header and passes it to `visit`.
     fn frame(
         &mut self,
         found: &Found,
@@ -164,7 +164,7 @@ impl Inspector<'_> {
         let offset = stamped.map_or(found.offset, |batch| batch.base_offset.cast_unsigned());
         if ending != Ending::Unknown {
             if !self.totals.frame(&header) {
-                let reason = format!("term {} follows a greater one", header.term);
+                let reason = format!("term {} follows a higher term", header.term);
                 self.damaged(&segment.path, found.position, header.index..header.index, &reason);
             }
             match (header.kind, payload.as_deref()) {
@@ -187,15 +187,15 @@ impl Inspector<'_> {
     }
 }
 
-/// How a finished segment with sound frames contradicts the next one; `None` if it does not.
+/// Describes how a sealed segment with intact frames contradicts the next one; `None` if they are consistent.
 fn misfit(walk: &Walk<'_>, extent: &SegmentExtent, size: u64, index: u64, offset: u64) -> Option<String> {
     if size < extent.end {
         Some(format!("the file is shorter than {} bytes", extent.end))
     } else if walk.checksum().is_some_and(|checksum| checksum != extent.end_checksum) {
-        Some("its last frame is not the sealed one".to_owned())
+        Some("its last frame does not match the checksum in the next segment's header".to_owned())
     } else if (walk.index, walk.offset) != (index, offset) {
         Some(format!(
-            "it ends before log index {} at offset {}, and the next segment begins with {index} at {offset}",
+            "it ends before log index {} at offset {}, but the next segment begins with {index} at {offset}",
             walk.index, walk.offset
         ))
     } else {

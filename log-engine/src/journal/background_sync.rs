@@ -1,4 +1,4 @@
-//! The background syncs: a region of the journal can be written again once the segments of its rounds are synced.
+//! The background sync thread. A journal region can be reused once the segments of its rounds are synced.
 
 use std::{
     collections::VecDeque,
@@ -21,18 +21,18 @@ use crate::{Shortage, segment_file::SegmentFile, shared::Shared};
 /// The longest time from one background sync to the next, while there are more.
 const STEP_MAX: Duration = Duration::from_millis(5);
 
-/// How a journal is doing. Its threads share this with whoever watches them.
+/// The status of a journal, shared between its threads and the engine's statistics.
 #[derive(Debug)]
-pub(crate) struct Standing {
+pub(crate) struct JournalStatus {
     /// The first round whose segments may not be synced yet.
     needed_from: AtomicU64,
-    /// Whether a segment cannot be synced. Its region is not written again, and soon there is none that can be.
+    /// True if a segment cannot be synced. Its region cannot be reused, and the journal soon runs out of regions.
     is_stuck: AtomicBool,
-    /// Whether a write or sync of the journal has failed. It is then left as it is for the next start.
+    /// True if a write or sync of the journal has failed. The file is then left unchanged for the next startup.
     has_failed: AtomicBool,
 }
 
-impl Standing {
+impl JournalStatus {
     /// The first round whose segments may not be synced yet.
     pub(super) fn needed_from(&self) -> u64 {
         self.needed_from.load(Acquire)
@@ -46,7 +46,7 @@ impl Standing {
         self.has_failed.load(Relaxed)
     }
 
-    /// Whether each log has to sync its own file, or soon will have to, until something is mended.
+    /// Returns true if each log must sync its own file, or soon must, until the fault is fixed.
     pub(crate) fn is_out_of_use(&self) -> bool {
         self.has_failed() || self.is_stuck.load(Relaxed)
     }
@@ -54,13 +54,13 @@ impl Standing {
 
 /// A segment that has bytes in the journal.
 #[derive(Debug)]
-pub(super) struct Touched {
+pub(super) struct DirtySegment {
     pub(super) log: Arc<Shared>,
     pub(super) file: Arc<SegmentFile>,
 }
 
-impl Touched {
-    /// Whether nothing needs the journal's bytes of this segment any more. Syncs it if need be.
+impl DirtySegment {
+    /// Returns true if the journal's copy of this segment's writes is no longer needed. Syncs the segment if necessary.
     fn is_settled(&self, options: &JournalOptions) -> bool {
         #[cfg(feature = "planted-bugs")]
         if quorate_planted_bugs::PlantedBug::JournalReusedUnsynced.is_planted() {
@@ -83,26 +83,27 @@ impl Touched {
         settled.is_ok()
     }
 
-    /// Whether the log was removed. A directory that cannot be read may still be there, and so may one whose disk is not mounted.
+    /// Returns true if the log was removed. A directory that cannot be read may still be there, and so may one whose
+    /// disk is not mounted.
     fn is_gone(&self, options: &JournalOptions) -> bool {
         let found = self.log.vfs.list(&self.log.directory);
         found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) && options.check_mounted().is_ok()
     }
 }
 
-/// Rounds that are no longer written: their region is full, or they are old.
+/// Rounds whose segments are due for a sync, because their region is full or they are old.
 #[derive(Debug)]
-pub(super) struct Finished {
-    pub(super) touched: Vec<Touched>,
+pub(super) struct PendingRounds {
+    pub(super) touched: Vec<DirtySegment>,
     /// The number of the last round.
     pub(super) last: u64,
     /// The time over which the syncs may be spread.
     pub(super) within: Duration,
 }
 
-impl Finished {
-    /// Syncs the segments at an even pace: a thousand syncs in a row would hold up the appends meanwhile. Hurries once there is other work,
-    /// which it returns.
+impl PendingRounds {
+    /// Syncs the segments at an even pace, because a thousand consecutive syncs would delay concurrent appends. Stops
+    /// pacing as soon as other work arrives, and returns that work.
     fn settle_evenly(
         &mut self,
         work: &Receiver<Work>,
@@ -124,64 +125,65 @@ impl Finished {
 
 #[derive(Debug)]
 enum Work {
-    Rounds(Finished),
+    Rounds(PendingRounds),
     /// Segments of logs that were closed. Their rounds follow later.
-    Closed(Vec<Touched>),
+    Closed(Vec<DirtySegment>),
 }
 
-/// The thread of one journal.
+/// The background sync thread of one journal.
 #[derive(Debug)]
-pub(super) struct Settler {
-    /// Holds no more than there are regions and closed logs.
+pub(super) struct BackgroundSync {
+    /// Bounded by the number of regions and closed logs.
     work: Sender<Work>,
-    standing: Arc<Standing>,
+    status: Arc<JournalStatus>,
     thread: JoinHandle<()>,
 }
 
-impl Settler {
+impl BackgroundSync {
     /// Starts the thread.
     pub(super) fn start(options: &JournalOptions) -> io::Result<Self> {
         let (work, receiver) = channel();
-        let standing = Standing {
+        let status = JournalStatus {
             needed_from: AtomicU64::new(1),
             is_stuck: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         };
-        let standing = Arc::new(standing);
-        let (shared, options) = (standing.clone(), options.clone());
+        let status = Arc::new(status);
+        let (shared, options) = (status.clone(), options.clone());
         let thread =
             std::thread::Builder::new().name("log-settler".into()).spawn(move || run(&receiver, &shared, &options))?;
-        Ok(Self { work, standing, thread })
+        Ok(Self { work, status, thread })
     }
 
-    pub(super) fn standing(&self) -> &Arc<Standing> {
-        &self.standing
+    pub(super) fn status(&self) -> &Arc<JournalStatus> {
+        &self.status
     }
 
-    /// Has the segments of some rounds synced.
-    pub(super) fn settle(&self, rounds: Finished) {
-        // The thread ends only with this end of the queue.
+    /// Schedules a sync of the segments of these rounds.
+    pub(super) fn settle(&self, rounds: PendingRounds) {
+        // The thread exits only after this sender is dropped.
         self.work.send(Work::Rounds(rounds)).ok();
     }
 
-    /// Has segments synced that get no more writes. Otherwise their files would stay open until their rounds are finished.
-    pub(super) fn close(&self, touched: Vec<Touched>) {
+    /// Schedules a sync of segments that receive no more writes. Otherwise their files would stay open until their
+    /// rounds are due.
+    pub(super) fn close(&self, touched: Vec<DirtySegment>) {
         self.work.send(Work::Closed(touched)).ok();
     }
 
     /// Waits until all rounds are done, and returns the first one whose segments are not synced.
     pub(super) fn finish(self) -> u64 {
-        let Self { work, standing, thread } = self;
+        let Self { work, status, thread } = self;
         drop(work);
         thread.join().ok();
-        standing.needed_from()
+        status.needed_from()
     }
 }
 
-fn run(work: &Receiver<Work>, standing: &Standing, options: &JournalOptions) {
-    // Where a segment cannot be synced, the next start needs its rounds and all later ones. Until then they keep its log in memory,
-    // so that it is not opened again without its lost bytes.
-    let (mut unsettled, mut closed) = (VecDeque::<Finished>::new(), Vec::new());
+fn run(work: &Receiver<Work>, status: &JournalStatus, options: &JournalOptions) {
+    // If a segment cannot be synced, the next startup needs its rounds and all later ones. Until then, the rounds keep
+    // its log in memory, so that it cannot be reopened without the lost bytes.
+    let (mut unsettled, mut closed) = (VecDeque::<PendingRounds>::new(), Vec::new());
     let mut came = None;
     loop {
         let next = came.take().unwrap_or_else(|| match unsettled.is_empty() && closed.is_empty() {
@@ -201,8 +203,8 @@ fn run(work: &Receiver<Work>, standing: &Standing, options: &JournalOptions) {
         let lists = unsettled.iter_mut().map(|rounds| &mut rounds.touched).chain([&mut closed]);
         lists.for_each(|touched| touched.retain(|touched| !touched.is_settled(options)));
         while let Some(rounds) = unsettled.pop_front_if(|rounds| rounds.touched.is_empty()) {
-            standing.needed_from.store(rounds.last + 1, Release);
+            status.needed_from.store(rounds.last + 1, Release);
         }
-        standing.is_stuck.store(!(unsettled.is_empty() && closed.is_empty()), Relaxed);
+        status.is_stuck.store(!(unsettled.is_empty() && closed.is_empty()), Relaxed);
     }
 }

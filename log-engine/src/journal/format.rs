@@ -8,13 +8,13 @@
 //!              48 pieces, then zeros up to the next page
 //! piece:        0 segment u64   8 position u64   16 bytes of the path u32   20 bytes u32   24 path, bytes
 //! ```
-//! Integers are little-endian. A checksum is the CRC-32C of what stands before it in the same structure; that of a round's bytes
-//! covers all its pieces. The salt is a random number of the file. A path is that of a log's directory, relative to the directory
-//! that holds the journal's own.
+//! Integers are little-endian. A checksum is the CRC-32C of the preceding bytes of the same structure, except that the
+//! checksum of a round's bytes covers all its pieces. The salt is a random number chosen per file. A path is that of a
+//! log's directory, relative to the parent of the journal directory.
 
 use crate::format::{u32_at, u64_at};
 
-/// Rounds begin at multiples of this. The system would have to read a page that is written in part.
+/// The alignment of rounds. A partial page write would force the kernel to read the page first.
 pub(super) const PAGE: u64 = 4096;
 pub(super) const HEAD_SIZE: usize = 24;
 pub(super) const ROUND_HEAD_SIZE: usize = 48;
@@ -25,7 +25,7 @@ const CURRENT: &[u8; 4] = b"QJCU";
 const FILE: &[u8; 4] = b"QJNL";
 const ROUND: &[u8; 4] = b"QJRD";
 
-/// The files in force.
+/// The contents of the file `current`, which identifies the active journal files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Current {
     pub(super) generation: u64,
@@ -33,21 +33,21 @@ pub(super) struct Current {
     pub(super) files: u32,
 }
 
-/// The head of a round.
+/// The header of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RoundHead {
-    /// Of the file.
+    /// The salt of the file.
     pub(super) salt: u64,
-    /// Dense, from 1 on.
+    /// Consecutive, starting at 1.
     pub(super) number: u64,
     /// All older rounds are in synced segments.
     pub(super) needed_from: u64,
-    /// Of all pieces together.
+    /// The total size of all pieces.
     pub(super) bytes: u32,
     pub(super) checksum: u32,
 }
 
-/// The head of a piece: adjacent bytes of one segment.
+/// The header of a piece, which is a contiguous byte range of one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PieceHead {
     pub(super) segment: u64,

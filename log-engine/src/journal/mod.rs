@@ -1,24 +1,25 @@
 //! The journal: one `fdatasync` serves all logs of a writer thread.
 //!
-//! Small writes go to their segments and, a second time, into the journal, which is synced. The segments are synced later, in the
-//! background. A start puts back into the segments what a crash has taken from them, before any log is opened. So a log recovers as
-//! it does without a journal. `docs/internals/journal.md` has the invariants and what each crash leaves.
+//! Small writes go to their segments and also to the journal, and only the journal is synced immediately. The segments
+//! are synced later, in the background. At startup, before any log is opened, the journal is replayed into the segments
+//! to restore writes lost in a crash. Each log then recovers as it does without a journal. `docs/internals/journal.md`
+//! lists the invariants and the state after each possible crash.
 //!
-//! Each writer thread has a journal file of its own ([`Journal`]). The file `current` names the files in force. It is replaced by a
-//! rename, so all of them come into force and go at once.
+//! Each writer thread has its own journal file ([`Journal`]). The file `current` identifies the active files. It is
+//! replaced by a rename, so all of them are activated and deactivated atomically.
 
-mod format;
-mod replay;
-mod reading;
-mod recover;
-mod unreplayed;
-mod recent_logs;
-mod rounds;
 mod background_sync;
+mod format;
+mod reading;
+mod recent_logs;
+mod recover;
+mod replay;
+mod rounds;
+mod unreplayed;
 
+pub(crate) use background_sync::JournalStatus;
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
-pub(crate) use background_sync::Standing;
 
 use std::{
     collections::BTreeMap,
@@ -34,49 +35,52 @@ use crate::{
     write::{read_small_file, replace_file},
 };
 use format::{Current, HEAD_SIZE};
-use replay::Kept;
+use replay::JournaledWrite;
 
-/// The name of the file that tells which journal files are in force.
+/// The name of the file that identifies the active journal files.
 const CURRENT: &str = "current";
-/// A file in the directory of a log whose last entries could not be put back, with the reason. No open accepts that log.
+/// A marker file in the directory of a log whose last entries could not be replayed. It contains the reason. A marked
+/// log cannot be opened.
 const INCOMPLETE: &str = "incomplete";
-/// The most bytes of such a reason.
+/// The maximum size of that reason, in bytes.
 const REASON_MAX: usize = 4096;
-/// How the names of journal files end.
+/// The suffix of journal file names.
 const SUFFIX: &str = ".journal";
 
-/// Where journals have the bytes of each log, by its path.
-type Logs = BTreeMap<PathBuf, Vec<Kept>>;
+/// The journaled writes of each log, by the log's path.
+type Logs = BTreeMap<PathBuf, Vec<JournaledWrite>>;
 
-/// Where an engine keeps its journal, and how large it is.
+/// The location, size and timing of an engine's journal.
 #[derive(Clone, Debug)]
 pub struct JournalOptions {
     /// The file system of the journal. Only logs that were opened with the same one use the journal.
     pub vfs: Arc<dyn Vfs>,
     /// The journal's own directory. Only logs below its parent directory use the journal.
     pub directory: PathBuf,
-    /// Whether there was a journal that [`LogEngine::close_journal`](crate::LogEngine::close_journal) has not ended. If so, a
-    /// missing one is an error.
+    /// True if a journal was in use and [`LogEngine::close_journal`](crate::LogEngine::close_journal) has not closed
+    /// it. A missing journal is then an error.
     pub must_exist: bool,
-    /// The directory of a log that is there whenever the journal holds anything. If it is missing then, the disk of the logs is not
-    /// mounted, and other missing logs do not count as removed.
+    /// The directory of a log that always exists while the journal is not empty. If it is missing, the disk of the logs
+    /// is not mounted, and other missing logs are not treated as removed.
     pub landmark: Option<PathBuf>,
     /// The regions of each journal file, at least two. One is filled while the segments of the others are synced.
     pub regions: usize,
     /// Bytes of a region, a multiple of 4,096.
     pub region_bytes: u64,
-    /// While there is more to write, a round begins this long after the one before, at the earliest. It then serves more logs. One
-    /// or two logs that write alone do not wait.
+    /// The minimum time between the starts of two rounds, so that each round serves more logs. It does not apply while
+    /// only one or two logs are writing.
     pub round_interval: Duration,
-    /// What is in the journal for longer than this, or twice as long at most, is synced in its segments, even if the region is not
-    /// full. So a start never needs rounds of long ago.
+    /// Writes that have been in the journal for this long (at most twice as long) are synced in their segments even if
+    /// the region is not full, so that startup never depends on old rounds.
     pub settle_interval: Duration,
-    /// While a segment cannot be synced, the journal keeps its bytes. It looks this often whether the log was removed meanwhile.
+    /// The journal keeps the writes of a segment that cannot be synced. This is the interval at which it checks whether
+    /// that log has been removed.
     pub recheck_interval: Duration,
 }
 
 impl JournalOptions {
-    /// Four regions of 16 MiB for each writer thread, a round each millisecond, and segments that are synced after a minute.
+    /// Four regions of 16 MiB for each writer thread, a round each millisecond, and segments that are synced after a
+    /// minute.
     #[must_use]
     pub fn new(vfs: Arc<dyn Vfs>, directory: PathBuf, must_exist: bool) -> Self {
         Self {
@@ -92,12 +96,12 @@ impl JournalOptions {
         }
     }
 
-    /// Makes sure that missing logs were removed, and that their disk is there.
+    /// Checks that the disk of the logs is mounted, so that missing logs can be treated as removed.
     fn check_mounted(&self) -> io::Result<()> {
         let Some(landmark) = &self.landmark else { return Ok(()) };
         self.vfs.list(landmark).map(drop).map_err(|error| {
             let text = format!(
-                "{}: {error}: is its disk mounted? The journal has the last entries of the logs there, and keeps them",
+                "{}: {error}: is its disk mounted? The last entries of the logs on it are kept in the journal",
                 landmark.display()
             );
             io::Error::new(error.kind(), text)
@@ -114,28 +118,31 @@ pub(crate) struct Journals {
 }
 
 impl Journals {
-    /// Puts back what an earlier journal holds, then begins a new one with this many files.
+    /// Replays the previous journal, then starts a new one with this many files.
     pub(crate) fn begin(options: &JournalOptions, files: usize) -> io::Result<(Self, Vec<Journal>)> {
         let JournalOptions { vfs, directory, .. } = options;
         recover_journal(options)?;
         vfs.create_directory(directory).map_err(at(directory))?;
-        // A crash may have left files that never came into force.
+        // A crash may have left files that were never activated.
         remove_files(&**vfs, directory)?;
         let generation = read_current(&**vfs, directory)?.map_or(0, |current| current.generation) + 1;
         let create = |number| Journal::create(options, file_path(directory, generation, number), random());
         let journals = (0..files as u32).map(create).collect::<io::Result<Vec<_>>>()?;
-        // The names must be durable before the files are in force.
+        // The directory entries must be durable before the files are activated.
         vfs.sync_directory(directory).map_err(at(directory))?;
         write_current(&**vfs, directory, Current { generation, files: files as u32 })?;
         Ok((Self { vfs: vfs.clone(), directory: directory.clone(), generation }, journals))
     }
 
-    /// Declares the journal empty. All segments must be synced. Fails if a log still lacks what a start could not put back.
+    /// Marks the journal empty. All segments must be synced. Fails if a log still lacks entries that could not be
+    /// replayed.
     pub(crate) fn end(&self) -> io::Result<()> {
         write_current(&*self.vfs, &self.directory, Current { generation: self.generation, files: 0 })?;
         remove_files(&*self.vfs, &self.directory)?;
-        match unreplayed::is_there(&*self.vfs, &self.directory)? {
-            true => Err(io::Error::other("some logs could not take back their last entries, which the journal keeps")),
+        match unreplayed::exists(&*self.vfs, &self.directory)? {
+            true => {
+                Err(io::Error::other("the last entries of some logs could not be replayed and remain in the journal"))
+            }
             false => Ok(()),
         }
     }
@@ -145,30 +152,30 @@ fn file_path(directory: &Path, generation: u64, number: u32) -> PathBuf {
     directory.join(format!("{generation:020}-{number}{SUFFIX}"))
 }
 
-/// A number that no producer can foresee.
+/// Returns a number that no producer can predict.
 fn random() -> u64 {
     RandomState::new().build_hasher().finish()
 }
 
-/// Which files are in force; `None` if there never was a journal.
+/// Reads the file that identifies the active journal files; `None` if there never was a journal.
 fn read_current(vfs: &dyn Vfs, directory: &Path) -> io::Result<Option<Current>> {
     let path = directory.join(CURRENT);
     let Some(bytes) = read_small_file(vfs, &path, HEAD_SIZE).map_err(at(&path))? else { return Ok(None) };
     Current::decode(&bytes).map(Some).map_err(|reason| damaged(&path, &reason, ADVICE))
 }
 
-/// Whether the journal in `directory` may hold bytes that the logs lack: their node runs, or was not stopped cleanly, or a log could
-/// not take them back. A journal that cannot be read counts, too.
+/// Returns true if the journal in `directory` may hold writes that the logs lack: the node is running, it was not shut
+/// down cleanly, or replay failed for a log. Also returns true if the journal is unreadable.
 #[must_use]
 pub fn journal_is_needed(vfs: &dyn Vfs, directory: &Path) -> bool {
     let is_needed = || -> io::Result<bool> {
         let is_in_force = read_current(vfs, directory)?.is_some_and(|current| current.files > 0);
-        Ok(is_in_force || unreplayed::is_there(vfs, directory)?)
+        Ok(is_in_force || unreplayed::exists(vfs, directory)?)
     };
     vfs.directory_exists(directory) && is_needed().unwrap_or(true)
 }
 
-/// Why the log in `directory` lacks its last entries; `None` if it does not.
+/// Returns the reason the log in `directory` lacks its last entries; `None` if it is complete.
 pub(crate) fn why_incomplete(vfs: &dyn Vfs, directory: &Path) -> io::Result<Option<String>> {
     let reason = read_small_file(vfs, &directory.join(INCOMPLETE), REASON_MAX)?;
     Ok(reason.map(|reason| String::from_utf8_lossy(&reason).into_owned()))
@@ -179,28 +186,28 @@ fn write_current(vfs: &dyn Vfs, directory: &Path, current: Current) -> io::Resul
     replace_file(vfs, directory, &path, &current.encode()).map_err(at(&path))
 }
 
-/// Removes all journal files. None may be in force.
+/// Removes all journal files. None may be active.
 fn remove_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
     let names = vfs.list(directory).map_err(at(directory))?;
     let mut paths = names.iter().filter(|name| name.ends_with(SUFFIX)).map(|name| directory.join(name));
     paths.try_for_each(|path| vfs.remove_file(&path).map_err(at(&path)))
 }
 
-/// Names the file in an error, and tells what to do if something was lacking.
+/// Adds the path to an error, and advice if the cause is a shortage.
 fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| {
         let advice = match Shortage::of(&error) {
-            Some(Shortage::Room) => "; make room, then start again",
-            Some(Shortage::Files) => "; raise the limit of open files, then start again",
+            Some(Shortage::Room) => "; free disk space, then restart the node",
+            Some(Shortage::Files) => "; raise the open file limit, then restart the node",
             None => "",
         };
         io::Error::new(error.kind(), format!("{}: {error}{advice}", path.display()))
     }
 }
 
-/// What a damaged or missing journal means, and what to do.
+/// The advice for a damaged or missing journal.
 const ADVICE: &str =
-    "this journal may hold the last entries of any replica on this node: put the file back, or replace the node";
+    "this journal may hold the last entries of any replica on this node: move the file back, or replace the node";
 
 /// The error for a journal that cannot be trusted.
 fn damaged(path: &Path, reason: &str, advice: &str) -> io::Error {

@@ -1,4 +1,4 @@
-//! Finding the rounds of a journal file that a start needs.
+//! Reads a journal file and finds the rounds that must be replayed at startup.
 
 use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, thread, time::Duration};
 
@@ -8,23 +8,24 @@ use super::{
 };
 use crate::{Vfs, VfsFile, vfs::read_exact_at};
 
-/// How often a read is tried, and the pause in between: while a machine starts, a disk may fail for a moment.
+/// The number of read attempts and the pause between them. A disk may fail briefly while the machine boots.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(50);
-/// The most pages that may stay unreadable. If there are more, the disk fails as a whole, and a later start may find everything.
+/// The maximum number of unreadable pages. More indicate that the whole disk is failing, and a later startup may be
+/// able to read everything.
 const UNREADABLE_MAX: usize = 4;
 
 /// An open journal file.
 pub(super) struct JournalFile {
     path: PathBuf,
     file: Arc<dyn VfsFile>,
-    /// What a damaged file means, and what to do.
+    /// The advice to report if the file is damaged.
     advice: &'static str,
 }
 
-/// A sound round.
+/// An intact round.
 pub(super) struct Round {
-    /// Where its pieces begin.
+    /// The position of its first piece.
     pub(super) body: u64,
     pub(super) bytes: u32,
     needed_from: u64,
@@ -44,7 +45,7 @@ impl JournalFile {
         damaged(&self.path, reason, self.advice)
     }
 
-    /// Reads so many bytes, with patience.
+    /// Reads this many bytes, retrying on errors.
     pub(super) fn read(&self, position: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; bytes];
         for _ in 1..TRIES {
@@ -56,7 +57,7 @@ impl JournalFile {
         match read_exact_at(&*self.file, &mut buffer, position) {
             Ok(()) => Ok(buffer),
             Err(error) => {
-                let text = format!("{}: {error}; start again once it can be read", self.path.display());
+                let text = format!("{}: {error}; restart the node once the file is readable", self.path.display());
                 Err(io::Error::new(error.kind(), text))
             }
         }
@@ -66,7 +67,7 @@ impl JournalFile {
     pub(super) fn needed_rounds(&self) -> io::Result<Vec<Round>> {
         let size = self.file.size().map_err(at(&self.path))?;
         if size < PAGE {
-            return Err(self.damaged("it is cut short"));
+            return Err(self.damaged("it is truncated"));
         }
         let salt = decode_file_head(&self.read(0, HEAD_SIZE)?).map_err(|reason| self.damaged(&reason))?;
         let (mut rounds, mut unreadable) = (BTreeMap::new(), Vec::new());
@@ -93,17 +94,17 @@ impl JournalFile {
             && let Some(missing) = (needed_from..=newest).find(|number| !rounds.contains_key(number))
         {
             // A round is written only after the one before it was synced. So only the newest one can be torn.
-            let reason = format!("round {missing} of {newest} had been on stable storage and is damaged");
+            let reason = format!("round {missing} of {newest} was on stable storage and is damaged");
             return Err(unreadable.unwrap_or_else(|| self.damaged(&reason)));
         }
         if let Some(error) = unreadable {
-            // The disk may have refused a write there: then the rounds end before it, and nothing is missing.
-            tracing::error!(%error, "a part of the journal cannot be read; if it held the newest round, some logs lack what they acknowledged last");
+            // A write may have failed there. In that case the rounds end before it, and nothing is missing.
+            tracing::error!(%error, "part of the journal is unreadable; if it held the newest round, some logs lack their last acknowledged entries");
         }
         Ok(newest.map_or_else(Vec::new, |(_, needed_from)| rounds.split_off(&needed_from).into_values().collect()))
     }
 
-    /// The head of the round that begins here, if the whole round is sound.
+    /// The head of the round that begins here, if the whole round is intact.
     fn sound_round(&self, position: u64, size: u64, salt: u64) -> io::Result<Option<RoundHead>> {
         let body = position + ROUND_HEAD_SIZE as u64;
         let head = RoundHead::decode(&self.read(position, ROUND_HEAD_SIZE)?, salt);

@@ -1,30 +1,30 @@
-//! Whether a few logs have the writer thread to themselves.
+//! Tracks the logs that wrote most recently, to skip the group-commit delay when only a few are active.
 //!
-//! Rounds keep a distance, so that each serves more logs. If the same few logs write again and again, no other would join the round, and
-//! their writers would wait for nothing.
+//! Rounds are spaced apart so that each serves more logs. If the same few logs write repeatedly, no other log would
+//! join the round, and the delay would only add latency.
 
 use std::collections::VecDeque;
 
-/// So many logs are few. Without the distance, one writer that waits for each record had 1.6 times the rate and two had 1.2 times, but
-/// four only 0.9 times.
-const FEW: usize = 2;
+/// Skip the group-commit delay for up to this many logs. Without the delay, one producer that waits for each record
+/// reaches 1.6 times the throughput and two reach 1.2 times, but four only 0.9 times.
+const RECENT_LOGS_MAX: usize = 2;
 
-/// The logs that have written last.
+/// The logs that wrote most recently.
 #[derive(Debug, Default)]
-pub(super) struct Regulars {
+pub(super) struct RecentLogs {
     /// The oldest first.
     logs: VecDeque<usize>,
     had_newcomer: bool,
 }
 
-impl Regulars {
-    /// Notes the logs of a round, each by a number of its own.
+impl RecentLogs {
+    /// Records the logs of a round, each identified by a unique number.
     pub(super) fn note(&mut self, logs: impl Iterator<Item = usize>) {
         self.had_newcomer = false;
         for log in logs {
             if !self.logs.contains(&log) {
                 self.had_newcomer = true;
-                if self.logs.len() == FEW {
+                if self.logs.len() == RECENT_LOGS_MAX {
                     self.logs.pop_front();
                 }
                 self.logs.push_back(log);
@@ -32,8 +32,8 @@ impl Regulars {
         }
     }
 
-    /// Whether the last round had none but these.
-    pub(super) fn are_alone(&self) -> bool {
+    /// Returns true if the last round contained only logs that had written recently.
+    pub(super) fn can_skip_delay(&self) -> bool {
         !self.had_newcomer
     }
 }
@@ -42,19 +42,19 @@ impl Regulars {
 mod tests {
     use super::*;
 
-    /// Of the second turn of so many logs that write one after the other, the rounds with regulars alone.
+    /// Lets this many logs write in turn, twice, and counts the rounds of the second pass that skip the delay.
     fn alone(logs: usize) -> usize {
-        let mut regulars = Regulars::default();
-        regulars.note(0..logs);
+        let mut recent_logs = RecentLogs::default();
+        recent_logs.note(0..logs);
         let is_alone = |log: &usize| {
-            regulars.note([*log].into_iter());
-            regulars.are_alone()
+            recent_logs.note([*log].into_iter());
+            recent_logs.can_skip_delay()
         };
         (0..logs).filter(is_alone).count()
     }
 
     #[test]
     fn few_logs_are_alone_and_many_never() {
-        assert_eq!([1, FEW, FEW + 1, 1_000].map(alone), [1, FEW, 0, 0]);
+        assert_eq!([1, RECENT_LOGS_MAX, RECENT_LOGS_MAX + 1, 1_000].map(alone), [1, RECENT_LOGS_MAX, 0, 0]);
     }
 }

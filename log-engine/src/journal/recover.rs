@@ -1,4 +1,4 @@
-//! Reading the journal at a start: its bytes are put back into the segments. No log may be open.
+//! Journal recovery at startup: replays the journal into the segments. No log may be open.
 
 use std::{
     ffi::OsStr,
@@ -11,27 +11,28 @@ use std::{
 use super::{
     ADVICE, JournalOptions, Logs, damaged, file_path,
     format::{Current, PieceHead},
-    replay::{Kept, PutBack, put_back},
     read_current,
     reading::JournalFile,
-    unreplayed, remove_files, write_current,
+    remove_files,
+    replay::{JournaledWrite, ReplayOutcome, replay},
+    unreplayed, write_current,
 };
 
-/// What a start has put back from the journal.
+/// A summary of the journal replay at startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct JournalRecovery {
-    /// Logs into whose newest segments it wrote.
+    /// The number of logs whose newest segment was written to.
     pub logs: usize,
-    /// Bytes written there.
+    /// The number of bytes replayed.
     pub bytes: u64,
 }
 
-/// Puts back into the segments what only the journal may have, and declares it empty. An engine with a journal does so itself.
-/// Without one, call this before any log is opened. Does nothing if there never was a journal. Blocks.
+/// Replays the journal into the segments and marks it empty. An engine with a journal does this automatically. Without
+/// one, call this before any log is opened. Does nothing if there never was a journal. Blocks.
 ///
 /// # Errors
-/// When the file system fails, when the logs are not there, or when the journal is damaged, or missing although it `must_exist`. It
-/// then stays as it was.
+/// If the file system fails, if the disk of the logs is not mounted, or if the journal is damaged, or missing despite
+/// `must_exist`. The journal is then left unchanged.
 pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> {
     let (vfs, directory) = (&*options.vfs, &*options.directory);
     let found = if vfs.directory_exists(directory) { read_current(vfs, directory)? } else { None };
@@ -48,28 +49,29 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
         let file = file.ok_or_else(|| damaged(&path, "it is missing", ADVICE))?;
         collect(file, &mut logs)?;
     }
-    if !logs.is_empty() || unreplayed::is_there(vfs, directory)? {
+    if !logs.is_empty() || unreplayed::exists(vfs, directory)? {
         options.check_mounted()?;
     }
     // The journal's paths are relative to the directory that holds it.
     let root = directory.parent().unwrap_or(directory);
     for (log, kept) in unreplayed::read(vfs, directory, root)? {
-        // If the journal has bytes of a log that nobody opens, they are the same ones: the last start has not finished.
+        // If the journal also has writes of a log marked incomplete, they are the same ones: the previous startup was
+        // interrupted.
         logs.entry(log).or_insert(kept);
     }
     let logs = Vec::from_iter(logs);
-    let PutBack { recovery, refused } = put_back(vfs, root, &logs)?;
+    let ReplayOutcome { recovery, refused } = replay(vfs, root, &logs)?;
     let refused: Vec<_> = refused.into_iter().map(|at| (&*logs[at].0, &*logs[at].1)).collect();
     unreplayed::keep(vfs, directory, &refused)?;
     if current.files > 0 {
         write_current(vfs, directory, Current { files: 0, ..current })?;
-        tracing::info!(logs = recovery.logs, bytes = recovery.bytes, "the journal was put back into the logs");
+        tracing::info!(logs = recovery.logs, bytes = recovery.bytes, "replayed the journal into the logs");
     }
     remove_files(vfs, directory)?;
     Ok(recovery)
 }
 
-/// Notes for each log, by its path in the journal, where its bytes are.
+/// Records the location of each log's writes, by the log's path in the journal.
 pub(super) fn collect(file: JournalFile, logs: &mut Logs) -> io::Result<()> {
     let file = Arc::new(file);
     for round in file.needed_rounds()? {
@@ -78,7 +80,7 @@ pub(super) fn collect(file: JournalFile, logs: &mut Logs) -> io::Result<()> {
         while !rest.is_empty() {
             let (head, log, _) = PieceHead::split(&mut rest).ok_or_else(|| file.damaged("a round is malformed"))?;
             let end = round.body + (bytes.len() - rest.len()) as u64;
-            let kept = Kept {
+            let kept = JournaledWrite {
                 file: file.clone(),
                 at: end - u64::from(head.bytes),
                 bytes: head.bytes,

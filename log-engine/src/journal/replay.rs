@@ -1,4 +1,4 @@
-//! Writing the journal's bytes back to the logs, at a start.
+//! Journal replay: writes the journaled bytes back to their segments at startup.
 
 use std::{
     io::{self, IoSlice},
@@ -19,13 +19,13 @@ use crate::{
     write::replace_file,
 };
 
-/// For each so many logs, one more thread helps. Each waits for the disk most of the time.
+/// One helper thread is added per this many logs. The threads mostly wait for the disk.
 const LOGS_PER_HELPER: usize = 16;
-/// The most threads that help.
+/// The maximum number of helper threads.
 const HELPERS_MAX: usize = 7;
 
-/// Where the journal has some bytes of a segment.
-pub(super) struct Kept {
+/// The location of a write in the journal and in its segment.
+pub(super) struct JournaledWrite {
     pub(super) file: Arc<JournalFile>,
     pub(super) at: u64,
     pub(super) bytes: u32,
@@ -33,46 +33,47 @@ pub(super) struct Kept {
     pub(super) position: u64,
 }
 
-impl Kept {
+impl JournaledWrite {
     pub(super) fn read(&self) -> io::Result<Vec<u8>> {
         self.file.read(self.at, self.bytes as usize)
     }
 }
 
-/// What was done with the bytes of all logs.
+/// The outcome of the replay for all logs.
 #[derive(Default)]
-pub(super) struct PutBack {
+pub(super) struct ReplayOutcome {
     pub(super) recovery: JournalRecovery,
-    /// The logs that could not take theirs, by their places in the list.
+    /// The logs whose replay failed, as indexes into the list.
     pub(super) refused: Vec<usize>,
 }
 
-/// Why the bytes of a log could not be put back.
-enum Refusal {
-    /// A later start may succeed, perhaps by another build. The journal stays in force.
-    Start(io::Error),
-    /// The log's files are damaged, or cannot be used just now. Its bytes are kept for later starts.
+/// An error replaying the writes of one log.
+enum ReplayError {
+    /// Startup fails and the journal stays active. A later startup may succeed, possibly with another build.
+    Fatal(io::Error),
+    /// The log's files are damaged or temporarily unusable. Its writes are kept for later startups.
     Log(io::Error),
 }
 
-/// Tells what an error with a log's file or directory means.
-fn refusal(path: &Path) -> impl FnOnce(io::Error) -> Refusal {
+/// Classifies an error from a log's file or directory.
+fn replay_error(path: &Path) -> impl FnOnce(io::Error) -> ReplayError {
     move |error| match Shortage::of(&error) {
-        Some(_) => Refusal::Start(at(path)(error)),
-        None => Refusal::Log(at(path)(error)),
+        Some(_) => ReplayError::Fatal(at(path)(error)),
+        None => ReplayError::Log(at(path)(error)),
     }
 }
 
-/// Puts back the bytes of these logs, whose paths are relative to `root`. A log that cannot take them is marked as incomplete.
-pub(super) fn put_back(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<Kept>)]) -> io::Result<PutBack> {
+/// Replays the writes of these logs, whose paths are relative to `root`. A log whose replay fails is marked as
+/// incomplete.
+pub(super) fn replay(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<JournaledWrite>)]) -> io::Result<ReplayOutcome> {
     let next = AtomicUsize::new(0);
-    let work = || -> io::Result<PutBack> {
-        let mut done = PutBack::default();
+    let work = || -> io::Result<ReplayOutcome> {
+        let mut done = ReplayOutcome::default();
         loop {
             let number = next.fetch_add(1, Relaxed);
             let Some((log, kept)) = logs.get(number) else { return Ok(done) };
-            // After an error, the other threads need not go on.
-            match put_back_or_mark(vfs, &root.join(log), kept).inspect_err(|_| next.store(logs.len(), Relaxed))? {
+            // After an error, stop the other threads early.
+            match replay_or_mark(vfs, &root.join(log), kept).inspect_err(|_| next.store(logs.len(), Relaxed))? {
                 Some(bytes) => {
                     done.recovery.bytes += bytes;
                     done.recovery.logs += usize::from(bytes > 0);
@@ -83,7 +84,7 @@ pub(super) fn put_back(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<Kept>)]
     };
     thread::scope(|scope| {
         let help = |_| thread::Builder::new().name("log-journal".into()).spawn_scoped(scope, work);
-        // Without a thread that the system refuses, the start only takes longer.
+        // If a thread cannot be spawned, startup only takes longer.
         let helpers: Vec<_> =
             (0..(logs.len() / LOGS_PER_HELPER).min(HELPERS_MAX)).filter_map(|at| help(at).ok()).collect();
         let mine = work();
@@ -98,22 +99,23 @@ pub(super) fn put_back(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<Kept>)]
     })
 }
 
-/// Returns the number of bytes written, or `None` if the log could not take them.
-fn put_back_or_mark(vfs: &dyn Vfs, directory: &Path, kept: &[Kept]) -> io::Result<Option<u64>> {
+/// Returns the number of bytes written, or `None` if the replay failed for this log.
+fn replay_or_mark(vfs: &dyn Vfs, directory: &Path, kept: &[JournaledWrite]) -> io::Result<Option<u64>> {
     let mark = directory.join(INCOMPLETE);
-    match put_back_log(vfs, directory, kept) {
+    match replay_log(vfs, directory, kept) {
         Ok(bytes) => {
-            // An earlier start may have marked the log. A marked log is not opened, so nothing was written to it since.
+            // An earlier startup may have marked the log. A marked log is not opened, so nothing was written to it
+            // since.
             match vfs.remove_file(&mark) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 other => other.and_then(|()| vfs.sync_directory(directory)).map_err(at(&mark))?,
             }
             Ok(Some(bytes))
         }
-        Err(Refusal::Start(error)) => Err(error),
-        // One bad place must not keep all other logs from opening.
-        Err(Refusal::Log(error)) => {
-            tracing::error!(directory = %directory.display(), %error, "a log cannot take back its last entries: the journal keeps them for the next start");
+        Err(ReplayError::Fatal(error)) => Err(error),
+        // One damaged log must not prevent all others from opening.
+        Err(ReplayError::Log(error)) => {
+            tracing::error!(directory = %directory.display(), %error, "cannot replay the last entries of a log: the journal keeps them for the next startup");
             let reason: String = error.to_string().chars().take(REASON_MAX / 4).collect();
             replace_file(vfs, directory, &mark, reason.as_bytes()).map_err(at(&mark))?;
             Ok(None)
@@ -121,32 +123,34 @@ fn put_back_or_mark(vfs: &dyn Vfs, directory: &Path, kept: &[Kept]) -> io::Resul
     }
 }
 
-/// The error for a log of another build. The journal stays in force, so that the other build finds everything.
-fn unsupported(segment: &Path, format: u8) -> Refusal {
+/// Returns the error for a log written by another build. The journal stays active, so that the other build can replay
+/// it.
+fn unsupported(segment: &Path, format: u8) -> ReplayError {
     let error = OpenError::Format { path: segment.to_owned(), found: format, supported: FORMAT };
-    Refusal::Start(io::Error::new(io::ErrorKind::Unsupported, error))
+    ReplayError::Fatal(io::Error::new(io::ErrorKind::Unsupported, error))
 }
 
-/// Writes a log's bytes to their places in its newest segment and syncs it. All older segments were synced before the newest one
-/// began, and a repair may have changed them since. Returns the number of bytes written.
-fn put_back_log(vfs: &dyn Vfs, directory: &Path, kept: &[Kept]) -> Result<u64, Refusal> {
+/// Writes a log's bytes to their positions in its newest segment and syncs it. All older segments were synced before
+/// the newest one began, and a repair may have changed them since. Returns the number of bytes written.
+fn replay_log(vfs: &dyn Vfs, directory: &Path, kept: &[JournaledWrite]) -> Result<u64, ReplayError> {
     let Some(Newest { number, salt, path, file }) = newest_segment(vfs, directory)? else { return Ok(0) };
     let mut written = 0;
     for kept in kept.iter().filter(|kept| kept.segment == number) {
-        let bytes = kept.read().map_err(Refusal::Start)?;
+        let bytes = kept.read().map_err(ReplayError::Fatal)?;
         if let Some(format) = FrameHeader::foreign(&bytes, salt) {
             return Err(unsupported(&path, format));
         }
-        // Each piece begins with a frame. If that is not one of this segment, another log had this directory before.
+        // Each piece begins with a frame. If the frame does not belong to this segment, it is from an earlier log in
+        // the same directory.
         if FrameHeader::decode(&bytes, salt, u64::MAX).is_err() {
             continue;
         }
         // Do not compare first. After a failed write-back, the page cache may hold bytes that the disk lacks.
-        file.write_all_at(&[IoSlice::new(&bytes)], kept.position).map_err(refusal(&path))?;
+        file.write_all_at(&[IoSlice::new(&bytes)], kept.position).map_err(replay_error(&path))?;
         written += bytes.len() as u64;
     }
     if written > 0 {
-        file.sync_data().map_err(refusal(&path))?;
+        file.sync_data().map_err(replay_error(&path))?;
     }
     Ok(written)
 }
@@ -160,17 +164,17 @@ struct Newest {
     file: Arc<dyn VfsFile>,
 }
 
-/// Returns `None` if the log is gone or the header is damaged: the open of the log then refuses it.
-fn newest_segment(vfs: &dyn Vfs, directory: &Path) -> Result<Option<Newest>, Refusal> {
+/// Returns `None` if the log was removed or the header is damaged. Opening the log then fails.
+fn newest_segment(vfs: &dyn Vfs, directory: &Path) -> Result<Option<Newest>, ReplayError> {
     let listing = match Listing::read(vfs, directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        other => other.map_err(refusal(directory))?,
+        other => other.map_err(replay_error(directory))?,
     };
     for number in listing.segments.into_iter().rev() {
         let path = FileKind::Segment.path(directory, number);
-        let file = vfs.open(&path).map_err(refusal(&path))?;
-        let header = file.size().and_then(|size| decode_header(&*file, size)).map_err(refusal(&path))?;
-        // A file without a header was created ahead of its time.
+        let file = vfs.open(&path).map_err(replay_error(&path))?;
+        let header = file.size().and_then(|size| decode_header(&*file, size)).map_err(replay_error(&path))?;
+        // A file without a header was preallocated for the next roll.
         match header {
             Some(Ok((_, salt))) => return Ok(Some(Newest { number, salt, path, file })),
             Some(Err(SegmentHeaderError::Format(format))) => return Err(unsupported(&path, format)),

@@ -14,9 +14,9 @@ use bytes::Bytes;
 
 use super::{
     JournalOptions, at,
+    background_sync::{BackgroundSync, DirtySegment, JournalStatus, PendingRounds},
     format::{PAGE, PIECE_HEAD_SIZE, PieceHead, ROUND_HEAD_SIZE, RoundHead, encode_file_head},
-    recent_logs::Regulars,
-    background_sync::{Finished, Settler, Standing, Touched},
+    recent_logs::RecentLogs,
 };
 use crate::{
     Vfs, VfsFile,
@@ -27,7 +27,7 @@ use crate::{
 
 static ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 
-/// Adjacent bytes of one log. They are in the segment's file already.
+/// A contiguous byte range of one log, already written to the segment file.
 pub(crate) struct Piece<'a> {
     pub(crate) log: &'a Arc<Shared>,
     pub(crate) file: &'a Arc<SegmentFile>,
@@ -36,7 +36,7 @@ pub(crate) struct Piece<'a> {
     pub(crate) parts: &'a [Bytes],
 }
 
-/// See the module.
+/// The journal file of one writer thread.
 #[derive(Debug)]
 pub(crate) struct Journal {
     vfs: Arc<dyn Vfs>,
@@ -51,30 +51,30 @@ pub(crate) struct Journal {
     /// The region that is being filled, and how many have been begun so far.
     region: usize,
     turn: u64,
-    /// Where the next round begins.
+    /// The position of the next round.
     position: u64,
     next: u64,
-    /// The first round needed, as the last synced round says.
-    told: u64,
-    /// The last round that is not empty, and the last one whose segments were handed to the settler.
+    /// The first round needed, as recorded in the last synced round.
+    recorded_needed_from: u64,
+    /// The last round that is not empty, and the last one whose segments were handed to the background sync thread.
     filled: u64,
     handed: u64,
     /// The byte position up to which the file's blocks are written.
     written_to: u64,
     /// The segments with bytes in the rounds since then.
-    touched: Vec<Touched>,
-    settler: Settler,
-    /// When it was last given segments.
+    touched: Vec<DirtySegment>,
+    background_sync: BackgroundSync,
+    /// The time at which segments were last handed to the background sync thread.
     handed_at: Instant,
-    regulars: Regulars,
+    recent_logs: RecentLogs,
     round_interval: Duration,
     settle_interval: Duration,
-    /// When to look next whether rounds are old.
+    /// The time of the next check for old rounds.
     look_at: Instant,
 }
 
 impl Journal {
-    /// Creates a journal's file and syncs it, but not its name.
+    /// Creates a journal's file and syncs it, but not its directory entry.
     pub(super) fn create(options: &JournalOptions, path: PathBuf, salt: u64) -> io::Result<Self> {
         let file = options.vfs.create(&path).map_err(at(&path))?;
         let head = encode_file_head(salt);
@@ -93,41 +93,42 @@ impl Journal {
             turn: 1,
             position: PAGE,
             next: 1,
-            told: 1,
+            recorded_needed_from: 1,
             filled: 0,
             handed: 0,
             written_to: PAGE,
             touched: Vec::new(),
-            settler: Settler::start(options)?,
+            background_sync: BackgroundSync::start(options)?,
             handed_at: Instant::now(),
-            regulars: Regulars::default(),
+            recent_logs: RecentLogs::default(),
             round_interval: options.round_interval,
             settle_interval: options.settle_interval,
             look_at: Instant::now(),
         })
     }
 
-    pub(crate) fn standing(&self) -> &Arc<Standing> {
-        self.settler.standing()
+    pub(crate) fn status(&self) -> &Arc<JournalStatus> {
+        self.background_sync.status()
     }
 
-    /// Whether the journal is for the writes of this log.
+    /// Returns true if this log's writes may use the journal.
     pub(crate) fn serves(&self, log: &Shared) -> bool {
         Arc::ptr_eq(&self.vfs, &log.vfs) && log.directory.starts_with(&self.root)
     }
 
-    /// Whether it takes nothing more, because a write or sync of its own file has failed.
+    /// Returns true if the journal accepts no more writes because a write or sync of its own file has failed.
     pub(crate) fn has_failed(&self) -> bool {
-        self.standing().has_failed()
+        self.status().has_failed()
     }
 
-    /// When the next round may begin, if the last one began then.
+    /// Returns the earliest start of the next round, given the start of the last one.
     pub(crate) fn next_round(&self, began: Instant) -> Instant {
-        if self.regulars.are_alone() { began } else { began + self.round_interval }
+        if self.recent_logs.can_skip_delay() { began } else { began + self.round_interval }
     }
 
-    /// Writes the first few of these pieces in one round and syncs it. Returns how many. None means that the logs have to sync their
-    /// own files: the background syncs lag, a piece is too large, or the journal has failed.
+    /// Writes the first few of these pieces in one round and syncs it. Returns the number of pieces written. Zero means
+    /// that the logs have to sync their own files: the background syncs lag, a piece is too large, or the journal has
+    /// failed.
     pub(crate) fn write(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> usize {
         self.try_write(pieces, counters).unwrap_or_else(|error| {
             self.fail(&error);
@@ -136,8 +137,8 @@ impl Journal {
     }
 
     fn fail(&mut self, error: &io::Error) {
-        tracing::error!(path = %self.path.display(), %error, "the journal has failed: until the next start, each log syncs its own file");
-        self.standing().fail();
+        tracing::error!(path = %self.path.display(), %error, "the journal has failed: each log syncs its own file until the node restarts");
+        self.status().fail();
         self.hand_over();
     }
 
@@ -156,19 +157,19 @@ impl Journal {
         let count = sizes.iter().take_while(fits).count();
         let pieces = &pieces[..count];
         for Piece { log, file, .. } in pieces {
-            // Before the round: if that fails, the files count as unsynced, too.
+            // Set this before writing the round, so that the files also count as unsynced if the write fails.
             file.set_journaled();
             if file.joins(self.turn) {
                 log.note_journaled(file);
-                self.touched.push(Touched { log: Arc::clone(log), file: Arc::clone(file) });
+                self.touched.push(DirtySegment { log: Arc::clone(log), file: Arc::clone(file) });
             }
         }
-        self.regulars.note(pieces.iter().map(|piece| Arc::as_ptr(piece.log).addr()));
+        self.recent_logs.note(pieces.iter().map(|piece| Arc::as_ptr(piece.log).addr()));
         self.write_round(pieces, counters)?;
         Ok(count)
     }
 
-    /// The bytes that a piece takes in a round.
+    /// Returns the size of a piece within a round.
     fn size(&self, piece: &Piece<'_>) -> u64 {
         (PIECE_HEAD_SIZE + self.log_path(piece.log).len()) as u64 + piece.bytes
     }
@@ -182,18 +183,20 @@ impl Journal {
         (self.region as u64 + 1) * self.region_bytes
     }
 
-    /// Makes sure that a round of this size fits into the region, or goes on to the next one. Returns false if that is still needed.
+    /// Ensures that a round of this size fits, advancing to the next region if necessary. Returns false if that region
+    /// is still needed.
     fn make_room(&mut self, size: u64, counters: &Counters) -> io::Result<bool> {
         if self.position + size <= self.last_page() {
             return Ok(true);
         }
         let next = (self.region + 1) % self.regions.len();
         let there = self.regions[next];
-        if size > self.region_bytes - PAGE || self.standing().needed_from() <= there {
+        if size > self.region_bytes - PAGE || self.status().needed_from() <= there {
             return Ok(false);
         }
-        // A crash may leave the next region half overwritten. So a synced round must say before that nothing there is needed.
-        if self.told <= there {
+        // A crash may leave the next region partly overwritten, so a synced round must first record that nothing in it
+        // is needed.
+        if self.recorded_needed_from <= there {
             self.position = self.last_page();
             self.write_round(&[], counters)?;
         }
@@ -203,13 +206,17 @@ impl Journal {
         Ok(true)
     }
 
-    /// Has the segments of the rounds so far synced in the background.
+    /// Schedules a background sync of the segments of all rounds so far.
     fn hand_over(&mut self) {
         self.handed = self.next - 1;
         // The next region will probably take as long to fill as this one.
         let filled_in = std::mem::replace(&mut self.handed_at, Instant::now()).elapsed();
         let within = (filled_in * 3 / 4).min(self.settle_interval / 4);
-        self.settler.settle(Finished { touched: std::mem::take(&mut self.touched), last: self.handed, within });
+        self.background_sync.settle(PendingRounds {
+            touched: std::mem::take(&mut self.touched),
+            last: self.handed,
+            within,
+        });
     }
 
     fn write_round(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<()> {
@@ -221,14 +228,14 @@ impl Journal {
         }
         let bytes: u32 = slices.iter().map(|slice| slice.len() as u32).sum();
         let checksum = slices.iter().fold(0, |checksum, slice| crc32c::crc32c_append(checksum, slice));
-        let needed_from = self.standing().needed_from();
+        let needed_from = self.status().needed_from();
         let round = RoundHead { salt: self.salt, number: self.next, needed_from, bytes, checksum };
         let head = round.encode();
         slices[0] = IoSlice::new(&head);
         slices.push(IoSlice::new(&ZEROS[..(round.size() - ROUND_HEAD_SIZE as u64 - u64::from(bytes)) as usize]));
         let end = self.position + round.size();
         if end > self.written_to {
-            // As segments do: a sync of blocks that were written before commits no metadata.
+            // Write zeros ahead, as for segments: syncing blocks that already exist commits no metadata.
             let zeros = zeros_to_step(end, PAGE + self.regions.len() as u64 * self.region_bytes);
             slices.push(IoSlice::new(zeros));
             self.written_to = end + zeros.len() as u64;
@@ -240,12 +247,12 @@ impl Journal {
         counters.count_sync_time(began.elapsed());
         self.regions[self.region] = self.next;
         if !pieces.is_empty() {
-            if self.told > self.filled {
+            if self.recorded_needed_from > self.filled {
                 self.look_at = began + self.settle_interval;
             }
             self.filled = self.next;
         }
-        (self.position, self.next, self.told) = (end, self.next + 1, needed_from);
+        (self.position, self.next, self.recorded_needed_from) = (end, self.next + 1, needed_from);
         Ok(())
     }
 
@@ -260,18 +267,19 @@ impl Journal {
         [&head.encode()[..], path].concat()
     }
 
-    /// Has the segments of these logs synced, which are closed. Otherwise their files would stay open until the region is full.
+    /// Schedules a sync of the segments of these closed logs. Otherwise their files would stay open until the region is
+    /// full.
     pub(crate) fn settle_closed(&mut self, logs: &[Arc<Shared>]) {
-        let is_closed = |touched: &mut Touched| logs.iter().any(|log| Arc::ptr_eq(log, &touched.log));
+        let is_closed = |touched: &mut DirtySegment| logs.iter().any(|log| Arc::ptr_eq(log, &touched.log));
         let closed: Vec<_> = self.touched.extract_if(.., is_closed).collect();
         if !closed.is_empty() {
-            self.settler.close(closed);
+            self.background_sync.close(closed);
         }
     }
 
     /// Syncs all segments that have bytes in the journal. Returns whether that has succeeded.
     pub(crate) fn finish(mut self) -> bool {
         self.hand_over();
-        self.settler.finish() == self.next
+        self.background_sync.finish() == self.next
     }
 }

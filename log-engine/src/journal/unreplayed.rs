@@ -1,8 +1,10 @@
-//! What logs could not take back at a start. The file `refused` keeps it beside `current`, and each later start tries it again.
+//! Writes that could not be replayed at startup. They are kept in the file `refused`, next to `current`, and retried at
+//! each later startup.
 //!
-//! The file is built like a journal file. It ends with an empty round, so that damage to the last bytes does not look like a torn
-//! write. Its logs are marked as incomplete, so nobody opens them meanwhile. A log without that mark has taken its bytes back, or an
-//! operator has removed the mark. It may have gone on since, and must not get old bytes.
+//! The file has the format of a journal file. It ends with an empty round, so that damage to its last bytes is not
+//! mistaken for a torn write. Its logs are marked as incomplete and cannot be opened. If a log has no marker, either
+//! its replay has succeeded or an operator has removed the marker. Such a log may have been appended to since, so the
+//! old writes must not be applied to it.
 
 use std::{
     io::{self, IoSlice},
@@ -13,39 +15,38 @@ use std::{
 use super::{
     Logs, at,
     format::{PAGE, PieceHead, RoundHead, encode_file_head},
-    replay::Kept,
     random,
     reading::JournalFile,
     recover::collect,
+    replay::JournaledWrite,
     why_incomplete,
 };
 use crate::{Vfs, VfsFile, write::replace_file_by};
 
 const REFUSED: &str = "refused";
-const ADVICE: &str =
-    "this file has the last entries of some logs: put it back, or remove it, and these logs stay refused";
+const ADVICE: &str = "this file holds the last entries of some logs: move it back, or remove it, in which case those logs cannot be opened";
 
-/// So many bytes of pieces make a round.
+/// The size at which the collected pieces are written as a round.
 const ROUND_BYTES: usize = 1 << 20;
 
-/// Whether some logs still lack what they could not take back.
-pub(super) fn is_there(vfs: &dyn Vfs, directory: &Path) -> io::Result<bool> {
+/// Returns true if some logs still have writes that could not be replayed.
+pub(super) fn exists(vfs: &dyn Vfs, directory: &Path) -> io::Result<bool> {
     Ok(JournalFile::open(vfs, directory.join(REFUSED), ADVICE)?.is_some())
 }
 
-/// What earlier starts have kept, for all logs that still wait for it. The paths of the logs are relative to `root`.
+/// Reads the writes saved by earlier startups, for all logs that still need them. Log paths are relative to `root`.
 pub(super) fn read(vfs: &dyn Vfs, directory: &Path, root: &Path) -> io::Result<Logs> {
     let mut logs = Logs::new();
     if let Some(file) = JournalFile::open(vfs, directory.join(REFUSED), ADVICE)? {
         collect(file, &mut logs)?;
     }
-    // A mark that cannot be read is there.
+    // Treat an unreadable marker as present.
     logs.retain(|log, _| !matches!(why_incomplete(vfs, &root.join(log)), Ok(None)));
     Ok(logs)
 }
 
-/// Replaces what earlier starts have kept.
-pub(super) fn keep(vfs: &dyn Vfs, directory: &Path, refused: &[(&Path, &[Kept])]) -> io::Result<()> {
+/// Replaces the writes saved by earlier startups.
+pub(super) fn keep(vfs: &dyn Vfs, directory: &Path, refused: &[(&Path, &[JournaledWrite])]) -> io::Result<()> {
     let path = directory.join(REFUSED);
     if refused.is_empty() {
         return match vfs.remove_file(&path) {
@@ -63,7 +64,7 @@ pub(super) fn keep(vfs: &dyn Vfs, directory: &Path, refused: &[(&Path, &[Kept])]
             kept.iter().try_for_each(|kept| rounds.push(log, kept))?;
         }
         rounds.write()?;
-        // The empty one.
+        // The final, empty round.
         rounds.write()
     };
     replace_file_by(vfs, directory, &path, write).map_err(at(&path))
@@ -74,14 +75,14 @@ struct Rounds<'a> {
     salt: u64,
     position: u64,
     number: u64,
-    /// Those of the next round.
+    /// The pieces of the next round.
     pieces: Vec<u8>,
 }
 
 impl Rounds<'_> {
-    fn push(&mut self, log: &Path, kept: &Kept) -> io::Result<()> {
+    fn push(&mut self, log: &Path, kept: &JournaledWrite) -> io::Result<()> {
         let (path, bytes) = (log.as_os_str().as_bytes(), kept.read()?);
-        let Kept { segment, position, .. } = *kept;
+        let JournaledWrite { segment, position, .. } = *kept;
         let head = PieceHead { segment, position, path_bytes: path.len() as u32, bytes: kept.bytes };
         [&head.encode()[..], path, &bytes[..]].iter().for_each(|part| self.pieces.extend_from_slice(part));
         if self.pieces.len() < ROUND_BYTES { Ok(()) } else { self.write() }

@@ -1,4 +1,4 @@
-//! Finding entries in an open log: in memory, or the place on disk to read them from.
+//! Read planning: locates entries of an open log in memory or on disk.
 
 use crate::{
     ColdRead, Frame, FrameError, Log, LogStart, ReadError, SEGMENT_HEADER_SIZE,
@@ -9,15 +9,15 @@ use crate::{
 /// Bytes per read when a position is looked up on disk.
 const LOOKUP_CHUNK: u64 = 16 << 10;
 
-/// Where a read starts.
+/// The starting point of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadStart {
     /// At the entry of this log index.
     Index(u64),
-    /// At the batch that holds this offset, or at the start of the log if that offset was trimmed away.
+    /// At the batch that holds this offset, or at the start of the log if that offset was trimmed.
     Offset(u64),
-    /// At the first entry whose leader time is this (milliseconds since 1970) or later. Leader times may step back a little from
-    /// one entry to the next, so later entries can be older than this time.
+    /// At the first entry whose leader time is this (milliseconds since 1970) or later. Leader times may step back a
+    /// little from one entry to the next, so later entries can be older than this time.
     Time(i64),
 }
 
@@ -31,8 +31,8 @@ pub enum ReadPlan {
 }
 
 impl Log {
-    /// Finds entries from `start` on, below `end_index`, of at most `bytes_max` bytes; the first entry is returned whatever its
-    /// size. A read from disk may return fewer entries, but never none if there is one.
+    /// Finds entries from `start` on, below `end_index`, of at most `bytes_max` bytes; the first entry is returned
+    /// whatever its size. A read from disk may return fewer entries, but never none if there is one.
     #[must_use]
     pub fn plan_read(&self, start: ReadStart, end_index: u64, bytes_max: usize) -> ReadPlan {
         let state = self.shared.lock();
@@ -44,8 +44,8 @@ impl Log {
             ReadStart::Offset(offset) if offset < state.start.offset => Some(first_index),
             ReadStart::Offset(offset) => state.tail.find_offset(offset).filter(|first| *first >= first_index),
             ReadStart::Time(time_ms) if time_ms > state.time_ms => return ReadPlan::Ready(Vec::new()),
-            // The tail cache may still hold trimmed entries. If the first match was trimmed, the next match may be anywhere after
-            // it.
+            // The tail cache may still hold trimmed entries. If the first match was trimmed, the next match may be
+            // anywhere after it.
             ReadStart::Time(time_ms) => state.tail.find_time(time_ms).filter(|first| *first >= first_index),
         };
         if first.is_some_and(|first| first >= end_index) {
@@ -73,8 +73,8 @@ impl Log {
         let first = state.segments.partition_point(begins_before).saturating_sub(1);
         let last = state.segments.len() - 1;
         let mut stretches: Vec<Stretch> = Vec::new();
-        // The position in the first segment is not known yet, so its size does not count. Later segments are read from their
-        // beginning, until `bytes_max` is reached.
+        // The position in the first segment is not known yet, so its size does not count. Later segments are read from
+        // their beginning, until `bytes_max` is reached.
         let mut bytes = 0_usize;
         for (at, Segment { file, extent, .. }) in state.segments.iter().enumerate().skip(first) {
             let point = || state.index.last_before(extent.end, |point| point_is_before(point, start, first_index));
@@ -85,8 +85,8 @@ impl Log {
                 break;
             }
         }
-        // If the first match for a time was trimmed away, the next one may be on disk or in memory. Take the entries in memory
-        // along, in case the disk has none.
+        // If the first match for a time was trimmed, the next one may be on disk or in memory. Take the entries in
+        // memory along, in case the disk has none.
         let otherwise = match start {
             ReadStart::Time(time_ms) => state.tail.read_time(time_ms, first_index, end_index, bytes_max),
             _ => Vec::new(),
@@ -102,8 +102,9 @@ impl Log {
         }
     }
 
-    /// Reads from disk where the entry before `from` ends in a segment, and the partition's end offset there. All entries before
-    /// `from` must be on stable storage. Entries from `from` on are not read: they may not be written yet.
+    /// Reads from disk where the entry before `from` ends in a segment, and the partition's end offset there. All
+    /// entries before `from` must be on stable storage. Entries from `from` on are not read: they may not be written
+    /// yet.
     pub(super) fn end_before(&self, state: &State, at: usize, from: u64) -> Result<(FrameEnd, u64), ReadError> {
         let Segment { file, extent, .. } = &state.segments[at];
         let mut end = FrameEnd {

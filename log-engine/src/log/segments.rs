@@ -1,4 +1,4 @@
-//! Information on the segments of an open log.
+//! Information about the segments of an open log.
 
 use crate::{Log, SEGMENT_HEADER_SIZE};
 
@@ -15,9 +15,9 @@ pub struct SegmentInfo {
     pub base_time_ms: i64,
     /// The byte position after its last frame, whether that is written yet or not.
     pub bytes: u64,
-    /// Whether recovery can start at it: its checkpoint is on stable storage.
+    /// True if recovery can start at it: its checkpoint is on stable storage.
     pub checkpointed: bool,
-    /// Whether its header is on stable storage. All earlier segments then are, too.
+    /// True if its header is on stable storage. All earlier segments then are, too.
     pub durable: bool,
 }
 
@@ -49,8 +49,9 @@ impl Log {
         self.shared.lock().time_ms
     }
 
-    /// Finishes the active segment and starts a new one, unless the active one is empty. Damage can be repaired only in finished
-    /// segments. Returns the first log index of the new segment, so that the caller can write a checkpoint for it.
+    /// Seals the active segment and starts a new one, unless the active one is empty. Damage can be repaired only in
+    /// sealed segments. Returns the first log index of the new segment, so that the caller can write a checkpoint for
+    /// it.
     pub fn seal(&self) -> Option<u64> {
         let mut state = self.shared.lock();
         if self.shared.failure().is_some() || state.active().extent.end == SEGMENT_HEADER_SIZE as u64 {

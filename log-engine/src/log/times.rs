@@ -1,4 +1,4 @@
-//! Planning a lookup by the records' own timestamps.
+//! Planning of lookups by record timestamp.
 
 use crate::{
     Log, RecordTime, TimeLookup,
@@ -6,9 +6,9 @@ use crate::{
 };
 
 impl Log {
-    /// Plans the search for a record by its own timestamp, among those from `first_offset` on in entries below `end_index`.
+    /// Plans a search by record timestamp, among the records from `first_offset` on in entries below `end_index`.
     ///
-    /// Those entries must never be truncated (in Raft: they are committed), because what is found out about them is remembered.
+    /// Those entries must never be truncated (in Raft: they are committed), because their timestamps are cached.
     #[must_use]
     pub fn plan_time_lookup(&self, wanted: RecordTime, first_offset: u64, end_index: u64) -> TimeLookup {
         let state = self.shared().lock();

@@ -1,8 +1,8 @@
-//! Reading entries from disk. Blocks, so it runs on its own threads.
+//! Cold reads: reads entries from disk. They block, so the caller runs them on separate threads.
 //!
-//! After each read, its bytes are dropped from the page cache. Consumers of old records seldom read the same ones, and their
-//! streams would fill the machine's memory. Reading into memory that was just freed is also much cheaper than into memory that the
-//! system has to find first.
+//! After each read, its bytes are evicted from the page cache. Consumers of old records rarely read the same ones, and
+//! their reads would fill the machine's memory. Reading into recently freed memory is also much cheaper than reading
+//! into memory that the kernel must first reclaim.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use crate::{
     vfs::VfsFile,
 };
 
-/// The fewest bytes per read, so that small frames take few reads.
+/// The minimum number of bytes per read, so that small frames take few reads.
 const CHUNK_MIN: u64 = 64 << 10;
-/// The most bytes per read.
+/// The maximum number of bytes per read.
 const CHUNK_MAX: u64 = 1 << 20;
 /// The last bytes read are kept in the page cache: the next read starts at an index point before the end of this one.
 const KEPT_BEHIND: u64 = 2 << 20;
@@ -26,9 +26,9 @@ const KEPT_BEHIND: u64 = 2 << 20;
 pub(crate) struct Stretch {
     pub(crate) file: Arc<SegmentFile>,
     pub(crate) extent: SegmentExtent,
-    /// Where to start in the active segment, whose index is in memory. `None` for finished segments.
+    /// The starting point in the active segment, whose index is in memory. `None` for sealed segments.
     pub(crate) point: Option<IndexPoint>,
-    /// Whether another segment follows.
+    /// True if another segment follows.
     pub(crate) finished: bool,
 }
 
@@ -40,7 +40,7 @@ pub struct ColdRead {
     pub(crate) log: Arc<Shared>,
     pub(crate) stretches: Vec<Stretch>,
     pub(crate) start: ReadStart,
-    /// Where the log started when the read was planned. Earlier entries are skipped.
+    /// The start of the log when the read was planned. Earlier entries are skipped.
     pub(crate) log_start: LogStart,
     /// One past the last log index to read.
     pub(crate) end_index: u64,
@@ -50,11 +50,12 @@ pub struct ColdRead {
 }
 
 impl ColdRead {
-    /// Reads the entries: at least one if there is one, and at most `bytes_max` bytes; the first is returned whatever its size. The
-    /// payloads together keep at most twice their size in memory.
+    /// Reads the entries: at least one if there is one, and at most `bytes_max` bytes; the first is returned whatever
+    /// its size. The payloads together keep at most twice their size in memory.
     ///
     /// # Errors
-    /// See [`ReadError`]. All returned frames have passed their checksums. After [`ReadError::Outdated`], plan the read again.
+    /// See [`ReadError`]. All returned frames have passed their checksums. After [`ReadError::Outdated`], plan the read
+    /// again.
     pub fn run(&self) -> Result<Vec<Frame>, ReadError> {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -62,7 +63,7 @@ impl ColdRead {
             match self.read(stretch, at == 0, &mut frames, &mut bytes) {
                 Ok(true) => {}
                 Ok(false) => break,
-                // The frames before the damage are sound. The next read will start at the damage and report it.
+                // The frames before the damage are intact. The next read will start at the damage and report it.
                 Err(_) if !frames.is_empty() => break,
                 Err(error) => return Err(failed_read(&self.log, stretch, error)),
             }
@@ -121,7 +122,7 @@ impl ColdRead {
         stretch: &Stretch,
         first: bool,
     ) -> Result<(Arc<dyn VfsFile>, Option<IndexPoint>), ReadError> {
-        // If the log has rolled since the read was planned, the segment is read like any finished one.
+        // If the log has rolled since the read was planned, the segment is read like any sealed one.
         if let Some(handle) = stretch.file.writing() {
             return Ok((handle, stretch.point));
         }
@@ -135,13 +136,13 @@ impl ColdRead {
         Ok((open.handle.clone(), point))
     }
 
-    /// Whether the first frame found starts after the requested offset.
+    /// Returns true if the first frame found starts after the requested offset.
     fn lies_behind(&self, found: &Found) -> bool {
         let base_offset = found.batch.filter(|_| !found.header.rejected).map(|batch| batch.base_offset.cast_unsigned());
         matches!((self.start, base_offset), (ReadStart::Offset(offset), Some(base)) if base > offset)
     }
 
-    /// Whether this is the first frame to return.
+    /// Returns true if this is the first frame to return.
     fn is_wanted(&self, found: &Found) -> bool {
         let header = &found.header;
         header.index >= self.log_start.index
@@ -153,9 +154,9 @@ impl ColdRead {
     }
 }
 
-/// What a failed read means, and records the damage if it has met any.
+/// Classifies the error of a failed read, and records any damage that it encountered.
 pub(crate) fn failed_read(log: &Arc<Shared>, stretch: &Stretch, error: ReadError) -> ReadError {
-    // The file no longer belongs to the log, so its errors are no damage to the log.
+    // The file no longer belongs to the log, so its errors do not indicate damage to the log.
     if !log.lock().has_file(&stretch.file) {
         return ReadError::Outdated { path: stretch.file.path.clone() };
     }
@@ -163,7 +164,7 @@ pub(crate) fn failed_read(log: &Arc<Shared>, stretch: &Stretch, error: ReadError
     error
 }
 
-/// Whether no entry that the read wants lies before this point.
+/// Returns true if no requested entry precedes this point.
 pub(crate) fn point_is_before(point: &IndexPoint, start: ReadStart, first_index: u64) -> bool {
     point.index <= first_index
         || match start {

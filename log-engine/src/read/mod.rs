@@ -1,4 +1,4 @@
-//! Reading entries: recent ones from memory, older ones from disk.
+//! The read path: recent entries come from memory, older ones from disk.
 
 mod cold;
 mod open_segments;

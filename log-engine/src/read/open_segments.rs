@@ -1,4 +1,5 @@
-//! A cache of finished segments that are open for reading, with their indexes. Its size is bounded for all logs of a node together.
+//! A cache of sealed segments that are open for reading, with their indexes. Its size is bounded for all logs of a node
+//! together.
 
 use std::{
     num::NonZeroUsize,
@@ -54,7 +55,7 @@ impl OpenSegments {
     /// A segment, from the cache or newly opened.
     ///
     /// # Errors
-    /// When the file cannot be opened or is not that segment.
+    /// If the file cannot be opened or is not that segment.
     pub(crate) fn get(
         &self,
         log: &Shared,
@@ -100,7 +101,7 @@ impl OpenSegments {
     }
 }
 
-/// Opens a finished segment and checks that it is the expected one.
+/// Opens a sealed segment and checks that it is the expected one.
 pub(crate) fn open_segment_file(
     log: &Shared,
     file: &SegmentFile,
@@ -117,7 +118,7 @@ pub(crate) fn open_segment_file(
     read_exact_at(&*handle, &mut head, 0).map_err(io)?;
     match SegmentHeader::decode(&head) {
         Ok((_, checksum)) if checksum == extent.head_checksum => Ok(handle),
-        Ok(_) => Err(wrong("it is another segment".to_owned())),
+        Ok(_) => Err(wrong("it contains a different segment".to_owned())),
         Err(error) => Err(wrong(format!("damaged header: {error}"))),
     }
 }
@@ -199,6 +200,6 @@ fn load(log: &Shared, file: &SegmentFile, extent: &SegmentExtent) -> Option<Spar
         },
         Err(error) => error.to_string(),
     };
-    tracing::warn!(path = %path.display(), reason, "an index file is unusable, and the index is rebuilt");
+    tracing::warn!(path = %path.display(), reason, "an index file is unusable; rebuilding the index");
     None
 }

@@ -1,37 +1,38 @@
-//! What is remembered of the records' own timestamps in a segment, so that a lookup reads only a small part of it.
+//! A summary of the record timestamps in a segment, so that a lookup reads only a small part of it.
 //!
-//! It is made when it is first asked for, and lives in memory as long as the segment: about 1.5 KiB for each. Nothing of it is on disk.
+//! It is built on first use and stays in memory as long as the segment exists, at about 1.5 KiB per segment. It is
+//! never written to disk.
 
 use quorate_record::{BatchHeader, DecodeLimits, decode_batch};
 
 use super::Found;
 use crate::{Frame, IndexPoint};
 
-/// How many stretches a full segment has, about. To find a record, one of them is read again.
+/// The approximate number of stretches in a full segment. A lookup rereads one of them.
 const STRETCHES: u64 = 64;
 
-/// Less than the timestamp of any record that can be asked for. Kafka's clients write it for "none".
+/// Less than the timestamp of any record that can be asked for. Kafka clients write it for "none".
 pub(crate) const NO_TIME: i64 = -1;
 
 /// The timestamps in one segment, up to some entry. Only entries that are never truncated may be covered.
 #[derive(Debug, Default)]
 pub(crate) struct RecordTimes {
     stretches: Vec<TimeStretch>,
-    /// Where the first entry begins that is not covered. `None` at the beginning of the segment.
-    next: Option<Place>,
+    /// The position of the first entry not yet covered. `None` at the beginning of the segment.
+    next: Option<EntryPosition>,
 }
 
-/// The beginning of an entry.
+/// The log index and byte position of an entry.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct EntryPosition {
     index: u64,
     position: u64,
 }
 
-/// Some entries in a row.
+/// A run of consecutive entries.
 #[derive(Clone, Copy, Debug)]
 struct TimeStretch {
-    start: Place,
+    start: EntryPosition,
     /// No record in it has a later timestamp.
     greatest_ms: i64,
 }
@@ -42,16 +43,16 @@ impl RecordTimes {
         self.next.map(point)
     }
 
-    /// Covers one more entry, which ends at the byte position `end`, of a log with segments of so many bytes.
+    /// Adds one more entry, which ends at the byte position `end`. The segment size determines the length of a stretch.
     pub(crate) fn observe(&mut self, found: &Found, end: u64, greatest_ms: i64, segment_bytes: u64) {
-        let start = Place { index: found.header.index, position: found.position };
+        let start = EntryPosition { index: found.header.index, position: found.position };
         match self.stretches.last_mut() {
             Some(last) if start.position < last.start.position + segment_bytes / STRETCHES => {
                 last.greatest_ms = last.greatest_ms.max(greatest_ms);
             }
             _ => self.stretches.push(TimeStretch { start, greatest_ms }),
         }
-        self.next = Some(Place { index: start.index + 1, position: end });
+        self.next = Some(EntryPosition { index: start.index + 1, position: end });
     }
 
     /// The greatest timestamp, or [`NO_TIME`].
@@ -59,8 +60,8 @@ impl RecordTimes {
         self.stretches.iter().map(|stretch| stretch.greatest_ms).max().unwrap_or(NO_TIME)
     }
 
-    /// The first stretch from the `from`th on that may have a record of this time or later: its number, where it begins, and the log
-    /// index after it.
+    /// The first stretch from the `from`th on that may have a record of this time or later: its number, where it
+    /// begins, and the log index after it.
     pub(crate) fn find(&self, from: usize, time_ms: i64) -> Option<(usize, IndexPoint, u64)> {
         let rest = self.stretches.get(from..)?;
         let at = from + rest.iter().position(|stretch| stretch.greatest_ms >= time_ms)?;
@@ -68,25 +69,27 @@ impl RecordTimes {
         Some((at, point(self.stretches[at].start), end.index))
     }
 
-    /// Notes what a search in a stretch has shown: its greatest records were deleted, or a producer has stated a wrong time.
+    /// Corrects the greatest timestamp of a stretch after a search: its latest records were deleted, or a producer
+    /// declared a wrong time.
     pub(crate) fn correct(&mut self, at: usize, greatest_ms: i64) {
         self.stretches[at].greatest_ms = greatest_ms;
     }
 }
 
 /// Offsets and leader times are not needed here: the batches have their offsets.
-fn point(Place { index, position }: Place) -> IndexPoint {
+fn point(EntryPosition { index, position }: EntryPosition) -> IndexPoint {
     IndexPoint { index, offset: 0, time_ms: 0, position }
 }
 
-/// The greatest timestamp of a batch as its producer has stated it. Old releases of Sarama state none.
+/// Returns the greatest timestamp of a batch as declared by its producer. Old releases of Sarama declare none.
 pub(crate) fn stated(batch: &BatchHeader) -> Option<i64> {
     (batch.max_timestamp >= batch.base_timestamp).then_some(batch.max_timestamp)
 }
 
 /// Offset and timestamp of each record, if this is a batch that was accepted.
 ///
-/// No leader checks the records themselves. What cannot be decoded counts as one record, with the time that the header states.
+/// The leader does not validate individual records. Data that cannot be decoded counts as one record with the timestamp
+/// from the batch header.
 pub(crate) fn records(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
     let batch = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok());
     batch.into_iter().flat_map(|(stamp, header)| {

@@ -12,8 +12,8 @@ use crate::Frame;
 
 /// The memory budget that the logs of a node share. Each log may use an equal share.
 ///
-/// Frames that are not on stable storage yet stay in memory, whatever the budget. Their number is bounded by what callers have in
-/// flight.
+/// Frames that are not on stable storage yet stay in memory, whatever the budget. Their number is bounded by what
+/// callers have in flight.
 #[derive(Clone, Debug)]
 pub(crate) struct TailCache(Arc<Budget>);
 
@@ -42,7 +42,7 @@ impl TailCache {
 /// The capacity that is never given back.
 const IDLE_CAPACITY: usize = 32;
 
-/// Where a frame ends on disk.
+/// The end position of a frame on disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FrameEnd {
     /// The number of its segment.
@@ -91,8 +91,8 @@ impl Tail {
         self.frames.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
-    /// The log index of the first cached frame that ends after `offset`. `None` if an earlier frame, not cached, could hold
-    /// `offset`.
+    /// The log index of the first cached frame that ends after `offset`. `None` if an earlier frame, not cached, could
+    /// hold `offset`.
     pub(crate) fn find_offset(&self, offset: u64) -> Option<u64> {
         let at = self.frames.partition_point(|(frame, _)| frame.next_offset <= offset);
         let (found, _) = self.frames.get(at)?;
@@ -101,8 +101,8 @@ impl Tail {
         (at > 0 || self.first == 0 || holds).then_some(found.index)
     }
 
-    /// The log index of the first cached frame with this leader time or a later one. `None` if an earlier frame, not cached, could
-    /// match.
+    /// The log index of the first cached frame with this leader time or a later one. `None` if an earlier frame, not
+    /// cached, could match.
     pub(crate) fn find_time(&self, time_ms: i64) -> Option<u64> {
         let at = self.frames.partition_point(|(_, end)| end.time_ms < time_ms);
         let (found, _) = self.frames.get(at)?;
@@ -133,8 +133,8 @@ impl Tail {
         }
     }
 
-    /// Cached frames from this log index on, below `end_index`, of at most `bytes_max` bytes; the first is returned whatever its
-    /// size.
+    /// Cached frames from this log index on, below `end_index`, of at most `bytes_max` bytes; the first is returned
+    /// whatever its size.
     pub(crate) fn read(&self, first: u64, end_index: u64, bytes_max: usize) -> Vec<Frame> {
         let mut bytes = 0;
         let frames = (first..end_index).map_while(|index| self.get(index)).map(|(frame, _)| frame);
@@ -146,7 +146,7 @@ impl Tail {
         wanted.cloned().collect()
     }
 
-    /// As [`Tail::read`], from the first cached frame on that has this leader time or a later one.
+    /// Like [`Tail::read`], from the first cached frame on that has this leader time or a later one.
     pub(crate) fn read_time(&self, time_ms: i64, first: u64, end_index: u64, bytes_max: usize) -> Vec<Frame> {
         let is_wanted = |frame: &Frame| frame.index >= first && frame.leader_time_ms >= time_ms;
         let found = self.frames.iter().map(|(frame, _)| frame).find(|frame| is_wanted(frame));

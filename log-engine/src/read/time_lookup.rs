@@ -1,6 +1,6 @@
-//! Finding a record by its own timestamp. Blocks.
+//! Lookup of a record by its timestamp. Blocks.
 //!
-//! Producers choose these timestamps, so they may come in any order, and lie years back.
+//! Producers choose these timestamps, so they may be out of order and years in the past.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use super::{
 };
 use crate::{Frame, FrameError, IndexPoint, LogStart, ReadError, VfsFile, shared::Shared};
 
-/// Log bytes that one run passes, apart from the last stretch: so that nobody waits long for a run to end.
+/// The number of log bytes that one run scans, excluding the last stretch. It bounds the duration of a run.
 const RUN_BYTES: u64 = 64 << 20;
 /// Bytes per read.
 const CHUNK: u64 = 256 << 10;
 
-/// Which record is looked for. Milliseconds since 1970; records of an earlier time are never found.
+/// The record to look for. Times are milliseconds since 1970; records with earlier timestamps are never found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordTime {
     /// The first one with this timestamp or a later one.
@@ -35,12 +35,12 @@ pub struct TimedRecord {
     pub term: u64,
 }
 
-/// How far a lookup has come.
+/// The progress of a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeLookupStep {
-    /// The answer; `None` if there is no such record.
+    /// The result; `None` if there is no such record.
     Done(Option<TimedRecord>),
-    /// Plan the lookup again and go on. What was read so far is remembered.
+    /// The lookup must be planned and run again. The progress so far is cached.
     Unfinished,
 }
 
@@ -64,14 +64,14 @@ pub struct TimeLookup {
     pub(crate) recent: Vec<Frame>,
 }
 
-/// Why a run ends without an answer.
+/// The reason a run ends without a result.
 enum Stopped<'a> {
     Paused,
     Failed(&'a Stretch, ReadError),
 }
 
 impl TimeLookup {
-    /// Looks for the record. Passes a whole segment only the first time, and a small part of it after that.
+    /// Searches for the record. Scans a whole segment only the first time, and a small part of it afterwards.
     ///
     /// # Errors
     /// See [`ReadError`]. After [`ReadError::Outdated`], plan the lookup again.
@@ -100,7 +100,7 @@ impl TimeLookup {
             if greatest <= NO_TIME {
                 return Ok(None);
             }
-            // If there is no such record after all, the search has lowered what is remembered as the greatest.
+            // If no such record exists after all, the search has lowered the cached greatest timestamp.
             if let Some(found) = self.first_from(greatest, left)? {
                 return Ok(Some(found));
             }
@@ -211,7 +211,7 @@ impl TimeLookup {
         Walk::new(source, extent, from, end_index, self.log.payload_bytes_max, CHUNK).needed_from(self.log_start)
     }
 
-    /// Opens the segment without the cache: a lookup may pass many, and would evict those that readers use.
+    /// Opens the segment without the cache: a lookup may scan many, and would evict those that readers use.
     fn open(&self, part: &Part) -> Result<Arc<dyn VfsFile>, ReadError> {
         let Stretch { file, extent, .. } = &part.stretch;
         file.writing().map_or_else(|| open_segment_file(&self.log, file, extent), Ok)

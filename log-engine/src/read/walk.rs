@@ -1,4 +1,5 @@
-//! Walking the frames of a segment, or a part of it, and checking each one. The end must be known.
+//! An iterator over the frames of a segment, or a part of it, that validates each frame. The end position must be
+//! known.
 
 use std::path::Path;
 
@@ -31,17 +32,17 @@ pub(crate) struct Walk<'a> {
     file: &'a dyn VfsFile,
     path: &'a Path,
     extent: &'a SegmentExtent,
-    /// Where the next frame starts.
+    /// The position of the next frame.
     pub(crate) position: u64,
     /// The log index of the next entry.
     pub(crate) index: u64,
     /// The walk stops before this log index: later entries may not be written yet.
     end_index: u64,
-    /// Where the log starts. If given, damage before it is skipped.
+    /// The start of the log. If given, damage before it is skipped.
     log_start: Option<LogStart>,
     /// The partition's end offset before the next entry.
     pub(crate) offset: u64,
-    /// Whether `offset` is right. It is not after skipped damage, until the next accepted batch.
+    /// True if `offset` is valid. After skipped damage, it is invalid until the next accepted batch.
     pub(crate) offset_is_known: bool,
     /// The greatest leader time before the next entry.
     time_ms: i64,
@@ -95,7 +96,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Skips damage before the start of the log, if the frame at that start has a sound header.
+    /// Skips damage before the start of the log, if the frame at that start has an intact header.
     pub(crate) fn needed_from(self, log_start: LogStart) -> Self {
         Self { log_start: Some(log_start), ..self }
     }
@@ -202,7 +203,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The checksum of the last frame header, if the frames before the current position are sound.
+    /// The checksum of the last frame header, if the frames before the current position are intact.
     pub(crate) fn checksum(&self) -> Option<u32> {
         self.checksum
     }
@@ -246,8 +247,8 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// The format of the frame at the current position, if another build wrote it: its checksum is valid, but its format or kind is
-    /// unknown.
+    /// The format of the frame at the current position, if another build wrote it: its checksum is valid, but its
+    /// format or kind is unknown.
     pub(crate) fn foreign(&mut self) -> Result<Option<u8>, ReadError> {
         self.fill((BATCH_FRAME_SIZE_MIN as u64).min(self.left()), 0)?;
         Ok(FrameHeader::foreign(&self.buffer, self.extent.head_checksum))
@@ -258,7 +259,7 @@ impl<'a> Walk<'a> {
         ReadError::Damaged { path: self.path.to_owned(), position: self.position, index: self.index, source }
     }
 
-    /// Moves to the next sound frame header. Returns false if there is none.
+    /// Moves to the next intact frame header. Returns false if there is none.
     pub(crate) fn resynchronise(&mut self) -> Result<bool, ReadError> {
         let mut position = self.position + ALIGNMENT;
         while position + FRAME_HEADER_SIZE as u64 <= self.extent.end {

@@ -1,4 +1,4 @@
-//! Finding the chain of a log's segments. Changes no file: leftover files are removed after recovery.
+//! Discovery of the chain of a log's segments. No file is changed: leftover files are removed after recovery.
 
 use std::{
     collections::BTreeSet,
@@ -55,7 +55,7 @@ impl Listing {
     }
 }
 
-/// A segment file with a sound header.
+/// A segment file with an intact header.
 pub(crate) struct Found {
     pub(crate) header: SegmentHeader,
     /// The checksum of its header.
@@ -71,7 +71,7 @@ pub(crate) struct Segments {
     pub(crate) checkpoint: Option<Checkpoint>,
     /// The segments to be scanned, oldest first; the last one is the newest.
     pub(crate) scanned: Vec<Found>,
-    /// The missing predecessor of the first scanned segment, unless it was trimmed away.
+    /// The missing predecessor of the first scanned segment, unless it was trimmed.
     pub(crate) missing_before: Option<u64>,
 }
 
@@ -86,11 +86,11 @@ impl Segments {
         let Some(newest) = newest(vfs, directory, options, listing)? else {
             return Ok(Self::default());
         };
-        // Trimmed entries were settled, even if the caller does not know it.
+        // Trimmed entries are settled, even if the caller does not report them as such.
         let settled_end = options.settled_through.map_or(0, |through| through + 1).max(newest.header.start.index);
         let mut scanned = vec![newest];
-        // The oldest checkpoint so far that lies beyond the settled entries, and the number of segments down to it. Used only if
-        // there is no older one.
+        // The oldest checkpoint so far that is beyond the settled entries, and the number of segments down to it. Used
+        // only if there is no older one.
         let mut spare = None;
         loop {
             let SegmentHeader { number, base_index, previous, .. } = scanned[scanned.len() - 1].header;
@@ -116,7 +116,8 @@ impl Segments {
                     scanned.reverse();
                     return Ok(Self { checkpoint: None, scanned, missing_before: None });
                 }
-                // The predecessor is missing. Whether it was trimmed is only known after the scan, so the caller decides.
+                // The predecessor is missing. Whether it was trimmed is only known after the scan, so the caller
+                // decides.
                 _ => {
                     let Some((checkpoint, length)) = spare else {
                         return Err(match previous {
@@ -142,8 +143,8 @@ impl Segments {
     }
 }
 
-/// The newest segment with a header. Only the last file can be unfinished, since no segment starts before the previous one was
-/// created.
+/// The newest segment with a header. Only the last file can be unfinished, since no segment starts before the previous
+/// one was created.
 fn newest(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -165,7 +166,7 @@ fn newest(
         return Err(OpenError::SegmentMissing { path: directory.into(), missing: last - 1 });
     }
     let path = FileKind::Segment.path(directory, *before);
-    let unfinished = || OpenError::SegmentHeader { path, reason: "cut short, though later segments exist".into() };
+    let unfinished = || OpenError::SegmentHeader { path, reason: "truncated, although later segments exist".into() };
     read_header(vfs, directory, *before, options)?.ok_or_else(unfinished).map(Some)
 }
 
@@ -190,7 +191,7 @@ pub(crate) fn read_header(
             Err(OpenError::SegmentHeader { path, reason })
         }
         Ok((header, _)) if header.owner != owner => {
-            let reason = format!("it belongs to cluster {:032x}, and this is cluster {owner:032x}", header.owner);
+            let reason = format!("it belongs to cluster {:032x}, but this is cluster {owner:032x}", header.owner);
             Err(OpenError::SegmentHeader { path, reason })
         }
         Ok((header, checksum)) => Ok(Some(Found { header, checksum, handle, size })),
@@ -206,8 +207,8 @@ pub(crate) fn decode_header(
 ) -> io::Result<Option<Result<(SegmentHeader, u32), SegmentHeaderError>>> {
     let mut head = vec![0; size.min(SEGMENT_HEADER_SIZE as u64) as usize];
     read_exact_at(file, &mut head, 0)?;
-    // A header lies within one sector, so a crash leaves all of it or nothing. Frames are written only after the header is on
-    // stable storage. Anything else is damage.
+    // A header is within one sector, so a crash leaves all of it or nothing. Frames are written only after the header
+    // is on stable storage. Anything else is damage.
     if head.iter().all(|byte| *byte == 0) && nonzero_end(file, 0, size)? == 0 {
         return Ok(None);
     }
@@ -229,7 +230,7 @@ fn load_checkpoint(
         Ok(checkpoint) => checkpoint,
         Err(reason) => {
             let path = FileKind::Checkpoint.path(directory, number);
-            tracing::warn!(path = %path.display(), reason, "a checkpoint is not used");
+            tracing::warn!(path = %path.display(), reason, "ignoring an unusable checkpoint");
             None
         }
     }

@@ -1,4 +1,4 @@
-//! A dry run of an open.
+//! A dry run of opening a log.
 
 use std::path::Path;
 
@@ -7,14 +7,14 @@ use bytes::Bytes;
 use super::{
     chain::Listing,
     open::{at, examine},
-    scan::{RecoveredEntry, Recovery},
     rewrite_tail::nonzero_end,
+    scan::{RecoveredEntry, Recovery},
 };
 use crate::{LogOptions, OpenError, Vfs};
 
-/// What an open would find.
+/// The result of a dry run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Foreseen {
+pub(crate) struct DryRun {
     /// Bytes of a torn tail that would be cut off.
     pub(crate) torn_bytes: u64,
     /// The first log index that would be scanned.
@@ -22,9 +22,9 @@ pub(crate) struct Foreseen {
 }
 
 /// Accepts every entry.
-struct Anything;
+struct AcceptAll;
 
-impl Recovery for Anything {
+impl Recovery for AcceptAll {
     fn restore(&mut self, _: u64, _: Bytes) -> Result<(), String> {
         Ok(())
     }
@@ -35,14 +35,14 @@ impl Recovery for Anything {
 }
 
 /// Does the first half of an open, which changes no file.
-pub(crate) fn foresee(vfs: &dyn Vfs, directory: &Path, options: &LogOptions) -> Result<Foreseen, OpenError> {
+pub(crate) fn dry_run(vfs: &dyn Vfs, directory: &Path, options: &LogOptions) -> Result<DryRun, OpenError> {
     let listing = Listing::read(vfs, directory).map_err(at(directory))?;
-    let found = examine(vfs, directory, options, &listing, &mut Anything)?;
+    let found = examine(vfs, directory, options, &listing, &mut AcceptAll)?;
     let torn_bytes = match (found.segments.last(), found.scans.last()) {
         (Some(newest), Some(scan)) => {
             nonzero_end(&*newest.handle, scan.end, newest.size).map_err(at(directory))? - scan.end
         }
         _ => 0,
     };
-    Ok(Foreseen { torn_bytes, scanned_from: found.base_index })
+    Ok(DryRun { torn_bytes, scanned_from: found.base_index })
 }

@@ -1,4 +1,4 @@
-//! See the module `recover`.
+//! Opens or creates a log. The parent module describes the steps of recovery.
 
 use std::{
     collections::BTreeSet,
@@ -9,8 +9,8 @@ use std::{
 
 use super::{
     chain::{Found, Listing, Segments},
+    rewrite_tail::rewrite_tail,
     scan::{Recovery, Scan, SegmentScan, SegmentScanner, was_durable},
-    rewrite_tail::settle,
 };
 use crate::{
     FrameError, FrameHeader, Hole, Log, LogEngine, LogOptions, LogStart, OpenError, SegmentExtent, SegmentHeader,
@@ -67,14 +67,14 @@ pub(crate) fn open(
     let (mut torn_bytes, mut rewritten_bytes) = (0, 0);
     if let (Some(newest), Some(scanned)) = (segments.last_mut(), scans.last()) {
         let path = FileKind::Segment.path(directory, newest.header.number);
-        (torn_bytes, rewritten_bytes) = settle(&*newest.handle, newest.size, scanned).map_err(at(&path))?;
+        (torn_bytes, rewritten_bytes) = rewrite_tail(&*newest.handle, newest.size, scanned).map_err(at(&path))?;
         if torn_bytes > 0 {
             newest.size = scanned.end;
         }
         vfs.sync_directory(directory).map_err(at(directory))?;
     }
-    // Remove files only after the sync: until then, truncated segments may still be part of the log. If a crash undoes a removal,
-    // the next open repeats it.
+    // Remove files only after the sync: until then, truncated segments may still be part of the log. If a crash undoes
+    // a removal, the next open repeats it.
     let leftover = listing.leftover(directory, &chain);
     remove(&*vfs, directory, &leftover)?;
     let (segments, index) = match segments.is_empty() {
@@ -114,7 +114,7 @@ pub(crate) fn open(
     Ok(Opened { log, torn_bytes, rewritten_bytes, scanned_from: base_index })
 }
 
-/// What an open has found before it changes anything.
+/// The state that an open has found before it changes anything.
 pub(super) struct Examined {
     /// The numbers of the segments to keep.
     chain: BTreeSet<u64>,
@@ -127,7 +127,7 @@ pub(super) struct Examined {
     scan: Scan,
 }
 
-/// Finds and checks the log. Changes no file, so a refused log stays as it is.
+/// Finds and checks the log. Changes no file, so a rejected log stays as it is.
 pub(super) fn examine(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -137,7 +137,7 @@ pub(super) fn examine(
 ) -> Result<Examined, OpenError> {
     if let Some(reason) = why_incomplete(vfs, directory).map_err(at(directory))? {
         let reason = format!(
-            "its last entries could not be written at a start of the node, and the next start tries it again: {reason}"
+            "its last entries could not be replayed from the journal; the next startup of the node retries: {reason}"
         );
         return Err(OpenError::Contradiction { path: directory.to_owned(), reason });
     }
@@ -165,9 +165,9 @@ pub(super) fn examine(
         let found = scan.next_index.checked_sub(1);
         return Err(OpenError::TooShort { path: directory.to_owned(), expected, found });
     }
-    // If recovery started at or before the start of the log, no earlier segment is needed. A crash may have removed only some of
-    // them. Drop the rest from the chain, or a truncation could make one the predecessor of a new segment, and recovery cannot
-    // start there.
+    // If recovery started at or before the start of the log, no earlier segment is needed. A crash may have removed
+    // only some of them. Drop the rest from the chain, or a truncation could make one the predecessor of a new segment,
+    // and recovery cannot start there.
     if let Some(checkpoint) = found.checkpoint.as_mut().filter(|_| base_index <= scan.start.index) {
         checkpoint.segments.clear();
     }
@@ -213,7 +213,8 @@ fn check(
             verify_from,
             payload_bytes_max: options.payload_bytes_max,
         };
-        // Records below the durable mark were checked when they were written. Damage since then is found by the scrubber.
+        // Records below the durable mark were checked when they were written. Damage since then is found by the
+        // scrubber.
         let verify_from = match sealed {
             Some(_) => u64::MAX,
             None => {
@@ -226,7 +227,7 @@ fn check(
             return Err(OpenError::Contradiction { path: directory.to_owned(), reason });
         }
         if scan.start.index > scan.next_index {
-            let reason = format!("the log is said to start at log index {}, behind its end", scan.start.index);
+            let reason = format!("the recorded start of the log, log index {}, is beyond its end", scan.start.index);
             return Err(corrupt(scanned.end, scan.next_index, reason));
         }
         let durable = || was_durable(&*found.handle, found.checksum, found.size, scanned.end).map_err(at(&path));
@@ -239,12 +240,17 @@ fn check(
         match (&scanned.stopped, sealed) {
             (Some(error), Some(_)) => return Err(corrupt(scanned.end, scan.next_index, error.to_string())),
             (None, Some(previous)) if previous.checksum != scanned.end_checksum => {
-                return Err(corrupt(scanned.end, scan.next_index, "its last frame is not the sealed one".into()));
+                return Err(corrupt(
+                    scanned.end,
+                    scan.next_index,
+                    "its last frame does not match the checksum in the next segment's header".into(),
+                ));
             }
             (Some(error), None) if durable()? => {
                 return Err(corrupt(scanned.end, scan.next_index, error.to_string()));
             }
-            // A crash cannot produce a header with a valid checksum. Another build wrote this frame, or this one with other limits.
+            // A crash cannot produce a header with a valid checksum. Another build wrote this frame, or this one with
+            // other limits.
             (Some(error @ (FrameError::TooLong { .. } | FrameError::Payload(_))), None) => {
                 return Err(corrupt(scanned.end, scan.next_index, error.to_string()));
             }

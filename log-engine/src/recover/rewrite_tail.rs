@@ -1,4 +1,4 @@
-//! Making the end of a log durable before the log is used.
+//! Makes the tail of a log durable before the log is used, by rewriting and syncing it.
 
 use std::io::{self, IoSlice};
 
@@ -24,10 +24,10 @@ pub(crate) fn nonzero_end(file: &dyn VfsFile, from: u64, to: u64) -> io::Result<
     Ok(from)
 }
 
-/// Cuts off a torn tail and writes all bytes after the last durable mark again. After a failed `fsync`, the page cache may call
-/// bytes clean that never reached the disk. Returns how many bytes were torn and how many rewritten.
-pub(super) fn settle(file: &dyn VfsFile, size: u64, scanned: &SegmentScan) -> io::Result<(u64, u64)> {
-    // Zeros after the end are no torn tail. They were written ahead, and stay.
+/// Truncates a torn tail and rewrites all bytes after the last durable mark. After a failed `fsync`, the page cache may
+/// mark pages clean that never reached the disk. Returns the number of bytes torn and the number rewritten.
+pub(super) fn rewrite_tail(file: &dyn VfsFile, size: u64, scanned: &SegmentScan) -> io::Result<(u64, u64)> {
+    // Zeros after the end are not a torn tail. They were written ahead and are kept.
     let torn = nonzero_end(file, scanned.end, size)? - scanned.end;
     if torn > 0 {
         file.truncate(scanned.end)?;

@@ -1,4 +1,4 @@
-//! Recovery's scan of a segment: it checks every frame.
+//! The recovery scan of a segment, which validates every frame.
 
 use std::io;
 
@@ -19,8 +19,8 @@ const CHUNK_FOR_HEADERS: u64 = 4 << 10;
 
 /// Receives the contents of the log during recovery, to rebuild the caller's state.
 pub trait Recovery {
-    /// The state from the checkpoint at which recovery starts. It includes all entries before `next_index`. Not called if recovery
-    /// starts at the beginning of the log.
+    /// The state from the checkpoint at which recovery starts. It includes all entries before `next_index`. Not called
+    /// if recovery starts at the beginning of the log.
     ///
     /// # Errors
     /// If the state is wrong. The log is then not opened.
@@ -44,7 +44,7 @@ pub struct RecoveredEntry<'a> {
     pub payload: Bytes,
 }
 
-/// What the scan has found so far, over all segments.
+/// The accumulated state of the scan over all segments.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scan {
     pub(crate) next_index: u64,
@@ -55,19 +55,19 @@ pub(crate) struct Scan {
     pub(crate) start: LogStart,
 }
 
-/// How the scan of one segment ended.
+/// The outcome of scanning one segment.
 #[derive(Debug)]
 pub(crate) struct SegmentScan {
-    /// The byte position after the last sound frame.
+    /// The byte position after the last intact frame.
     pub(crate) end: u64,
     /// The checksum of that frame's header.
     pub(crate) end_checksum: u32,
     pub(crate) index: SparseIndex,
     /// The greatest durable position that any frame header holds.
     pub(crate) durable_position: u64,
-    /// Why the scan stopped before the limit.
+    /// The reason the scan stopped before the limit.
     pub(crate) stopped: Option<FrameError>,
-    /// The caller's objection to an entry.
+    /// The error with which the caller rejected an entry.
     pub(crate) contradiction: Option<String>,
 }
 
@@ -100,7 +100,7 @@ impl<'a> Window<'a> {
     }
 }
 
-/// How to scan one segment.
+/// The parameters for scanning one segment.
 pub(crate) struct SegmentScanner<'a> {
     pub(crate) file: &'a dyn VfsFile,
     /// The checksum of the segment's header.
@@ -211,11 +211,11 @@ impl SegmentScanner<'_> {
     }
 }
 
-/// Whether a later frame header says that the bytes at `position` had been on stable storage. If so, a bad frame there is damage;
-/// otherwise it is a torn tail.
+/// Returns true if a later frame header records that the bytes at `position` had been on stable storage. If so, a bad
+/// frame there is damage; otherwise it is a torn tail.
 ///
-/// Stale frames cannot mislead this search, because a log never overwrites its own bytes. Record values cannot either, because
-/// header checksums are salted.
+/// Stale frames cannot mislead this search, because a log never overwrites its own bytes. Record values cannot either,
+/// because header checksums are salted.
 pub(crate) fn was_durable(file: &dyn VfsFile, salt: u32, size: u64, position: u64) -> io::Result<bool> {
     let mut window = Window::new(file, size);
     let mut at = position + ALIGNMENT;

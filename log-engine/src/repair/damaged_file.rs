@@ -1,4 +1,4 @@
-//! A damaged file as the repair reads it: bytes that are unreadable or missing are zeros.
+//! A read-only view of a damaged file, in which unreadable or missing bytes read as zeros.
 
 use std::{
     io::{self, IoSlice},
@@ -14,23 +14,23 @@ const PAGE_BYTES: u64 = 4_096;
 
 /// A file, or a missing one, that always reads as `size` bytes. It cannot be written.
 #[derive(Debug)]
-pub(super) struct Remains {
+pub(super) struct DamagedFile {
     pub(super) handle: Option<Arc<dyn VfsFile>>,
     pub(super) size: u64,
 }
 
 fn refused<T>() -> io::Result<T> {
-    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "a damaged file is not written"))
+    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "a damaged file is read-only"))
 }
 
-impl Remains {
-    /// Whether the file is there, and as long as it should be.
+impl DamagedFile {
+    /// Returns true if the file exists and has the expected length.
     pub(super) fn is_whole(&self) -> io::Result<bool> {
         self.handle.as_ref().map_or(Ok(false), |handle| Ok(handle.size()? >= self.size))
     }
 }
 
-impl VfsFile for Remains {
+impl VfsFile for DamagedFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let wanted = self.size.saturating_sub(position).min(buffer.len() as u64) as usize;
         let buffer = &mut buffer[..wanted];

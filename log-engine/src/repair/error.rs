@@ -1,16 +1,16 @@
-//! Why a segment was not repaired.
+//! Errors from repairing a segment.
 
 use std::{io, ops::Range, path::PathBuf};
 
 use crate::{LogFailure, ReadError};
 
-/// Why a segment was not repaired. The segment is then unchanged, with one exception: if [`RepairError::Io`] names the log's
-/// directory, its sync failed, and a crash may leave either the old or the repaired file.
+/// An error repairing a segment. The segment is then unchanged, with one exception: if [`RepairError::Io`] names the
+/// log's directory, its sync failed, and a crash may leave either the old or the repaired file.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// The segment is not on the chain, is the active one, or is not completely on stable storage. To repair the active one, call
-    /// [`crate::Log::seal`] first.
-    #[error("segment {segment} is not a finished segment of the log")]
+    /// The segment is not on the chain, is the active one, or is not completely on stable storage. To repair the active
+    /// one, call [`crate::Log::seal`] first.
+    #[error("segment {segment} is not a sealed segment of the log")]
     NotFinished {
         /// Its number.
         segment: u64,
@@ -30,11 +30,11 @@ pub enum RepairError {
         source: io::Error,
     },
     /// A fetched entry is not the lost one.
-    #[error("the entry fetched for log index {index} is refused: {reason}")]
+    #[error("the entry fetched for log index {index} was rejected: {reason}")]
     Refused {
         /// The log index asked for.
         index: u64,
-        /// What is wrong with it.
+        /// A description of the problem.
         reason: String,
     },
     /// The fetched entries do not fill the gap exactly, even with local frames added.
@@ -46,15 +46,15 @@ pub enum RepairError {
         positions: Range<u64>,
         /// The log indexes of the lost entries.
         indexes: Range<u64>,
-        /// What does not fit.
+        /// A description of the mismatch.
         reason: String,
     },
-    /// The sound part of the segment, or the repaired file when it was verified, contradicts the rest of the log.
-    #[error("{path}: the segment does not fit into the log: {reason}", path = path.display())]
+    /// The intact part of the segment, or the repaired file when it was verified, contradicts the rest of the log.
+    #[error("{path}: the segment is inconsistent with the rest of the log: {reason}", path = path.display())]
     Unfit {
         /// The file.
         path: PathBuf,
-        /// What does not fit.
+        /// A description of the mismatch.
         reason: String,
     },
     /// The log is poisoned.

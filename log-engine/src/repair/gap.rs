@@ -1,4 +1,4 @@
-//! Finding the damaged places of a segment, from its beginning to its end.
+//! Finds the damaged ranges of a segment, in order of position.
 
 use std::ops::Range;
 
@@ -10,21 +10,21 @@ use crate::{FrameHeader, ReadError, read::Walk};
 /// A range of lost bytes.
 #[derive(Debug)]
 pub(super) struct Gap {
-    /// From the end of the last sound frame to the next sound frame header, or to the end of the segment.
+    /// From the end of the last intact frame to the next intact frame header, or to the end of the segment.
     pub(super) positions: Range<u64>,
     /// The log indexes of the lost entries. Empty if only local frames are lost.
     pub(super) indexes: Range<u64>,
     /// The checksum of the frame header before the gap.
     pub(super) previous_checksum: u32,
-    /// The checksum that the last frame header in the gap must have, because the next frame names it.
+    /// The checksum that the last frame header in the gap must have, because the next frame references it.
     pub(super) end_checksum: u32,
     /// If only the payload of one entry is lost: its frame header, and its batch header if it is a batch.
     pub(super) kept: Option<(FrameHeader, Option<BatchHeader>)>,
 }
 
 impl Gap {
-    /// Finds the next gap to fill and moves past it; `None` at the end of the segment. Gaps before the start of the log are
-    /// skipped: no one needs those entries, and no peer has them any more.
+    /// Finds the next gap to fill and moves past it; `None` at the end of the segment. Gaps before the start of the log
+    /// are skipped: no one needs those entries, and no peer has them anymore.
     ///
     /// The caller must set `walk.offset` to the end offset after the gap, or the offset at the next gap will be wrong.
     pub(super) fn find(walk: &mut Walk<'_>, target: &Target) -> Result<Option<Self>, RepairError> {
@@ -44,7 +44,7 @@ impl Gap {
                 Ok(Some(found)) => found,
                 Err(ReadError::Damaged { .. }) => {
                     if let Some(format) = walk.foreign().map_err(|error| unread(path, error))? {
-                        let reason = format!("log index {} is of another build (format {format})", walk.index);
+                        let reason = format!("log index {} was written by another build (format {format})", walk.index);
                         return Err(RepairError::Unfit { path: path.clone(), reason });
                     }
                     break;
@@ -54,7 +54,7 @@ impl Gap {
             let header = found.header;
             match walk.payload(&found) {
                 Ok(_) => walk.skip(&found),
-                // Which kind of local frame it was does not matter.
+                // The kind of the local frame does not matter.
                 Err(ReadError::Damaged { .. }) if !header.kind.is_entry() => break,
                 Err(ReadError::Damaged { .. }) => {
                     walk.skip(&found);
@@ -82,8 +82,8 @@ impl Gap {
         }))
     }
 
-    /// Moves to the next frame with a sound header that fits the segment. Returns the previous checksum it names; `None` at the
-    /// end.
+    /// Moves to the next frame with an intact header that fits the segment. Returns the previous checksum it
+    /// references; `None` at the end.
     fn resynchronise(walk: &mut Walk<'_>, target: &Target) -> Result<Option<u32>, RepairError> {
         let path = &target.file.path;
         while walk.resynchronise().map_err(|error| unread(path, error))? {

@@ -1,11 +1,11 @@
-//! Replacing a damaged segment by the repaired one.
+//! Replaces a damaged segment with the repaired file.
 //!
-//! This runs on the maintenance thread, the only one that removes segments and writes indexes while a log is open. So no segment
-//! disappears during an installation.
+//! This runs on the maintenance thread, the only one that removes segments and writes indexes while a log is open. So
+//! no segment disappears during an installation.
 //!
-//! First the old index is removed, durably: its positions may not match the repaired frames. Then the new file is renamed over the
-//! old one, so a crash leaves one or the other, complete. In memory, the segment gets a new [`SegmentFile`]: readers of the old
-//! file notice that it is outdated.
+//! First the old index is removed, durably: its positions may not match the repaired frames. Then the new file is
+//! renamed over the old one, so a crash leaves one or the other, complete. In memory, the segment gets a new
+//! [`SegmentFile`]: readers of the old file notice that it is outdated.
 
 use std::{
     io,
@@ -63,7 +63,7 @@ impl Install {
         if let Some(bytes) = index.encode()
             && let Err(error) = publish(vfs, directory, FileKind::Index, index.segment, &bytes)
         {
-            tracing::warn!(directory = %directory.display(), %error, "could not write an index; it is rebuilt when needed");
+            tracing::warn!(directory = %directory.display(), %error, "could not write an index; it will be rebuilt when needed");
         }
         Ok(())
     }

@@ -1,32 +1,34 @@
-//! Repairing a finished segment with entries from other replicas.
+//! Repair of a sealed segment with entries from other replicas.
 //!
-//! The repaired segment looks the same to the rest of the log: same header checksum, same positions of all sound frames, same
-//! length and same seal. So neither the next segment nor any checkpoint has to change.
+//! The repaired segment looks the same to the rest of the log: same header checksum, same positions of all intact
+//! frames, same length and same seal. So neither the next segment nor any checkpoint has to change.
 //!
-//! *A gap* ([`gap`]) is the lost range between two sound frames. Its entries are fetched and encoded again. Their terms, offsets
-//! and total size are known from the rest of the log; entries that do not match are refused before any file changes. The remaining
-//! bytes of the gap were local frames, which have a fixed size. The last frame of a gap must have the checksum that the next frame
-//! names. Reserved bytes in its header make it so ([`crate::format`]).
+//! *A gap* ([`gap`]) is the lost range between two intact frames. Its entries are fetched and encoded again. Their
+//! terms, offsets and total size are known from the rest of the log; entries that do not match are rejected before any
+//! file changes. The remaining bytes of the gap were local frames, which have a fixed size. The last frame of a gap
+//! must have the checksum that the next frame references. Reserved bytes in its header force that checksum
+//! ([`crate::format`]).
 //!
-//! **Invariant: local frames of a finished segment do not matter.** Each segment header repeats the vote and the start of the log,
-//! and only frames after the newest header are newer. The newest segment is never repaired, and recovery reads its header last. So
-//! lost local frames are replaced by log starts at index 0, which all later headers and frames override. A rebuilt segment header
-//! has no vote. (Votes cannot replace lost local frames: a later header without a vote would not override them.)
+//! **Invariant: local frames of a sealed segment do not matter.** Each segment header repeats the vote and the start of
+//! the log, and only frames after the newest header are newer. The newest segment is never repaired, and recovery reads
+//! its header last. So lost local frames are replaced by log starts at index 0, which all later headers and frames
+//! override. A rebuilt segment header has no vote. (Votes cannot replace lost local frames: a later header without a
+//! vote would not override them.)
 //!
-//! **Invariant: durable marks of a finished segment do not matter.** They only tell a torn tail from damage, in the newest segment.
-//! Rebuilt frames have none.
+//! **Invariant: durable marks of a sealed segment do not matter.** They only distinguish a torn tail from damage, in
+//! the newest segment. Rebuilt frames have none.
 //!
-//! *The start of the log* may lie within the segment. No replica has the entries before it, and none reads them. Their part of a
-//! gap stays lost.
+//! *The start of the log* may be within the segment. No replica has the entries before it, and none reads them. Their
+//! part of a gap stays lost.
 //!
-//! *Order*: the new file is written beside the old one and synced. Then it is read again and verified. Then it replaces the old one
-//! ([`install`]). Memory is bounded by a few chunks of 1 MiB and by what one `fetch` returns.
+//! *Order*: the new file is written next to the old one and synced. Then it is read again and verified. Then it
+//! replaces the old one ([`install`]). Memory is bounded by a few chunks of 1 MiB and by what one `fetch` returns.
 
+mod damaged_file;
 mod error;
 mod gap;
 mod install;
 mod rebuild;
-mod damaged_file;
 mod sink;
 mod target;
 mod verify;
@@ -42,9 +44,9 @@ use std::{
     sync::{Arc, mpsc::sync_channel},
 };
 
+use damaged_file::DamagedFile;
 use error::at;
 use rebuild::{Fetch, Rebuild};
-use damaged_file::Remains;
 
 use crate::{
     IndexFile, Log,
@@ -57,10 +59,11 @@ use crate::{
 pub struct DamagedSegment {
     /// Its number.
     pub number: u64,
-    /// The log indexes of the lost entries, one range for each known hole, in the order found. A range is empty if only local
-    /// frames are lost.
+    /// The log indexes of the lost entries, one range for each known hole, in the order found. A range is empty if only
+    /// local frames are lost.
     pub holes: Vec<Range<u64>>,
-    /// Whether it can be repaired: it is finished and on stable storage. For the active segment, call [`Log::seal`] first.
+    /// True if it can be repaired: it is sealed and on stable storage. For the active segment, call [`Log::seal`]
+    /// first.
     pub finished: bool,
 }
 
@@ -89,13 +92,13 @@ impl Log {
         state.segments.iter().filter_map(damaged).collect()
     }
 
-    /// Repairs all damage in a finished segment. Blocks; a log runs one repair at a time.
+    /// Repairs all damage in a sealed segment. Blocks; a log runs one repair at a time.
     ///
-    /// `fetch` gets a range of log indexes and returns its first entries, at least one. Each entry needs its term, times, expected
-    /// end offset and payload, and an accepted batch its stamp; the next offset is ignored. `fetch` may be asked for the same
-    /// entries twice. It also decides how fast the repair runs.
+    /// `fetch` gets a range of log indexes and returns its first entries, at least one. Each entry needs its term,
+    /// times, expected end offset and payload, and an accepted batch its stamp; the next offset is ignored. `fetch` may
+    /// be asked for the same entries twice. It also decides how fast the repair runs.
     ///
-    /// If the segment turns out to be sound, it stays as it is and its holes are forgotten: a disk may recover.
+    /// If the segment turns out to be intact, it stays as it is and its holes are forgotten: a disk may recover.
     ///
     /// # Errors
     /// See [`RepairError`].
@@ -110,11 +113,11 @@ impl Log {
         let result = repair(log, &target, &path, fetch);
         match &result {
             Ok(RepairReport { entries, bytes }) => {
-                tracing::info!(path = %target.file.path.display(), entries, bytes, "a segment was repaired");
+                tracing::info!(path = %target.file.path.display(), entries, bytes, "repaired a segment");
             }
             Err(error) => {
-                // Usually there is no such file. If it cannot be removed, the next open removes it. Once the log is closed, a file
-                // of that name may belong to another open log.
+                // Usually there is no such file. If it cannot be removed, the next open removes it. Once the log is
+                // closed, a file of that name may belong to another open log.
                 if let Some(_work) = log.work() {
                     log.vfs.remove_file(&path).ok();
                 }
@@ -134,7 +137,7 @@ fn repair(log: &Arc<Shared>, target: &Target, path: &Path, fetch: &mut Fetch<'_>
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         opened => Some(opened.map_err(at(&file.path))?),
     };
-    let source = Remains { handle, size: target.extent.end };
+    let source = DamagedFile { handle, size: target.extent.end };
     let mut rebuild =
         Rebuild { log, target, source: &source, path, fetch, sink: None, report: RepairReport::default() };
     rebuild.run()?;

@@ -1,14 +1,14 @@
-//! Rebuilding a damaged segment: copies the sound parts, and fills each gap with the lost entries.
+//! Rebuilds a damaged segment: copies the intact parts and fills each gap with the lost entries.
 
 use std::{io, ops::Range, path::Path};
 
 use bytes::{Bytes, BytesMut};
 use quorate_record::BatchHeader;
 
-use super::{RepairError, RepairReport, Target, error::at, gap::Gap, damaged_file::Remains, sink::Sink};
+use super::{RepairError, RepairReport, Target, damaged_file::DamagedFile, error::at, gap::Gap, sink::Sink};
 use crate::{
     FRAME_HEADER_SIZE, Frame, FrameHeader, FrameKind, SEGMENT_HEADER_SIZE, SegmentHeader, VfsFile,
-    format::{DurableMark, LOCAL_FRAME_SIZE, Place, encode_local},
+    format::{DurableMark, FrameContext, LOCAL_FRAME_SIZE, encode_local},
     read::Walk,
     shared::Shared,
     vfs::read_exact_at,
@@ -20,11 +20,11 @@ const CHUNK: u64 = 1 << 20;
 /// Fetches entries from peers. See [`crate::Log::repair`].
 pub(super) type Fetch<'a> = dyn FnMut(Range<u64>) -> io::Result<Vec<Frame>> + 'a;
 
-/// See the module.
+/// The state of rebuilding one segment.
 pub(super) struct Rebuild<'a, 'b> {
     pub(super) log: &'a Shared,
     pub(super) target: &'a Target,
-    pub(super) source: &'a Remains,
+    pub(super) source: &'a DamagedFile,
     /// The new file, created when there is something to rebuild.
     pub(super) path: &'a Path,
     pub(super) fetch: &'a mut Fetch<'b>,
@@ -100,7 +100,8 @@ impl<'a> Rebuild<'a, '_> {
         }
     }
 
-    /// Fills a gap and returns the end offset after it. `offset` is the end offset before the gap's first entry that is needed.
+    /// Fills a gap and returns the end offset after it. `offset` is the end offset before the gap's first entry that is
+    /// needed.
     fn fill(&mut self, gap: &Gap, mut offset: u64) -> Result<u64, RepairError> {
         let mut next = gap.indexes.start;
         if next < self.target.first.index && !gap.indexes.is_empty() {
@@ -115,16 +116,16 @@ impl<'a> Rebuild<'a, '_> {
                 next += 1;
                 let left = self.left(gap)?;
                 let Some(left) = left.checked_sub(frame.disk_size()) else {
-                    return Err(self.misfit(gap, format!("the entry of log index {} does not fit", frame.index)));
+                    return Err(self.misfit(gap, format!("the entry at log index {} does not fit", frame.index)));
                 };
                 let is_last = next == gap.indexes.end && left == 0;
-                let place = self.place(gap, checksum, is_last);
+                let context = self.context(gap, checksum, is_last);
                 let mut parts = Vec::new();
-                checksum = frame.encode_for_disk(place, &mut heads, &mut parts);
+                checksum = frame.encode_for_disk(context, &mut heads, &mut parts);
                 if let Some(kept) = &gap.kept
-                    && !is_as_kept(&parts, kept, place.salt)
+                    && !is_as_kept(&parts, kept, context.salt)
                 {
-                    return Err(refused(frame.index, "its header differs from the old one, which is not damaged"));
+                    return Err(refused(frame.index, "its header differs from the intact local header"));
                 }
                 parts.into_iter().try_for_each(|part| self.push(part))?;
                 self.report.entries += 1;
@@ -134,8 +135,8 @@ impl<'a> Rebuild<'a, '_> {
         Ok(offset)
     }
 
-    /// Writes zeros for the part of a gap before the start of the log, which stays lost. To know how long that part is, fetches all
-    /// later entries of the gap once more and adds up their sizes.
+    /// Writes zeros for the part of a gap before the start of the log, which stays lost. To know how long that part is,
+    /// fetches all later entries of the gap again and adds up their sizes.
     fn push_lost_front(&mut self, gap: &Gap, first: u64, mut offset: u64) -> Result<(), RepairError> {
         let (mut next, mut size) = (first, 0);
         while next < gap.indexes.end {
@@ -149,7 +150,7 @@ impl<'a> Rebuild<'a, '_> {
         let left = self.left(gap)?;
         let front = left.checked_sub(size).filter(|front| *front >= least);
         let Some(front) = front else {
-            return Err(self.misfit(gap, format!("the entries from log index {first} on take {size} bytes")));
+            return Err(self.misfit(gap, format!("the entries starting at log index {first} occupy {size} bytes")));
         };
         let (end, path, log, target) = (gap.positions.start + front, self.path, self.log, self.target);
         let sink = self.sink()?;
@@ -157,17 +158,17 @@ impl<'a> Rebuild<'a, '_> {
         sink.push_zeros_to(end).map_err(at(path))
     }
 
-    /// Fills the rest of a gap, which held local frames, with log starts at index 0. They have no effect, because each later
-    /// segment header repeats the newest log start.
+    /// Fills the rest of a gap, which held local frames, with log starts at index 0. They have no effect, because each
+    /// later segment header repeats the newest log start.
     fn fill_up(&mut self, gap: &Gap, mut checksum: u32) -> Result<(), RepairError> {
         let left = self.left(gap)?;
         if !left.is_multiple_of(LOCAL_FRAME_SIZE) {
-            return Err(self.misfit(gap, format!("{left} bytes are left, no multiple of {LOCAL_FRAME_SIZE}")));
+            return Err(self.misfit(gap, format!("{left} bytes remain, which is not a multiple of {LOCAL_FRAME_SIZE}")));
         }
         for count in (0..left / LOCAL_FRAME_SIZE).rev() {
-            let place = self.place(gap, checksum, count == 0);
+            let context = self.context(gap, checksum, count == 0);
             let payload = crate::LogStart::default().payload();
-            let (bytes, own) = encode_local(FrameKind::Start, payload, gap.indexes.end, place);
+            let (bytes, own) = encode_local(FrameKind::Start, payload, gap.indexes.end, context);
             checksum = own;
             self.push(bytes)?;
         }
@@ -178,13 +179,13 @@ impl<'a> Rebuild<'a, '_> {
         Ok(gap.positions.end.saturating_sub(self.sink()?.position()))
     }
 
-    /// Where the next frame goes. Its old durable mark is lost, unless its header is still there.
-    fn place(&self, gap: &Gap, previous_checksum: u32, is_last: bool) -> Place {
+    /// Returns the context of the next frame. Its old durable mark is lost unless its header is intact.
+    fn context(&self, gap: &Gap, previous_checksum: u32, is_last: bool) -> FrameContext {
         let kept = |(header, _): &(FrameHeader, _)| DurableMark {
             through: header.durable_through,
             position: header.durable_position,
         };
-        Place {
+        FrameContext {
             salt: self.target.extent.head_checksum,
             previous_checksum,
             mark: gap.kept.as_ref().map(kept).unwrap_or_default(),
@@ -205,10 +206,10 @@ impl<'a> Rebuild<'a, '_> {
     fn check(&self, frame: &Frame, asked: Range<u64>, offset: u64) -> Result<u64, RepairError> {
         let index = asked.start;
         if asked.is_empty() {
-            return Err(refused(index, "it was not asked for"));
+            return Err(refused(index, "it was not requested"));
         }
         if frame.index != index || !frame.kind.is_entry() {
-            return Err(refused(index, &format!("it is a {:?} of log index {}", frame.kind, frame.index)));
+            return Err(refused(index, &format!("it is a {:?} frame with log index {}", frame.kind, frame.index)));
         }
         let state = self.log.lock();
         if index < state.start.index {
@@ -217,7 +218,7 @@ impl<'a> Rebuild<'a, '_> {
         let term = state.term_of(index);
         drop(state);
         if term != Some(frame.term) {
-            return Err(refused(index, &format!("its term is {}, and the log has {term:?} there", frame.term)));
+            return Err(refused(index, &format!("its term is {}, but the log has {term:?} at that index", frame.term)));
         }
         if frame.payload.len() as u64 > self.log.payload_bytes_max {
             return Err(refused(index, &format!("it has {} bytes", frame.payload.len())));
@@ -246,7 +247,7 @@ fn refused(index: u64, reason: &str) -> RepairError {
     RepairError::Refused { index, reason: reason.to_owned() }
 }
 
-/// Whether a frame's new header is the same as its old one, which is still there.
+/// Returns true if a frame's new header is the same as its old one, which is still there.
 fn is_as_kept(parts: &[Bytes], (header, batch): &(FrameHeader, Option<BatchHeader>), salt: u32) -> bool {
     let Some(head) = parts.first() else { return false };
     let same_batch = || batch.is_none_or(|batch| BatchHeader::parse(&head[FRAME_HEADER_SIZE..]) == Ok(batch));

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::{Vfs, VfsFile};
 
-/// Bytes written at once.
+/// Bytes per write.
 const CHUNK: u64 = 1 << 20;
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
@@ -34,7 +34,7 @@ impl Sink {
         Ok(Self { handle: vfs.create(path)?, parts: Vec::new(), written_to: 0, position: 0 })
     }
 
-    /// Where the next byte goes.
+    /// Returns the position of the next byte.
     pub(super) fn position(&self) -> u64 {
         self.position
     }

@@ -1,4 +1,4 @@
-//! The segment to repair, and what the rest of the log says about it.
+//! The segment to repair, and the values that the rest of the log expects of it.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::{
     LogStart, PreviousSegment, SegmentExtent, SegmentHeader, segment_file::SegmentFile, shared::Shared, state::State,
 };
 
-/// See the module.
+/// A snapshot of the segment to repair, taken when the repair begins.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(super) file: Arc<SegmentFile>,
@@ -25,23 +25,23 @@ pub(crate) struct Target {
     owner: u128,
 }
 
-/// The place of a finished segment on the chain.
-fn place(state: &State, number: u64) -> Option<usize> {
+/// Returns the position of a sealed segment in the chain.
+fn chain_position(state: &State, number: u64) -> Option<usize> {
     let at = state.segments.iter().position(|segment| segment.extent.number == number)?;
     // A segment's bytes are durable before its successor is.
     let next = state.segments.get(at + 1).filter(|next| next.extent.number <= state.durable.segment);
     next.map(|_| at)
 }
 
-/// Whether a segment is finished and completely on stable storage.
+/// Returns true if a segment is sealed and completely on stable storage.
 pub(super) fn is_finished(state: &State, number: u64) -> bool {
-    place(state, number).is_some()
+    chain_position(state, number).is_some()
 }
 
 impl Target {
     pub(super) fn find(log: &Shared, number: u64) -> Result<Self, RepairError> {
         let state = log.lock();
-        let at = place(&state, number).ok_or(RepairError::NotFinished { segment: number })?;
+        let at = chain_position(&state, number).ok_or(RepairError::NotFinished { segment: number })?;
         let (segment, next) = (&state.segments[at], state.segments[at + 1].extent);
         let extent = segment.extent;
         let begin = LogStart { index: extent.base_index, term: 0, offset: extent.base_offset };
@@ -63,9 +63,9 @@ impl Target {
         })
     }
 
-    /// Whether the log still has the segment as it was when the repair began.
+    /// Returns true if the log still has the segment as it was when the repair began.
     pub(super) fn is_current(&self, state: &State) -> bool {
-        place(state, self.extent.number).is_some_and(|at| {
+        chain_position(state, self.extent.number).is_some_and(|at| {
             let (segment, next) = (&state.segments[at], &state.segments[at + 1]);
             Arc::ptr_eq(&segment.file, &self.file)
                 && segment.extent == self.extent
@@ -73,7 +73,7 @@ impl Target {
         })
     }
 
-    /// A new header for the segment, with the old header's checksum. Leaves out a predecessor that was trimmed away.
+    /// A new header for the segment, with the old header's checksum. Leaves out a predecessor that was trimmed.
     pub(super) fn header(&self) -> Bytes {
         let header = SegmentHeader {
             number: self.extent.number,

@@ -1,4 +1,4 @@
-//! Verifying a whole segment against the rest of the log.
+//! Verifies a whole segment against the rest of the log.
 
 use super::{RepairError, Target, error::unread};
 use crate::{
@@ -11,7 +11,8 @@ use crate::{
 /// Bytes per read.
 const CHUNK: u64 = 1 << 20;
 
-/// Checks the segment's header, frames, checksum chain, terms, offsets and seal, from the first needed entry on. Returns its index.
+/// Checks the segment's header, frames, checksum chain, terms, offsets and seal, from the first needed entry on.
+/// Returns its index.
 pub(super) fn verify(log: &Shared, target: &Target, file: &dyn VfsFile) -> Result<SparseIndex, RepairError> {
     let path = &target.file.path;
     let unfit = |reason: String| RepairError::Unfit { path: path.clone(), reason };
@@ -19,7 +20,7 @@ pub(super) fn verify(log: &Shared, target: &Target, file: &dyn VfsFile) -> Resul
     read_exact_at(file, &mut head, 0).map_err(super::error::at(path))?;
     match SegmentHeader::decode(&head) {
         Ok((_, checksum)) if checksum == target.extent.head_checksum => {}
-        Ok(_) => return Err(unfit("its header is another one".to_owned())),
+        Ok(_) => return Err(unfit("its header does not match the original".to_owned())),
         Err(error) => return Err(unfit(error.to_string())),
     }
     let mut index = SparseIndex::default();
@@ -43,12 +44,12 @@ pub(super) fn verify(log: &Shared, target: &Target, file: &dyn VfsFile) -> Resul
     }
     if (walk.index, walk.offset) != (target.end_index, target.end_offset) {
         return Err(unfit(format!(
-            "it ends before log index {} at offset {}, and the next segment begins with {} at {}",
+            "it ends before log index {} at offset {}, but the next segment begins with {} at {}",
             walk.index, walk.offset, target.end_index, target.end_offset
         )));
     }
     if walk.checksum() != Some(target.extent.end_checksum) {
-        return Err(unfit("its last frame is not the sealed one".to_owned()));
+        return Err(unfit("its last frame does not match the checksum in the next segment's header".to_owned()));
     }
     Ok(index)
 }
@@ -60,7 +61,7 @@ fn check(log: &Shared, target: &Target, found: &Found, offset_is_known: bool) ->
     let expected = state.term_of(index);
     // The log does not know the terms of trimmed entries.
     if index >= target.first.index.max(state.start.index) && expected != Some(term) {
-        return Err(format!("log index {index} is of term {term}, expected {expected:?}"));
+        return Err(format!("log index {index} has term {term}, expected {expected:?}"));
     }
     drop(state);
     let Some(batch) = found.batch.filter(|_| !found.header.rejected) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! The file system, as an interface: tests put their faults in here.
+//! The file system abstraction, through which tests inject faults.
 
 mod real;
 
@@ -17,65 +17,65 @@ pub trait Vfs: Debug + Send + Sync {
     /// Creates a file for reading and writing; fails if it exists.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>>;
 
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>>;
 
     /// Opens an existing file for reading.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>>;
 
     /// Renames a file within its directory. Replaces an existing file.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// The names of the files in a directory, in no order.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
 
-    /// Creates a directory and its missing parents, durably. If the directory exists, makes that durable too: a process may have
-    /// crashed right after creating it.
+    /// Creates a directory and its missing parents, durably. If the directory exists, makes that durable too: a process
+    /// may have crashed right after creating it.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn create_directory(&self, directory: &Path) -> io::Result<()>;
 
     /// Makes creations, renames and removals in a directory durable.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
 
     /// Removes a file.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
     /// Removes a directory and everything in it.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn remove_directory(&self, directory: &Path) -> io::Result<()>;
 
     /// Bytes that an unprivileged process can still write to the file system of this directory.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn available_bytes(&self, directory: &Path) -> io::Result<u64>;
 
-    /// Whether a directory exists.
+    /// Returns true if a directory exists.
     fn directory_exists(&self, directory: &Path) -> bool;
 }
 
@@ -84,36 +84,36 @@ pub trait VfsFile: Debug + Send + Sync {
     /// Writes all slices one after the other from `position` on.
     ///
     /// # Errors
-    /// As the file system reports. Some of the bytes may have been written.
+    /// Any error from the file system. Some of the bytes may have been written.
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()>;
 
     /// Reads up to `buffer.len()` bytes; 0 at the end of the file.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
     /// Brings all written bytes, and the size if it changed, to stable storage.
     ///
     /// # Errors
-    /// As the file system reports. After an error, any byte written since the last success may be lost. Do not call it again and
-    /// trust a later success.
+    /// Any error from the file system. After an error, any byte written since the last success may be lost. Do not call
+    /// it again and trust a later success.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Tells the page cache that these bytes will hardly be read again soon. It may drop the synced ones, and a few before the
-    /// range. Does nothing on systems without such a call.
+    /// Advises the kernel that these bytes are unlikely to be read again soon. It may evict the synced ones from the
+    /// page cache, and a few before the range. Does nothing on systems without such a call.
     fn will_not_need(&self, _bytes: Range<u64>) {}
 
     /// The file's size.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn size(&self) -> io::Result<u64>;
 
     /// Cuts the file to `size`.
     ///
     /// # Errors
-    /// As the file system reports.
+    /// Any error from the file system.
     fn truncate(&self, size: u64) -> io::Result<()>;
 }
 

@@ -13,30 +13,31 @@ use std::{
 use super::{Vfs, VfsFile};
 use crate::Shortage;
 
-/// The most slices one `pwritev` takes (`IOV_MAX` on Linux).
+/// The maximum number of slices per `pwritev` (`IOV_MAX` on Linux).
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
-/// The largest unit, in bytes, in which Linux caches file pages. Linux only drops units that lie completely within the given range.
+/// The largest unit, in bytes, in which Linux caches file pages. Linux only drops units that lie completely within the
+/// given range.
 #[cfg(target_os = "linux")]
 const FOLIO_BYTES_MAX: u64 = 2 << 20;
 
-/// [`Vfs`] by system calls.
+/// A [`Vfs`] implemented with system calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealVfs;
 
 #[derive(Debug)]
 struct RealFile(File);
 
-/// Creates a directory and its missing parents. Calls `sync` for the parent of each directory created, before the next level is
-/// created, and for the parent of the first one that existed.
+/// Creates a directory and its missing parents. Calls `sync` for the parent of each directory created, before the next
+/// level is created, and for the parent of the first one that existed.
 ///
 /// # Errors
-/// As the file system reports.
+/// Any error from the file system.
 pub fn create_directory(directory: &Path, sync: &mut dyn FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     if directory.is_dir() {
-        // A process may have crashed right after creating this directory, so sync its parent. If the parent belongs to another
-        // user, leave it.
+        // A process may have crashed right after creating this directory, so sync its parent. If the parent belongs to
+        // another user, leave it.
         return match sync(parent.unwrap_or(Path::new("."))) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
             other => other,
@@ -79,7 +80,8 @@ impl Vfs for RealVfs {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        // A failed open can be repeated, a failed sync cannot. So a sync must not return an error that stands for a failed open.
+        // A failed open can be repeated, a failed sync cannot. So a sync must not return an error that stands for a
+        // failed open.
         let not_synced = |error: io::Error| match Shortage::of(&error) {
             Some(Shortage::Files) => io::Error::other(error),
             _ => error,

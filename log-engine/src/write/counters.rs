@@ -1,4 +1,4 @@
-//! What the writer threads have done: counted, and the time of their syncs.
+//! Statistics of the writer threads: counters and sync durations.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -14,13 +14,14 @@ pub struct WriterStats {
     pub syncs: u64,
     /// Bytes of frames and headers written.
     pub bytes: u64,
-    /// Small writes that the journal has not taken, so that each log had to sync its own file. Some are normal when the load rises.
+    /// Small writes that could not use the journal, so that their log had to sync its own file. A few are normal when
+    /// the load rises.
     pub journal_misses: u64,
-    /// Writer threads whose journal takes nothing any more, or soon will not, because a write or sync has failed.
+    /// Writer threads whose journal is disabled, or soon will be, because a write or sync has failed.
     pub journals_out_of_use: u64,
-    /// How long the syncs took.
+    /// The durations of the syncs.
     pub sync_times: SyncTimes,
-    /// Logs whose writes wait now, because the process has reached its limit of open files.
+    /// Logs whose writes wait now, because the process has reached its open file limit.
     pub waiting_logs: u64,
 }
 
@@ -28,7 +29,7 @@ pub struct WriterStats {
 pub const SYNC_TIME_BOUNDS_US: [u64; 12] =
     [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000];
 
-/// How long syncs took.
+/// A histogram of sync durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncTimes {
     /// Syncs in each bucket of [`SYNC_TIME_BOUNDS_US`]; the last one has no upper bound.
@@ -45,12 +46,12 @@ pub(crate) struct Counters {
     journal_misses: AtomicU64,
     sync_times: [AtomicU64; SYNC_TIME_BOUNDS_US.len() + 1],
     sync_time_us: AtomicU64,
-    /// Logs that wait for an open file now.
+    /// Logs that are currently waiting for a file descriptor.
     pub(super) waiting: AtomicU64,
 }
 
 impl Counters {
-    /// The values of this moment.
+    /// Returns the current values.
     pub(super) fn read(&self, journals_out_of_use: usize) -> WriterStats {
         WriterStats {
             requests: self.requests.load(Relaxed),

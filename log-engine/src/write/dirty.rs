@@ -1,12 +1,12 @@
 //! One log's part of a write round: a write and its `fdatasync`.
 //!
-//! A file grows in steps. The small write that exceeds the written part also writes zeros up to the next step, in the same system
-//! call. Later writes go to blocks that exist, so their `fdatasync` commits data only and no metadata. `fallocate` would not do: it
-//! leaves unwritten extents, which each sync has to convert. Zeroing whole files ahead would write everything twice. What goes
-//! through the journal is followed by no zeros.
+//! A file grows in steps. The small write that exceeds the written part also writes zeros up to the next step, in the
+//! same system call. Later writes go to blocks that exist, so their `fdatasync` commits data only and no metadata.
+//! `fallocate` does not help: it leaves unwritten extents, which each sync has to convert. Zeroing whole files ahead
+//! would write everything twice. Journaled writes are not followed by zeros.
 //!
-//! Synced bytes are dropped from the page cache. Readers of recent entries find them in the tail cache. And writing to memory that
-//! was just freed is far cheaper than to memory that the system has to find and clear first.
+//! Synced bytes are dropped from the page cache. Readers of recent entries find them in the tail cache. And writing to
+//! memory that was just freed is far cheaper than to memory that the system has to find and clear first.
 
 use std::{
     io::{self, IoSlice},
@@ -32,8 +32,8 @@ pub(crate) const GROWTH_STEP: u64 = 512 << 10;
 /// Only writes smaller than this are followed by zeros. Larger ones gain nothing from them.
 const SMALL_WRITE_BELOW: u64 = 128 << 10;
 
-/// From so many bytes of one log on, a write does not go through the journal: to write it twice would cost more than a sync. With 64 KiB,
-/// 50 MB/s in batches of 60 KiB had three times the latency (p99).
+/// Writes of at least this size to one log bypass the journal, because writing them twice would cost more than a sync.
+/// A threshold of 64 KiB triples the p99 latency at 50 MB/s in batches of 60 KiB.
 const LARGE_WRITE_FROM: u64 = 16 << 10;
 
 static ZEROS: [u8; GROWTH_STEP as usize] = [0; GROWTH_STEP as usize];
@@ -81,13 +81,14 @@ impl Dirty {
         self.done.extend(next.done);
     }
 
-    /// Writes the bytes to the segment's file. `is_journaled` tells whether the journal makes them durable.
+    /// Writes the bytes to the segment's file. `is_journaled` is true if the journal makes them durable.
     fn write(&self, is_journaled: bool, counters: &Counters) -> Result<(), LogFailure> {
         guarded(&self.log, &self.file, || {
             let mut slices: Vec<IoSlice<'_>> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
             let mut written_to = self.end;
             let is_small = self.end - self.position < SMALL_WRITE_BELOW;
-            // Nobody waits for the sync of a journaled segment, and the zeros of a thousand quiet logs would fill the memory.
+            // No append waits for the sync of a journaled segment, and the zeros of a thousand mostly idle logs would
+            // fill the memory.
             if is_small && !is_journaled && self.end > self.file.written_to() {
                 let zeros = zeros_to_step(self.end, self.log.segment_bytes);
                 written_to += zeros.len() as u64;
@@ -106,12 +107,12 @@ impl Dirty {
             let began = Instant::now();
             self.file.sync()?;
             counters.count_sync_time(began.elapsed());
-            self.file.writing().iter().for_each(|handle| self.file.give_up(&**handle));
+            self.file.writing().iter().for_each(|handle| self.file.evict_synced(&**handle));
             Ok(())
         })
     }
 
-    /// Whether the write is one for this journal, once it is in the segment's file.
+    /// Returns true if the write should go through this journal once it is in the segment file.
     fn suits(&self, journal: &Journal) -> bool {
         (1..LARGE_WRITE_FROM).contains(&(self.end - self.position)) && journal.serves(&self.log)
     }
@@ -130,8 +131,9 @@ impl Dirty {
     }
 }
 
-/// Writes all files. Then makes the writes durable and calls the completions: what is small with one sync of the journal, if there
-/// is one, and the others with one sync for each file. The device is busy with those files during the first sync.
+/// Writes all files. Then makes the writes durable and calls the completions: small writes with one sync of the
+/// journal, if there is one, and the others with one sync for each file. The device is busy with those files during the
+/// first sync.
 pub(super) fn commit(dirty: Vec<Dirty>, journal: Option<&mut Journal>, counters: &Counters) {
     let (mut small, mut others, mut missed) = (Vec::new(), Vec::new(), 0);
     let has_failed = journal.as_ref().is_some_and(|journal| journal.has_failed());

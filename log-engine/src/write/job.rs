@@ -1,4 +1,4 @@
-//! What a log asks its writer thread for.
+//! The jobs that a log submits to its writer thread.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ pub(crate) enum Job {
     Write(WriteJob),
     /// Start a new segment.
     Roll(Box<Roll>),
-    /// Answered when all earlier jobs of this log are done.
+    /// Completes when all earlier jobs of this log are done.
     Barrier { log: Arc<Shared>, done: Box<dyn FnOnce() + Send> },
-    /// Sync what only the journal has of a log that is closed.
+    /// Sync the writes of a closed log that are durable only in the journal.
     Close(Arc<Shared>),
-    /// End the journal of this thread. Answered with whether all segments could be synced.
+    /// Close the journal of this thread. The callback receives true if all segments were synced.
     EndJournal(Box<dyn FnOnce(bool) + Send>),
-    /// Ends the thread.
+    /// Stop the thread.
     Stop,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct WriteJob {
     pub(crate) done: Option<Completion>,
 }
 
-/// Up to which entry the log is durable once a job is done.
+/// The entry up to which the log is durable once a job is done.
 #[derive(Clone, Copy)]
 pub(crate) struct Mark {
     pub(crate) generation: u64,

@@ -1,5 +1,6 @@
-//! The maintenance thread of a node: it writes and removes all files other than by appends. No append waits for it. If a job fails,
-//! it is repeated later or not needed; only a new segment file that cannot be created, for another reason than a shortage, fails its log.
+//! The maintenance thread of a node, which performs all file writes and removals other than appends. No append waits
+//! for it. A failed job is retried later or is not needed. The one exception: if a new segment file cannot be created
+//! for a reason other than a shortage, the log is poisoned.
 
 use std::{
     io,
@@ -16,14 +17,14 @@ use super::{
 };
 use crate::{Checkpoint, IndexFile, Shortage, format::FileKind, repair::Install, shared::Shared};
 
-/// The most jobs that wait. Further ones are dropped. That costs only time: a missing index is rebuilt when needed, recovery starts
-/// at an older checkpoint, and the next trim removes the files.
+/// The capacity of the queue. Further jobs are dropped. That costs only time: a missing index is rebuilt when needed,
+/// recovery starts at an older checkpoint, and the next trim removes the files.
 const JOBS_MAX: usize = 1_024;
 
 pub(crate) enum MaintenanceJob {
     /// Create the file of a log's next segment.
     Prepare { log: Arc<Shared>, number: u64 },
-    /// Write the index of a finished segment.
+    /// Write the index of a sealed segment.
     Index { log: Arc<Shared>, index: IndexFile },
     /// Write a checkpoint, then remove segments that recovery no longer needs.
     Checkpoint { log: Arc<Shared>, checkpoint: Checkpoint },
@@ -33,9 +34,9 @@ pub(crate) enum MaintenanceJob {
     Remove { log: Arc<Shared>, numbers: Vec<u64> },
     /// Replace a damaged segment by the repaired one.
     Install(Box<Install>),
-    /// Answered when all earlier jobs are done.
+    /// Completes when all earlier jobs are done.
     Barrier(SyncSender<()>),
-    /// Ends the thread.
+    /// Stop the thread.
     Stop,
 }
 
@@ -51,13 +52,13 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl MaintenanceQueue {
     pub(crate) fn push(&self, job: MaintenanceJob) {
-        // A push fails if the thread has ended, which only happens when the node stops.
+        // A push fails if the thread has exited, which only happens when the node stops.
         if let Err(TrySendError::Full(_)) = self.0.try_send(job) {
-            tracing::warn!("the maintenance of the logs does not keep up: an index, a checkpoint or a trim is put off");
+            tracing::warn!("log maintenance is falling behind: an index, a checkpoint or a trim is deferred");
         }
     }
 
-    /// Queues a job that the caller waits for; blocks while the queue is full. Returns false if the thread has ended.
+    /// Queues a job that the caller waits for; blocks while the queue is full. Returns false if the thread has exited.
     pub(crate) fn push_waiting(&self, job: MaintenanceJob) -> bool {
         self.0.send(job).is_ok()
     }
@@ -69,7 +70,7 @@ impl MaintenanceQueue {
     }
 }
 
-/// The thread. Dropping this ends it after the jobs queued so far.
+/// The thread. Dropping this stops it after the jobs queued so far.
 #[derive(Debug)]
 pub(crate) struct Maintenance(MaintenanceQueue);
 
@@ -126,7 +127,7 @@ fn run(jobs: &Receiver<MaintenanceJob>) {
             }
         };
         if let Err(error) = result {
-            tracing::warn!(directory = %log.directory.display(), %error, "could not {what}; it is repeated later or not needed");
+            tracing::warn!(directory = %log.directory.display(), %error, "could not {what}; it will be retried later if it is still needed");
         }
     }
 }
@@ -151,7 +152,7 @@ fn prepare(log: &Shared, number: u64) -> io::Result<()> {
         Err(error) if Shortage::of(&error).is_none() => {
             log.poison(&format!("{}: {error}", log.directory.display()), false);
         }
-        // No room or no open file: the roll will create the file itself.
+        // Out of disk space or file descriptors: the roll will create the file itself.
         Err(error) => return Err(error),
     }
     Ok(())
@@ -183,7 +184,7 @@ fn trim(log: &Shared) -> io::Result<()> {
     if log.is_closed() {
         return Ok(());
     }
-    // Before older segments are removed, make sure that the checkpoint at which recovery will start is sound.
+    // Before older segments are removed, make sure that the checkpoint at which recovery will start is intact.
     loop {
         let Some(base) = log.lock().trim_base() else { return Ok(()) };
         if checkpoint_state(log, &base.extent).is_some() {

@@ -1,12 +1,12 @@
-//! Everything that writes to the disk while logs are open: appends by the writer threads, the rest by one more thread.
+//! The write path of open logs: the writer threads append, and the maintenance thread does all other writing.
 
 mod counters;
 mod dirty;
-mod stalled;
 mod job;
 mod maintenance;
 mod publish;
 mod roll;
+mod stalled;
 mod writers;
 
 pub(crate) use counters::Counters;

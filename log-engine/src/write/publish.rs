@@ -1,4 +1,4 @@
-//! Atomic writes of small files: after a crash, a file is complete or not there.
+//! Atomic writes of small files: after a crash, a file is either complete or absent.
 
 use std::{
     io::{self, IoSlice},
@@ -15,7 +15,7 @@ use crate::{
     vfs::read_exact_at,
 };
 
-/// The name of a file that is not finished yet.
+/// The temporary name of a file that is still being written.
 pub(crate) fn unfinished(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(UNFINISHED_SUFFIX);
@@ -32,7 +32,7 @@ pub(crate) fn replace_file(vfs: &dyn Vfs, directory: &Path, path: &Path, bytes: 
     replace_file_by(vfs, directory, path, |file| file.write_all_at(&[IoSlice::new(bytes)], 0))
 }
 
-/// As [`replace_file`], for a file that is written piece by piece.
+/// Like [`replace_file`], for a file that is written piece by piece.
 pub(crate) fn replace_file_by(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -55,7 +55,7 @@ pub(crate) fn replace_file_by(
 /// Reads a whole file; `None` if it is not there.
 ///
 /// # Errors
-/// As the file system reports, and when the file is longer than `size_max` bytes.
+/// Any error from the file system, or if the file is longer than `size_max` bytes.
 pub(crate) fn read_small_file(vfs: &dyn Vfs, path: &Path, size_max: usize) -> io::Result<Option<Bytes>> {
     let file = match vfs.open_read_only(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -65,7 +65,7 @@ pub(crate) fn read_small_file(vfs: &dyn Vfs, path: &Path, size_max: usize) -> io
     if size > size_max as u64 {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{size} bytes, at most {size_max} are possible"),
+            format!("the file has {size} bytes, the limit is {size_max}"),
         ));
     }
     let mut bytes = BytesMut::zeroed(size as usize);
@@ -78,7 +78,7 @@ pub(crate) fn checkpoint_state(log: &Shared, extent: &SegmentExtent) -> Option<B
     match read_checkpoint(&*log.vfs, &log.directory, extent.number, extent.head_checksum) {
         Ok(checkpoint) => checkpoint.map(|checkpoint| checkpoint.state),
         Err(reason) => {
-            tracing::warn!(directory = %log.directory.display(), segment = extent.number, reason, "a checkpoint is not used");
+            tracing::warn!(directory = %log.directory.display(), segment = extent.number, reason, "ignoring an unusable checkpoint");
             None
         }
     }

@@ -1,9 +1,9 @@
-//! Starting a new segment.
+//! Segment roll: starts a new segment.
 //!
-//! The new header seals everything before it. So the previous segment is synced first. The header itself is synced before anything
-//! else is written to the segment: a segment with frames but without a sound header is therefore damaged, not half-created.
-//! Creating the file and syncing its directory is slow, so the maintenance thread does it ahead of time. A roll without a
-//! truncation then costs the log two syncs, and does not delay the thread's other logs.
+//! The new header seals everything before it. So the previous segment is synced first. The header itself is synced
+//! before anything else is written to the segment: a segment with frames but without an intact header is therefore
+//! damaged, not half-created. Creating the file and syncing its directory is slow, so the maintenance thread does it
+//! ahead of time. A roll without a truncation then costs the log two syncs, and does not delay the thread's other logs.
 
 use std::{
     io::{self, IoSlice},
@@ -33,7 +33,7 @@ pub(crate) struct Roll {
     pub(crate) file: Arc<SegmentFile>,
     pub(crate) header: Bytes,
     pub(crate) mark: Mark,
-    /// Segments that take no more writes.
+    /// Segments that accept no more writes.
     pub(crate) finished: Vec<Arc<SegmentFile>>,
     /// Truncated segments. Their files are removed once the new segment is on stable storage.
     pub(crate) dropped: Vec<Arc<SegmentFile>>,
@@ -44,8 +44,8 @@ pub(crate) struct Roll {
 }
 
 impl Roll {
-    /// Starts the segment, unless the log is poisoned. If the process has reached its limit of open files, returns the roll itself:
-    /// the caller runs it again before any other job of this log.
+    /// Starts the segment, unless the log is poisoned. If the process has reached its open file limit, returns the roll
+    /// itself: the caller runs it again before any other job of this log.
     pub(super) fn run(self: Box<Self>, counters: &Counters) -> Option<Box<Self>> {
         let mut prepared = Ok(None);
         if self.log.failure().is_none() {
@@ -72,8 +72,8 @@ impl Roll {
 
     fn begin(self, prepared: io::Result<Option<Prepared>>, counters: &Counters) {
         let Self { log, file, header, mark, finished, dropped, index, .. } = self;
-        // The header vouches for what stands before it. The journal may have some of that, and the start of a node takes from it
-        // only what belongs to the newest segment.
+        // The header implies that all earlier bytes are durable. Some of them may be durable only in the journal, and
+        // replay restores only the newest segment.
         let settled = finished.iter().try_for_each(|before| guarded(&log, before, || before.settle()));
         if settled.is_err() {
             return;
@@ -111,8 +111,8 @@ fn take_or_create(log: &Shared, number: u64) -> io::Result<Prepared> {
     }
 }
 
-/// Creates a segment's file and makes it durable together with its name. Fills it with zeros up to the first growth step, at most
-/// up to `limit`.
+/// Creates a segment's file and makes it durable together with its name. Fills it with zeros up to the first growth
+/// step, at most up to `limit`.
 pub(super) fn create(vfs: &dyn Vfs, directory: &Path, number: u64, limit: u64) -> io::Result<Prepared> {
     let path = FileKind::Segment.path(directory, number);
     let handle = vfs.create(&path)?;

@@ -1,10 +1,12 @@
 //! Group commit: a small, fixed set of threads writes and syncs the logs of a node.
 //!
-//! A thread drains its queue and joins the writes of each log into one vectored write. It issues one `fdatasync` for each file
-//! written, then calls the completions. It never waits to collect more: writes that queue up during one sync share the next. All
-//! jobs of a log, votes and appends alike, go through one queue and keep their order.
+//! A thread drains its queue and combines the writes of each log into one vectored write. It issues one `fdatasync` for
+//! each file written, then calls the completions. Writes that queue up during one sync share the next; without a
+//! journal, the thread adds no delay to collect more. All jobs of a log, both votes and appends, go through one queue
+//! and keep their order.
 //!
-//! With a journal ([`crate::journal`]), one `fdatasync` serves all small writes of a round, and rounds keep a distance.
+//! With a journal ([`crate::journal`]), one `fdatasync` serves all small writes of a round. Rounds start at least
+//! `round_interval` apart, unless only one or two logs are writing.
 
 use std::{
     io,
@@ -21,11 +23,11 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use super::{
     counters::{Counters, WriterStats},
     dirty::{Dirty, commit},
-    stalled::Held,
     job::Job,
+    stalled::StalledLogs,
 };
 use crate::{
-    journal::{Journal, Standing},
+    journal::{Journal, JournalStatus},
     shared::Shared,
 };
 
@@ -43,7 +45,8 @@ impl Queue {
         self.wake.notify_one();
     }
 
-    /// Waits for jobs and takes them all, but not before `begin`. With `pause`, returns after that time even without jobs.
+    /// Waits for jobs and takes them all, but not before `begin`. With `pause`, returns after that time even without
+    /// jobs.
     fn drain(&self, pause: Option<Duration>, begin: Option<Instant>) -> Vec<Job> {
         let mut jobs = self.jobs.lock();
         while jobs.is_empty() {
@@ -63,11 +66,11 @@ impl Queue {
     }
 }
 
-/// The writer threads of a node. Dropping it ends them once their queues are empty.
+/// The writer threads of a node. Dropping it stops them once their queues are empty.
 pub(crate) struct LogWriters {
     queues: Vec<Arc<Queue>>,
-    /// Those of the journals, if there are any.
-    standings: Vec<Arc<Standing>>,
+    /// The status of each journal, if there are any.
+    statuses: Vec<Arc<JournalStatus>>,
     next: AtomicUsize,
     counters: Arc<Counters>,
 }
@@ -82,10 +85,10 @@ impl LogWriters {
     /// Starts `threads` threads, at least one. Each takes one of the journals, if there are any.
     ///
     /// # Errors
-    /// When the operating system refuses a thread.
+    /// If a thread cannot be spawned.
     pub(crate) fn start(threads: usize, journals: Vec<Journal>) -> io::Result<Arc<Self>> {
         let counters = Arc::new(Counters::default());
-        let standings = journals.iter().map(|journal| journal.standing().clone()).collect();
+        let statuses = journals.iter().map(|journal| journal.status().clone()).collect();
         let mut journals = journals.into_iter();
         let queues = (0..threads.max(1))
             .map(|number| {
@@ -97,20 +100,20 @@ impl LogWriters {
                 Ok(queue)
             })
             .collect::<io::Result<_>>()?;
-        Ok(Arc::new(Self { queues, standings, next: AtomicUsize::new(0), counters }))
+        Ok(Arc::new(Self { queues, statuses, next: AtomicUsize::new(0), counters }))
     }
 
     /// The counters so far.
     pub(crate) fn stats(&self) -> WriterStats {
-        self.counters.read(self.standings.iter().filter(|standing| standing.is_out_of_use()).count())
+        self.counters.read(self.statuses.iter().filter(|status| status.is_out_of_use()).count())
     }
 
-    /// Ends the journals, once the jobs queued so far are done. Returns whether all segments are synced.
+    /// Closes the journals, once the jobs queued so far are done. Returns whether all segments are synced.
     pub(crate) fn end_journals(&self) -> bool {
         let (sender, results) = channel();
         for queue in &self.queues {
             let sender = sender.clone();
-            // The receiver waits for each answer.
+            // The receiver waits for every result.
             queue.push(Job::EndJournal(Box::new(move |ended| _ = sender.send(ended))));
         }
         drop(sender);
@@ -143,7 +146,7 @@ impl WriterHandle {
 
     /// Called when the log is closed.
     pub(crate) fn close(&self, log: &Arc<Shared>) {
-        if !self.writers.standings.is_empty() {
+        if !self.writers.statuses.is_empty() {
             self.push(Job::Close(log.clone()));
         }
     }
@@ -151,20 +154,20 @@ impl WriterHandle {
 
 fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
     let _guard = AbortOnPanic;
-    let mut held = Held::default();
+    let mut stalled = StalledLogs::default();
     let mut began = Instant::now();
-    // Whether all segments were synced when the journal ended.
+    // True if all segments were synced when the journal was closed.
     let mut settled = true;
     loop {
         let mut dirty: Vec<Dirty> = Vec::new();
         let (mut barriers, mut closed, mut ended) = (Vec::new(), Vec::new(), Vec::new());
         let mut stop = false;
         let begin = journal.as_ref().map(|journal| journal.next_round(began));
-        let pause = held.pause().into_iter().chain(journal.as_ref().and_then(Journal::pause)).min();
+        let pause = stalled.pause().into_iter().chain(journal.as_ref().and_then(Journal::pause)).min();
         let drained = queue.drain(pause, begin);
         began = Instant::now();
-        for job in held.try_again(counters).into_iter().chain(drained) {
-            let Some(job) = held.hold(job) else { continue };
+        for job in stalled.try_again(counters).into_iter().chain(drained) {
+            let Some(job) = stalled.hold(job) else { continue };
             match job {
                 Job::Write(write) => {
                     counters.count_request();
@@ -174,12 +177,13 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
                     }
                 }
                 Job::Roll(roll) => {
-                    // Sync this round's writes of the log first, in its own file. The roll syncs those of earlier rounds if need be.
+                    // Sync this round's writes of the log first, in its own file. The roll syncs those of earlier
+                    // rounds if necessary.
                     if let Some(at) = dirty.iter().position(|run| Arc::ptr_eq(&run.log, &roll.log)) {
                         commit(vec![dirty.swap_remove(at)], None, counters);
                     }
                     if let Some(roll) = roll.run(counters) {
-                        held.add(roll, counters);
+                        stalled.add(roll, counters);
                     }
                 }
                 Job::Barrier { done, .. } => barriers.push(done),
@@ -199,20 +203,20 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
             done(settled);
         }
         if stop {
-            held.give_up();
+            stalled.give_up();
             return;
         }
     }
 }
 
-/// A panic in a writer thread means a broken invariant, and its logs would wait for ever. So the process ends, and recovers at its
-/// next start.
+/// A panic in a writer thread means a broken invariant, and its logs would wait forever. The process therefore aborts
+/// and recovers at its next startup.
 struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            tracing::error!("a log-writer thread has panicked: the process ends");
+            tracing::error!("a log-writer thread panicked; aborting the process");
             std::process::abort();
         }
     }

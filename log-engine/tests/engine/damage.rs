@@ -141,7 +141,7 @@ fn nothing_is_served_across_a_hole_whether_the_index_is_there_or_made_anew() {
         let mut fixture = Fixture::closed(100_000);
         fixture.engine = crate::support::engine(0);
         fixture.open().unwrap();
-        // One finished segment with many frames, and one entry after it.
+        // One sealed segment with many frames, and one entry after it.
         let mut index = 0;
         while fixture.newest_segment() == fixture.segments()[0] {
             fixture.append(vec![batch(1, index, 2 * index, 2, true)]).unwrap();

@@ -1,4 +1,4 @@
-//! Tests of the log engine on a disk in memory that fails as disks do.
+//! Tests of the log engine on an in-memory disk with fault injection.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::unimplemented, reason = "tests")]
 
 mod crash;
@@ -7,9 +7,9 @@ mod group_commit;
 mod inspect;
 mod journal;
 mod model;
+mod open_errors;
 mod reading;
 mod real_files;
-mod open_errors;
 mod repair;
 mod replay;
 mod scripts;

@@ -1,4 +1,4 @@
-//! Logs that must not open, and whose files must not change.
+//! Logs that must fail to open, and whose files must not change.
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
 use quorate_log_engine::{OpenError, RealVfs};

@@ -1,5 +1,5 @@
-//! The real file system makes the system calls for durability. Their effect cannot be tested here. But the kernel refuses them for
-//! some files, and that proves that they were made.
+//! The real file system makes the system calls for durability. Their effect cannot be tested here. But the kernel
+//! rejects them for some files, and that proves that they were made.
 
 use std::{io, path::Path, process::Command};
 

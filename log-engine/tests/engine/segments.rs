@@ -1,4 +1,4 @@
-//! Information on a log's segments, and on their damage, which is forgotten when a segment is gone.
+//! Information about a log's segments and their damage, which is cleared when a segment is removed.
 
 use quorate_faulty_vfs::OperationKind;
 use quorate_log_engine::{LogStart, ReadPlan, ReadStart, SegmentInfo};

@@ -1,4 +1,4 @@
-//! A process that reaches its limit of open files and later gets files again: no log fails for good, and no entry is lost.
+//! A process that temporarily reaches its open file limit: no log fails permanently, and no entry is lost.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ fn beside(other: &Fixture) -> Fixture {
     fixture
 }
 
-/// Sets the limit of open files to the number that is open now.
+/// Sets the open file limit to the number that is open now.
 fn take_files(fixture: &Fixture) {
     fixture.barrier();
     fixture.disk.set_open_files_max(Some(fixture.disk.open_files()));
@@ -24,7 +24,8 @@ type Change = fn(&Fixture) -> quorate_log_engine::LogStart;
 
 #[test]
 fn a_log_without_a_file_for_its_next_segment_waits_and_the_others_go_on() {
-    // Start a new segment by appends alone, by a truncation or by a restart. Each change returns where the log starts afterwards.
+    // Start a new segment by appends alone, by a truncation or by a restart. Each change returns where the log starts
+    // afterwards.
     let changes: [Change; 3] = [
         |_| LogStart::default(),
         |fixture| {

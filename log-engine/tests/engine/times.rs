@@ -1,4 +1,4 @@
-//! Finding records by their own timestamps, compared with a scan over all entries.
+//! Lookups by record timestamp, compared with a scan over all entries.
 
 use std::{path::Path, time::Duration};
 
@@ -80,7 +80,7 @@ fn any_entry(random: &mut SplitMix64, index: u64, offset: u64) -> Frame {
     }
 }
 
-/// Whether the header states less than a record has, and more than the first. Such a record is not found.
+/// Returns true if the header states less than a record has, and more than the first. Such a record is not found.
 fn is_understated(frame: &Frame) -> bool {
     let header = BatchHeader::parse(&frame.payload).ok().filter(|_| frame.stamp.is_some());
     header.is_some_and(|header| {
@@ -127,7 +127,7 @@ fn lookups_find_what_a_scan_finds() {
                 let found = find(&fixture, wanted, first_offset, end_index);
                 assert_eq!(found, expected(&all, wanted), "seed {seed}: {wanted:?} from {first_offset} to {end_index}");
             }
-            // What is not committed may still be truncated, and come anew.
+            // What is not committed may still be truncated, and be appended again.
             if end_index < length && end_index > fixture.log().start().index {
                 fixture.truncate(end_index).unwrap();
                 // A process that dies before that is written finds the entries again.

@@ -1,4 +1,4 @@
-//! Frames on the wire leave out what is local to a replica, and damaged ones are refused.
+//! Frames on the wire omit replica-local fields, and damaged frames are rejected.
 
 use bytes::{Bytes, BytesMut};
 use quorate_log_engine::{FRAME_HEADER_SIZE, Frame, FrameError};

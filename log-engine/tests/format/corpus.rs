@@ -1,9 +1,10 @@
 //! The fuzz targets on stable Rust, with the whole committed corpus and a fixed number of mutations of it.
 //!
-//! If a longer search finds a failing input, add it to `log-engine/fuzz/corpus/<target>/` under a name that describes it. Then this
-//! test runs it, too.
+//! If a longer search finds a failing input, add it to `log-engine/fuzz/corpus/<target>/` under a name that describes
+//! it. Then this test runs it, too.
 //!
-//! `make expectations` writes the seeds anew. `FUZZ_EXECUTIONS` sets the length of the search, `FUZZ_SEED` starts a different one.
+//! `make expectations` regenerates the seeds. `FUZZ_EXECUTIONS` sets the length of the search, `FUZZ_SEED` starts a
+//! different one.
 
 use std::{collections::BTreeMap, fmt::Write, path::PathBuf};
 
@@ -24,7 +25,8 @@ fn directory(target: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target)
 }
 
-/// The committed inputs of a target, by name. Inputs that the fuzzer has added itself have names of 40 digits and are left out.
+/// The committed inputs of a target, by name. Inputs that the fuzzer has added itself have names of 40 digits and are
+/// left out.
 fn corpus(target: &str) -> BTreeMap<String, Vec<u8>> {
     let entries = std::fs::read_dir(directory(target)).unwrap().map(Result::unwrap);
     let named = entries.map(|entry| (entry.file_name().into_string().unwrap(), entry.path()));

@@ -1,4 +1,4 @@
-//! Files of another version are refused with an error that says so, however short they are, and stay unchanged.
+//! Files of another version are rejected with an error that says so, however short they are, and stay unchanged.
 
 use std::path::{Path, PathBuf};
 

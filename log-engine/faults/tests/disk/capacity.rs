@@ -1,4 +1,4 @@
-//! A disk that fills up and gets room again.
+//! A disk that fills up and later has free space again.
 
 use std::io::ErrorKind::StorageFull;
 

@@ -1,4 +1,4 @@
-//! Which data and names survive each mode of a power cut.
+//! The data and directory entries that survive each mode of a power cut.
 
 use std::{collections::BTreeSet, path::Path};
 

@@ -1,4 +1,4 @@
-//! Gzip. Only read: our own clients write faster codecs.
+//! Gzip decompression. Quorate's own clients write only faster codecs.
 //!
 //! Format: RFC 1952.
 

@@ -1,4 +1,4 @@
-//! LZ4 in its frame format, with independent blocks. (Kafka's Java client refuses linked blocks, too.)
+//! LZ4 in its frame format, with independent blocks. (Kafka's Java client rejects linked blocks, too.)
 //!
 //! `lz4_flex` writes the frames and decompresses the blocks, but this module parses the frames. The frame decoder of `lz4_flex`
 //! allocates the block size that a frame claims (4 MiB and more for a batch of a hundred bytes), accepts a frame without an end,
@@ -33,7 +33,7 @@ const EXPANSION_MAX: usize = 255;
 pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Vec<u8>, String> {
     let mut output = Vec::with_capacity(head_size + plain.len() / 2);
     output.resize(head_size, 0);
-    // Blocks of 64 KiB, as Kafka's clients write them, so that a reader needs no more memory than that at once.
+    // Blocks of 64 KiB, as Kafka clients write them, so that a reader needs no more memory than that at once.
     let info = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
     let mut encoder = FrameEncoder::with_frame_info(info, output);
     encoder.write_all(plain).map_err(|error| error.to_string())?;
@@ -98,7 +98,7 @@ fn decompress_block(
 
 /// The header of a frame.
 struct Descriptor {
-    /// Greatest size of a block, both compressed and decompressed, in bytes.
+    /// Maximum size of a block, both compressed and decompressed, in bytes.
     block_size_max: usize,
     has_block_checksums: bool,
     has_content_checksum: bool,

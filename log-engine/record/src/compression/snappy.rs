@@ -1,7 +1,8 @@
-//! Snappy, in the two ways in which Kafka's clients write it. Only read: our own clients write other codecs.
+//! Snappy decompression, for both framings that Kafka clients use. Quorate's own clients write other codecs.
 //!
-//! librdkafka writes one raw block. Java's `snappy-java`, and clients that follow it, write a header of 16 bytes and then blocks,
-//! each behind its size. No raw block can begin like that header, because its bytes would be a copy of what is not there yet.
+//! librdkafka writes one raw block. Java's `snappy-java`, and clients that follow it, write a header of 16 bytes and
+//! then blocks, each prefixed with its size. No raw block can begin like that header, because its bytes would be a
+//! back-reference to data that does not exist yet.
 //!
 //! Format of a block: <https://github.com/google/snappy/blob/main/format_description.txt>
 
@@ -10,7 +11,7 @@ use snap::raw::{Decoder, decompress_len};
 
 use super::DecompressError;
 
-/// How the frames of `snappy-java` begin. Two versions of four bytes each follow.
+/// The magic bytes of the `snappy-java` framing. Two version fields of four bytes each follow.
 const FRAMES_MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
 const VERSIONS_SIZE: usize = 8;
 /// The greatest growth by decompression: a copy of at most 64 bytes takes three.
@@ -40,7 +41,10 @@ fn decompress_block(block: &[u8], size_max: usize, plain: &mut Vec<u8>) -> Resul
     }
     // Check this before allocating: a block of a few bytes may claim the whole limit.
     if size > block.len().saturating_mul(EXPANSION_MAX) {
-        return Err(DecompressError::malformed(format!("{} bytes cannot hold the {size} they claim", block.len())));
+        return Err(DecompressError::malformed(format!(
+            "{} bytes cannot hold the claimed size of {size} bytes",
+            block.len()
+        )));
     }
     let start = plain.len();
     plain.resize(start + size, 0);

@@ -11,17 +11,19 @@ use zstd::zstd_safe::{find_frame_compressed_size, get_error_name};
 
 use super::DecompressError;
 
-/// First bytes of a frame. The library also accepts skippable frames and the formats before zstd 0.8. No batch needs them.
+/// First bytes of a frame. The library also accepts skippable frames and the formats before zstd 0.8. No batch needs
+/// them.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-/// The smallest and the largest limit for a frame's window, as powers of two. RFC 8878 wants decoders to support 8 MiB; beyond 128
-/// MiB the library refuses.
+/// The smallest and the largest limit for a frame's window, as powers of two. RFC 8878 recommends that decoders support
+/// 8 MiB; the library rejects more than 128 MiB.
 const WINDOW_LOG_BOUNDS: (u32, u32) = (23, 27);
-/// The greatest growth by decompression: a block holds at most 128 KiB and takes at least four bytes, three of them its header.
+/// The greatest growth by decompression: a block holds at most 128 KiB and takes at least four bytes, three of them its
+/// header.
 const EXPANSION_MAX: u64 = (128 << 10) / 4;
 
 /// Appends one frame to `head_size` zero bytes. `None` if it would not be smaller than `plain`.
 pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Option<Vec<u8>>, String> {
-    // This room is enough: a frame that does not fit is not smaller than `plain`.
+    // This capacity is enough: a frame that does not fit is not smaller than `plain`.
     let mut output = Vec::with_capacity(head_size + plain.len());
     output.resize(head_size, 0);
     let mut cursor = Cursor::new(output);
@@ -52,9 +54,10 @@ pub(super) fn decompress(frame: &[u8], size_max: usize) -> Result<Vec<u8>, Decom
     match zstd::decompressed_size(frame) {
         Some(size) if size > size_max as u64 => Err(DecompressError::TooLarge),
         // Check this before allocating: a frame of a few bytes may claim the whole limit.
-        Some(size) if size > frame.len() as u64 * EXPANSION_MAX => {
-            Err(DecompressError::malformed(format!("{} bytes cannot hold the {size} they claim", frame.len())))
-        }
+        Some(size) if size > frame.len() as u64 * EXPANSION_MAX => Err(DecompressError::malformed(format!(
+            "{} bytes cannot hold the claimed size of {size} bytes",
+            frame.len()
+        ))),
         Some(size) => decompress_known(frame, size as usize),
         None => decompress_unknown(frame, size_max),
     }

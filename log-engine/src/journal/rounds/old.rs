@@ -1,7 +1,7 @@
-//! Rounds that are old, although their region is not full.
+//! Retires old rounds whose region is not yet full.
 //!
-//! A quiet node does not fill a region for days. Its next start would need all of these rounds, and one bad page among them would keep
-//! it from starting.
+//! A mostly idle node may take days to fill a region. Its next startup would need all of these rounds, and one bad page
+//! among them would prevent it from starting.
 
 use std::time::{Duration, Instant};
 
@@ -9,19 +9,21 @@ use super::Journal;
 use crate::write::Counters;
 
 impl Journal {
-    /// How long the thread may sleep before it calls [`Journal::settle_old`]; `None` if the journal has nothing that a start needs.
+    /// Returns how long the thread may sleep before it calls [`Journal::settle_old`]; `None` if the journal has nothing
+    /// to replay.
     pub(crate) fn pause(&self) -> Option<Duration> {
-        let is_needed = self.told <= self.filled && !self.has_failed();
+        let is_needed = self.recorded_needed_from <= self.filled && !self.has_failed();
         is_needed.then(|| self.look_at.saturating_duration_since(Instant::now()))
     }
 
-    /// Has the segments of old rounds synced. When that is done, the next call says in an empty round that these are not needed.
+    /// Schedules a sync of the segments of old rounds. Once that is done, the next call writes an empty round that
+    /// marks them as no longer needed.
     pub(crate) fn settle_old(&mut self, counters: &Counters) {
         if self.pause() != Some(Duration::ZERO) {
             return;
         }
         self.look_at = Instant::now() + self.settle_interval;
-        let needed_from = self.standing().needed_from();
+        let needed_from = self.status().needed_from();
         if needed_from > self.filled {
             self.write_round(&[], counters).unwrap_or_else(|error| self.fail(&error));
         } else if needed_from > self.handed {

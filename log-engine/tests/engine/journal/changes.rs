@@ -1,4 +1,4 @@
-//! A journal that is turned on and off, and what else changes a log's files.
+//! Enabling and disabling the journal, and its interaction with other changes to a log's files.
 
 use std::{
     path::Path,
@@ -68,7 +68,7 @@ fn a_journal_can_come_and_go_with_a_crash_each_time() {
     for turn in 1..9_u64 {
         frames.extend(fixture.append_batches(turn, turn % 5 + 1));
         fixture.disk.power_cut(if turn % 3 == 0 { PowerCut::KeepAll } else { PowerCut::LoseAll });
-        // A node knows from its keyed store whether there must be a journal.
+        // A node knows from its key-value store whether there must be a journal.
         fixture.options.must_exist = fixture.journaled;
         fixture.journaled = turn % 2 == 1;
         if !fixture.journaled {
@@ -82,7 +82,7 @@ fn a_journal_can_come_and_go_with_a_crash_each_time() {
 }
 
 #[test]
-fn a_journal_is_needed_unless_it_was_closed_or_put_back() {
+fn a_journal_is_needed_unless_it_was_closed_or_replayed() {
     let needed = |disk: &Disk| journal_is_needed(&*disk.fork().vfs(), Path::new(JOURNAL));
     assert!(!needed(&Disk::default()));
     let fixture = journaled(1 << 20);

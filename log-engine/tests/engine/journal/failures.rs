@@ -16,7 +16,7 @@ fn syncs_of(log: usize) -> Filter {
 fn a_failed_background_sync_loses_nothing_and_stops_one_log() {
     let mut node = Node::new(2);
     node.disk.inject(syncs_of(0).nth(0), Fault::Broken);
-    // The journal cannot use its regions again, as one log still needs it. The other log goes on.
+    // The journal cannot use its regions again, as one log still needs it. The other log continues.
     let mut acknowledged = 0;
     while wait(&node.append(0, "needed")).is_ok() {
         acknowledged += 1;
@@ -28,7 +28,7 @@ fn a_failed_background_sync_loses_nothing_and_stops_one_log() {
     // A new process puts back what the disk has lost. The same one would not notice that it is lost.
     drop(node.logs.remove(0));
     let refused = node.open(0, false).err().unwrap().to_string();
-    assert!(refused.contains("the next start"), "{refused}");
+    assert!(refused.contains("the next startup"), "{refused}");
     let node = Node::start(&node.crash(), 2);
     assert!(node.lengths()[0] >= acknowledged && node.lengths()[1] == acknowledged + 20, "{:?}", node.lengths());
 }
@@ -81,7 +81,7 @@ fn a_journal_that_could_not_be_closed_is_kept_however_often_one_tries() {
         node.disk.inject(syncs_of(0).nth(0), Fault::Broken);
         for _ in 0..2 {
             let error = node.engine.close_journal().unwrap_err().to_string();
-            assert!(error.contains("the next start"), "{error}");
+            assert!(error.contains("the next startup"), "{error}");
             assert_eq!(files(&node.disk).len(), writer_threads);
         }
         assert_eq!(node.restart().lengths(), [1, 1]);

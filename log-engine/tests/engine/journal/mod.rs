@@ -1,11 +1,11 @@
-//! The journal: what shares its syncs, what does not, and what becomes of it when syncs fail, files are damaged or it is not wanted
-//! any more. The model test and the replay of all crashes run with a journal, too.
+//! The journal: which writes share its syncs, and its behavior when syncs fail, files are damaged or it is disabled.
+//! The model test and the crash replay also run with a journal.
 
 mod changes;
 mod failures;
-mod unreplayed;
 mod regions;
 mod start;
+mod unreplayed;
 
 use std::{
     path::{Path, PathBuf},
@@ -110,7 +110,7 @@ impl Node {
         self.logs.iter().map(Log::next_index).collect()
     }
 
-    /// Whether a journal file holds this text.
+    /// Returns true if a journal file holds this text.
     fn journal_holds(&self, text: &str) -> bool {
         let holds = |path: &PathBuf| self.disk.bytes(path).windows(text.len()).any(|bytes| bytes == text.as_bytes());
         files(&self.disk).iter().any(holds)

@@ -1,4 +1,4 @@
-//! The regions of a journal file, which are used again and again.
+//! Reuse of the regions of a journal file.
 
 use std::{
     sync::mpsc,
@@ -19,7 +19,8 @@ fn round(disk: &Disk, page: usize) -> [u64; 2] {
     [16, 24].map(|at| u64::from_le_bytes(bytes[page * PAGE + at..][..8].try_into().unwrap()))
 }
 
-/// A node whose two regions are full, with three rounds each, while the first one is not settled yet. No round says that it is.
+/// A node whose two regions are full, with three rounds each, while the first one is not settled yet. No round says
+/// that it is.
 fn full() -> Node {
     let entry = "entry ".repeat(500);
     for attempt in 1..20 {
@@ -96,7 +97,7 @@ fn a_quiet_node_soon_needs_nothing_of_its_journal() {
     std::thread::sleep(Duration::from_millis(20));
     assert_eq!(node.syncs(), syncs, "a quiet node writes nothing");
     let disk = node.crash();
-    // One bad page of it does no harm any more.
+    // One bad page of it does no harm anymore.
     disk.damage(&files(&disk)[0], |bytes| bytes[PAGE + 100] ^= 1);
     assert_eq!(recover_journal(&journal_options(disk.fork().vfs(), true)).unwrap(), JournalRecovery::default());
     assert_eq!(Node::start(&disk, 2).lengths(), [1, 1]);

@@ -1,4 +1,4 @@
-//! Starts after a crash: what the journal puts back, and what keeps a node from starting.
+//! Startup after a crash: journal replay, and the errors that prevent a node from starting.
 
 use std::{io, path::Path, sync::Arc, thread, time::Duration};
 
@@ -56,14 +56,14 @@ fn a_start_on_a_full_disk_fails_and_a_later_one_finds_everything() {
     let error = start(&disk).err().unwrap();
     assert_eq!(Shortage::of(&error), Some(Shortage::Room), "{error}");
     let text = error.to_string();
-    assert!(text.contains("/replicas/") && text.contains("make room, then start again"), "{text}");
+    assert!(text.contains("/replicas/") && text.contains("free disk space, then restart the node"), "{text}");
     disk.set_capacity(None);
     disk.power_cut(PowerCut::LoseAll);
     assert_eq!(Node::start(&disk, 3).lengths(), [1; 3]);
 }
 
 #[test]
-fn many_logs_are_put_back_by_several_threads() {
+fn many_logs_are_replayed_by_several_threads() {
     let disk = crashed(60);
     disk.inject(Filter::on(OperationKind::Write).suffix(first_segment(40)), Fault::Full);
     let error = start(&disk).unwrap_err();
@@ -84,7 +84,8 @@ fn a_page_that_cannot_be_read_behind_the_newest_round_is_not_missed() {
     wait(&node.append(0, "in the segment")).unwrap();
     let disk = node.crash();
     disk.heal_all();
-    // Before it, a start reads the head of the file, and the head and the bytes of two rounds. It tries each read five times.
+    // Before it, a start reads the head of the file, and the head and the bytes of two rounds. It tries each read five
+    // times.
     let unreadable = disk.inject(Filter::on(OperationKind::Read).suffix(".journal").occurrences(5..10), Fault::Broken);
     assert_eq!(Node::start(&disk, 1).lengths(), [3]);
     assert_eq!(disk.struck(unreadable), 5);
@@ -104,7 +105,7 @@ fn a_journal_that_cannot_be_read_for_a_while_is_read_again_at_once_or_by_a_later
         let longer = disk.fork();
         longer.inject(reads().occurrences(number..u64::MAX), Fault::Broken);
         let error = start(&longer).err().unwrap().to_string();
-        assert!(error.contains("the disk is broken; start again"), "{error}");
+        assert!(error.contains("the disk is broken; restart the node"), "{error}");
         longer.heal_all();
         assert_eq!(Node::start(&longer, 2).lengths(), [1, 1], "reads failed from {number} on");
     };
@@ -172,6 +173,6 @@ fn a_damaged_or_missing_journal_is_refused_and_nothing_is_changed() {
     let unreadable = disk.fork();
     unreadable.inject(Filter::on(OperationKind::Read).suffix(".journal").occurrences(3..8), Fault::Broken);
     let error = refused(&unreadable).to_string();
-    assert!(error.contains("the disk is broken; start again"), "{error}");
+    assert!(error.contains("the disk is broken; restart the node"), "{error}");
     assert_eq!(Node::start(&disk, 2).lengths(), [3, 0]);
 }

@@ -1,4 +1,4 @@
-//! Logs that cannot take back their last entries at a start. The journal keeps these for later starts.
+//! Logs whose last entries cannot be replayed at startup. The journal keeps these entries for later startups.
 
 use std::path::Path;
 
@@ -42,7 +42,7 @@ fn what_a_log_could_not_take_back_outlives_a_clean_stop() {
     disk.inject(Filter::on(OperationKind::Write).suffix(first_segment(0)), Fault::Broken);
     for _ in 0..2 {
         let error = Node::begin(&disk, 1).engine.close_journal().unwrap_err().to_string();
-        assert!(error.contains("could not take back"), "{error}");
+        assert!(error.contains("could not be replayed"), "{error}");
         assert!(journal_is_needed(&*disk.fork().vfs(), Path::new(JOURNAL)), "an older build must not open that log");
     }
     disk.heal_all();
@@ -100,7 +100,7 @@ fn a_damaged_file_of_refused_entries_is_left_for_the_operator() {
         let disk = disk.fork();
         disk.damage(&refused, |bytes| bytes[at] ^= 1);
         let error = start(&disk).err().unwrap().to_string();
-        assert!(error.contains("/journal/refused") && error.contains("these logs stay refused"), "{error}");
+        assert!(error.contains("/journal/refused") && error.contains("those logs cannot be opened"), "{error}");
         disk.lose(&refused);
         let node = Node::begin(&disk, 1);
         assert!(node.open(0, false).is_err() && node.open(1, false).unwrap().next_index() == 1);

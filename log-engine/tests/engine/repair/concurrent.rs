@@ -1,4 +1,4 @@
-//! Changes and reads of a log during its repair.
+//! Changes and reads of a log that run concurrently with its repair.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Every kind of damage, at every place of a segment.
+//! Every kind of damage, at every position in a segment.
 
 use quorate_log_engine::{DamagedSegment, FRAME_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 
@@ -44,7 +44,8 @@ fn damaged_headers_and_stretches_are_rebuilt() {
             for last in first..frames.len() {
                 let end = frames[last].position + frames[last].bytes;
                 let lost = &frames[first..=last];
-                // Wipe only headers; from the middle of the first header to the middle of the last payload; or everything.
+                // Wipe only headers; from the middle of the first header to the middle of the last payload; or
+                // everything.
                 for how in 0..3 {
                     let fixture = twin.damaged(|disk| match how {
                         0 => lost

@@ -111,7 +111,7 @@ fn damage_in_the_active_segment_is_repaired_after_a_seal() {
 
 #[test]
 fn a_rebuilt_local_frame_is_no_vote() {
-    // No segment header has a vote, so any vote in a finished segment would count.
+    // No segment header has a vote, so any vote in a sealed segment would count.
     let mut fixture = Fixture::closed(1 << 20);
     fixture.engine = shared_engine(0);
     fixture.open().unwrap();
@@ -224,7 +224,7 @@ fn a_segment_larger_than_what_is_read_at_once_is_rebuilt() {
 fn what_is_found_sound_is_left_as_it_is_and_its_holes_are_forgotten() {
     let twin = Twin::new();
     let fixture = twin.damaged(|_| {});
-    // A bit flipped in a single read: the file itself is sound.
+    // A bit flipped in a single read: the file itself is intact.
     let fault = fixture.disk.inject(Filter::on(OperationKind::Read).suffix("2.log").nth(1), Fault::FlipInRead);
     while fixture.log().holes().is_empty() {
         let _ = fixture.log().scrub();
@@ -266,5 +266,5 @@ fn no_index_of_the_damaged_file_outlives_it() {
     fixture.power_cut_and_open(PowerCut::LoseAll).unwrap();
     check(&fixture);
     fixture.barrier();
-    assert!(fixture.disk.paths().contains(&segment_path(0).with_extension("index")), "made anew when it was missed");
+    assert!(fixture.disk.paths().contains(&segment_path(0).with_extension("index")), "a missing index is rebuilt");
 }

@@ -1,4 +1,4 @@
-//! A peer's entry that is not the lost one is refused, and nothing changes.
+//! A peer's entry that is not the lost one is rejected, and nothing changes.
 
 use std::io;
 

@@ -2,10 +2,10 @@
 //! damaged.
 
 mod bad_sector;
+mod concurrent;
 mod crash;
 mod damage;
 mod edges;
-mod concurrent;
 mod mismatch;
 
 use std::{io, ops::Range, path::PathBuf};
@@ -73,7 +73,7 @@ impl Twin {
         fixture
     }
 
-    /// Its finished segments.
+    /// Its sealed segments.
     fn finished(&self) -> Vec<SegmentInfo> {
         let fixture = self.damaged(|_| {});
         let mut segments = fixture.log().segments();

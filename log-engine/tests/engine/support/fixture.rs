@@ -52,7 +52,7 @@ pub(crate) fn batch(term: u64, index: u64, offset: u64, count: u64, stamped: boo
     }
 }
 
-/// An entry with a batch that one of Kafka's clients has written. Each client writes three records.
+/// An entry with a batch that one of Kafka clients has written. Each client writes three records.
 pub(crate) fn kafka_batch(term: u64, index: u64, offset: u64) -> Frame {
     let clients = ["kafkajs-gzip", "java-snappy", "kafkajs-snappy", "aiokafka-zstd"];
     let client = clients[index as usize % clients.len()];
@@ -144,7 +144,7 @@ pub(crate) struct Fixture {
     pub(crate) disk: Disk,
     pub(crate) options: LogOptions,
     pub(crate) engine: Arc<LogEngine>,
-    /// Whether each process starts an engine of its own, with a journal.
+    /// True if each process starts an engine of its own, with a journal.
     pub(crate) journaled: bool,
     /// The writer threads of an engine with a journal.
     pub(crate) writer_threads: usize,

@@ -1,4 +1,4 @@
-//! Shared by the tests: a file system in memory that can lose power, and a log on it.
+//! Shared test support: an in-memory file system that can simulate power loss, and a log on it.
 
 mod fixture;
 mod model;

@@ -81,7 +81,7 @@ impl Model {
         self.vote_asked
     }
 
-    /// Notes that all requested operations were acknowledged.
+    /// Records that all requested operations were acknowledged.
     pub(crate) fn acknowledge(&mut self) {
         let mut newest = self.newest().clone();
         newest.acknowledged = newest.frames.len();
