@@ -9,12 +9,12 @@ mod admin;
 mod asker;
 mod budget;
 mod clients;
+mod compression;
 mod console;
 mod credentials;
 mod guard;
 mod host;
 mod openapi;
-mod packing;
 mod problem;
 mod query;
 mod records;
@@ -96,8 +96,8 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::wrong_method)
         .layer(RequestDecompressionLayer::new().gzip(true).zstd(true))
-        .layer(middleware::map_request(packing::check))
-        .layer(packing::layer())
+        .layer(middleware::map_request(compression::check))
+        .layer(compression::layer())
         .layer(middleware::from_fn_with_state(guard, guard::check))
         .with_state(shared)
 }

@@ -13,8 +13,8 @@ use super::{
     confirm::Danger,
     fields::Fields,
     layout::{self, Section},
-    seen::{Seen, see},
     shown::{self, count, number, when},
+    snapshot::{Seen, see},
     text::text,
     topics::{self, ReplicaHealth},
 };

@@ -15,8 +15,8 @@ use super::{
     confirm::Danger,
     fields::Fields,
     layout::{self, Section, do_it},
-    seen::{Seen, see},
     shown::{self, count, size},
+    snapshot::{Seen, see},
     text::text,
     topics::ReplicaHealth,
 };

@@ -13,8 +13,8 @@ use super::{
     layout::{self, Section},
     nodes,
     rates::Rate,
-    seen::{Seen, see},
     shown::{number, size, when},
+    snapshot::{Seen, see},
     text::text,
 };
 use crate::{Shared, asker::Asker, problem::Problem};

@@ -9,7 +9,7 @@ use std::{
 
 use quorate::{PartitionId, PartitionInfo, TopicId, TopicInfo};
 
-use super::seen::has_leader;
+use super::snapshot::has_leader;
 
 /// How far back the history goes.
 pub(super) const WINDOW: Duration = Duration::from_secs(15 * 60);

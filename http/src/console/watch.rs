@@ -14,7 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use quorate::{ClusterInfo, Condition, MoveInfo, NodeId, PartitionId, Problem};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
-use super::{rates::Rates, seen::drop_leaders_without_majority, shown::now_ms, since::Since};
+use super::{first_seen::Since, rates::Rates, shown::now_ms, snapshot::drop_leaders_without_majority};
 use crate::host::{Host, Sight};
 
 /// How often to look while somebody reads pages.

@@ -12,11 +12,11 @@ use quorate::PartitionIndex;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    follower::{Follower, Step},
     page::{self, Page},
     position::{self, Position},
     read, socket,
     stream::{Form, answer, come_again, whole},
+    subscriber::{Follower, Step},
 };
 use crate::{
     Shared,

@@ -14,7 +14,6 @@ mod cursor;
 mod decode;
 mod distribute;
 mod encode;
-mod follower;
 mod get;
 mod newest;
 mod outage;
@@ -24,6 +23,7 @@ mod position;
 mod read;
 mod socket;
 mod stream;
+mod subscriber;
 mod tail;
 
 use axum::{

@@ -10,8 +10,8 @@ use futures::SinkExt;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    follower::{Follower, Step},
     stream::{Notice, STALLED_MAX},
+    subscriber::{Follower, Step},
 };
 
 /// How often the client is asked for a sign of life.

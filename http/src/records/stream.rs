@@ -18,8 +18,8 @@ use tokio::{
 use super::{
     cursor::Cursor,
     encode::Lines,
-    follower::{Follower, Step},
     read::Gap,
+    subscriber::{Follower, Step},
 };
 use crate::problem::Problem;
 

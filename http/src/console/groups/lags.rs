@@ -22,7 +22,7 @@ use crate::{
     asker::Asker,
     console::{
         rights::Rights,
-        seen::{end, see},
+        snapshot::{end, see},
     },
     problem::Problem,
 };

@@ -13,11 +13,11 @@ use quorate::{PartitionIndex, TopicInfo, TopicRight};
 use super::{
     cursor::Cursor,
     lane::Walk,
-    line::{self, Search},
     paths,
     plan::{Begin, Plan},
     row,
     scan::{Found, MEMORY_BYTES, PAGE, Scan},
+    search::{self, Search},
 };
 use crate::{
     Shared,
@@ -70,7 +70,7 @@ pub(super) async fn show(
 
 async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
     let line = fields.get("q");
-    let search = line::parse(line, now_ms()).map_err(Problem::malformed)?;
+    let search = search::parse(line, now_ms()).map_err(Problem::malformed)?;
     let in_all = fields.raw("all").is_some();
     let is_search = matches!(search, Search::Key(_) | Search::Text(_));
     let _turn = match is_search {

@@ -6,30 +6,30 @@
 //! * `row.rs` and `glimpse.rs` show a record on a line, `record.rs` and `value.rs` show all of it. `write.rs` appends one.
 
 mod cursor;
-mod glimpse;
+mod filter;
 mod json;
 mod lane;
-mod line;
 mod list;
-mod pace;
 pub(super) mod paths;
 mod plan;
+mod preview;
 mod record;
 mod row;
 mod scan;
+mod search;
+mod throttle;
 mod value;
-mod wanted;
 mod write;
 
 use axum::{Router, extract::DefaultBodyLimit, routing::get};
 
 use crate::Shared;
 
-pub(crate) use pace::Pace;
+pub(crate) use throttle::Pace;
 pub(super) use {
     cursor::Cursor,
-    line::{Search, parse as parse_search},
     plan::offsets,
+    search::{Search, parse as parse_search},
     write::FORM_BYTES_MAX,
 };
 

@@ -7,10 +7,10 @@ use quorate::{Client, Error, OffsetQuery, PartitionIndex, PartitionInfo, Replica
 
 use super::{
     cursor::Cursor,
+    filter::Wanted,
     lane::{END_UNKNOWN, Lane, Walk},
-    line::Search,
     scan::PAGE,
-    wanted::Wanted,
+    search::Search,
 };
 use crate::problem::Problem;
 

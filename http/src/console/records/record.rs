@@ -9,8 +9,8 @@ use maud::{Markup, html};
 use quorate::{Header, PartitionIndex, Record, TopicName, limits::BATCH_BYTES_MAX};
 
 use super::{
-    glimpse::Glimpse,
     paths,
+    preview::Glimpse,
     value::{self, FORMS, Form, WHOLE_BYTES_MAX},
 };
 use crate::{

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use quorate::{Record, TopicName};
 
-use super::{glimpse::Glimpse, paths, wanted::Hit};
+use super::{filter::Hit, paths, preview::Glimpse};
 use crate::console::shown::{count, size, when};
 
 /// What a line shows. The rest of the record is not kept.

@@ -12,10 +12,10 @@ use quorate::{Client, Error, Record, TopicInfo};
 
 use super::{
     cursor::Cursor,
+    filter::Wanted,
     lane::{self, Lane, Next, Walk},
-    pace::Pace,
     row::Row,
-    wanted::Wanted,
+    throttle::Pace,
 };
 use crate::records::records;
 

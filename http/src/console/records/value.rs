@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use quorate_cluster_config::is_control;
 
 use super::json;
-use crate::console::signs::signs;
+use crate::console::control_chars::signs;
 
 /// How much of a value is shown without being asked for.
 pub(super) const FIRST_BYTES: usize = 4 << 10;

@@ -18,8 +18,8 @@ use crate::{
         layout::{self, Section},
         pager::Part,
         rights::Rights,
-        seen::end,
         shown::{self, count, number, size, when},
+        snapshot::end,
     },
     problem::Problem,
 };

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use maud::{Markup, html};
 
-use crate::console::signs::drawn;
+use crate::console::control_chars::drawn;
 
 /// How many bytes of a text a line shows.
 const TEXT_BYTES: usize = 240;
