@@ -1,9 +1,10 @@
-//! Serves the HTTP interface of a cluster on another machine, in a process of its own.
+//! Serves the HTTP API of a remote cluster from a separate process.
 //!
 //! ```sh
 //! cargo run --release --package quorate-http --example gateway -- --server 127.0.0.1:7101 --listen 127.0.0.1:7401
 //! ```
-//! Whoever logs in must be a user of the cluster. Nodes serve the same interface by themselves; this shows what they need for it.
+//! Logins are checked against the cluster's users. Nodes serve the same API; this example shows what a host must
+//! provide.
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc};
 
@@ -22,12 +23,12 @@ struct Args {
     /// Addresses of nodes, as for `quorate --server`.
     #[arg(long)]
     server: String,
-    /// Where to listen.
+    /// The address to listen on.
     #[arg(long, default_value = "127.0.0.1:7401")]
     listen: SocketAddr,
 }
 
-/// Knows a user once he has logged in here.
+/// A host that remembers each user after the first login.
 #[derive(Debug)]
 struct Gateway {
     server: ClientBuilder,

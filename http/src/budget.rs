@@ -1,4 +1,4 @@
-//! The memory for bodies and answers.
+//! The memory budget for request and response bodies.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,12 +10,12 @@ use tokio::{
 
 use crate::problem::Problem;
 
-/// How long a request waits for memory.
+/// The maximum time that a request waits for memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long a reader waits that could answer with what it has.
+/// The maximum wait of a reader that could already respond with partial results.
 const SHORT_WAIT_MAX: Duration = Duration::from_millis(20);
 
-/// Bytes that may be in memory at once. What is claimed is free again once the claim is dropped.
+/// A limit on bytes in memory. Dropping a claim releases its bytes.
 #[derive(Clone, Debug)]
 pub(crate) struct ByteBudget {
     free: Arc<Semaphore>,
@@ -36,31 +36,31 @@ impl ByteBudget {
         }
     }
 
-    /// Waits until so many bytes are free, or all of them if there are fewer.
+    /// Waits until `bytes` are free, capped at the size of the budget.
     pub(crate) async fn claim(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Problem> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.all);
         match timeout(self.wait_max, self.free.clone().acquire_many_owned(bytes)).await {
             Ok(Ok(claim)) => Ok(claim),
             _ => Err(Problem::overloaded(
-                "other requests have all memory for HTTP: try again, send fewer at once, or raise limits.http_bytes_in_flight",
+                "the HTTP memory budget is exhausted: retry, send fewer concurrent requests, or raise limits.http_bytes_in_flight",
             )),
         }
     }
 
-    /// Waits for the right to exceed the budget. Without it, bodies that hold memory and need more would all wait for each other.
+    /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock.
     pub(crate) async fn overdraft(&self) -> Option<OwnedSemaphorePermit> {
         self.overdraft.clone().acquire_owned().await.ok()
     }
 }
 
-/// The part of a budget that readers may have. However slow they are, the rest is left for those who write.
+/// The share of a budget that readers may use. The rest stays available to writers, however slow the readers are.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadersBudget {
     whole: ByteBudget,
     part: ByteBudget,
 }
 
-/// Memory of a reader. It is free again once this is dropped.
+/// A reader's memory reservation, released on drop.
 #[derive(Debug)]
 pub(crate) struct ReadersClaim([OwnedSemaphorePermit; 2]);
 
@@ -70,13 +70,14 @@ impl ReadersBudget {
         Self { whole: whole.clone(), part: ByteBudget::new(whole.all as usize / 2) }
     }
 
-    /// The same memory for a reader that holds some of it: others may be waiting for that, so its claims give up soon.
-    pub(crate) fn impatient(&self) -> Self {
-        let impatient = |budget: &ByteBudget| ByteBudget { wait_max: SHORT_WAIT_MAX, ..budget.clone() };
-        Self { whole: impatient(&self.whole), part: impatient(&self.part) }
+    /// Returns the same budget with a short timeout, for a reader that already holds memory that others may be waiting
+    /// for.
+    pub(crate) fn with_short_timeout(&self) -> Self {
+        let with_short_timeout = |budget: &ByteBudget| ByteBudget { wait_max: SHORT_WAIT_MAX, ..budget.clone() };
+        Self { whole: with_short_timeout(&self.whole), part: with_short_timeout(&self.part) }
     }
 
-    /// Waits until so many bytes are free, or all of the part if there are fewer.
+    /// Waits until `bytes` are free, capped at the readers' share.
     pub(crate) async fn claim(&self, bytes: usize) -> Result<ReadersClaim, Problem> {
         let part = self.part.claim(bytes).await?;
         let whole = self.whole.claim(part.num_permits()).await?;
@@ -85,7 +86,7 @@ impl ReadersBudget {
 }
 
 impl ReadersClaim {
-    /// Keeps the memory for these bytes for as long as any part of them is needed, and gives back the rest.
+    /// Ties the reservation to the lifetime of `bytes` and releases the excess.
     pub(crate) fn hold(mut self, bytes: Bytes) -> Bytes {
         for claim in &mut self.0 {
             drop(claim.split(claim.num_permits().saturating_sub(bytes.len())));

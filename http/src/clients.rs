@@ -1,4 +1,4 @@
-//! One client for each user and address, so that requests share its connections.
+//! A cache of SDK clients, one per user and address, so that requests share connections.
 
 use std::{
     net::IpAddr,
@@ -14,14 +14,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::host::{Host, Visitor};
 
-/// How many clients are kept. Requests that run go on with the client that they have.
+/// The cache capacity. Requests in progress keep their client after its eviction.
 const KEPT_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not 0");
-/// How long a client is kept that nobody asks for, and how often it is looked for such.
+/// The idle time after which a client is evicted, and the interval between eviction passes.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Who asks, and from where: the address is what quotas and the audit go by. A new secret of the same login begins anew: the nodes end
-/// the connections of the former one. Whom a certificate names is not who has logged in under this name.
+/// The cache key: the login and the source address, which quotas and the audit log use. A changed secret gets a new
+/// entry, because nodes close the connections of the old one. Certificate logins are kept apart from other logins of
+/// the same name.
 type Key = (Option<(LoginName, Option<[u8; 32]>, bool)>, IpAddr);
 
 #[derive(Debug)]
@@ -30,12 +31,13 @@ struct Kept {
     used: Instant,
 }
 
-/// The clients in the names of those who have asked lately.
+/// The clients of recent users.
 #[derive(Debug)]
 pub(crate) struct Clients {
     host: Arc<dyn Host>,
     kept: Mutex<LruCache<Key, Kept>>,
-    /// Never connects. All clients append with its producers: a partition remembers only so many, and visitors come and go.
+    /// A client that never connects. All clients share its producers, because a partition tracks a limited number of
+    /// producers and HTTP clients are short-lived.
     producers: OnceLock<Client>,
 }
 
@@ -50,7 +52,7 @@ impl Clients {
         let key = (login.map(known), visitor.from.ip());
         let mut kept = self.kept.lock();
         if kept.is_empty() {
-            tokio::spawn(let_go(Arc::downgrade(self)));
+            tokio::spawn(evict_idle(Arc::downgrade(self)));
         }
         let new = || {
             let producers = self.producers.get_or_init(|| self.host.client(None, visitor));
@@ -62,8 +64,8 @@ impl Clients {
     }
 }
 
-/// Forgets clients that are idle. Their connections end once no request has them any more.
-async fn let_go(clients: Weak<Clients>) {
+/// Evicts idle clients. Their connections close once no request uses them.
+async fn evict_idle(clients: Weak<Clients>) {
     loop {
         sleep(LOOK_INTERVAL).await;
         let Some(clients) = clients.upgrade() else { return };
@@ -71,7 +73,7 @@ async fn let_go(clients: Weak<Clients>) {
         while kept.peek_lru().is_some_and(|(_, oldest)| oldest.used.elapsed() >= IDLE_MAX) {
             kept.pop_lru();
         }
-        // The next client begins this anew.
+        // The next insertion restarts this task.
         if kept.is_empty() {
             return;
         }

@@ -1,4 +1,4 @@
-//! Packs answers for whoever asks for it (`curl --compressed`, browsers), and checks packed requests before they are unpacked.
+//! Compression of responses for clients that accept it, and validation of compressed requests before decompression.
 
 use axum::{
     body::{Body, HttpBody},
@@ -13,10 +13,10 @@ use tower_http::{
 
 use crate::problem::Problem;
 
-/// Smaller answers hardly get smaller.
+/// Smaller responses are not worth compressing.
 const SIZE_MIN: u64 = 1 << 10;
 
-/// Refuses an encoding that cannot be unpacked, with a problem like any other.
+/// Rejects an unsupported content encoding with a regular problem document.
 pub(crate) async fn check(request: Request) -> Result<Request, Problem> {
     match request.headers().get(header::CONTENT_ENCODING).map(HeaderValue::as_bytes) {
         None | Some(b"identity" | b"zstd") => Ok(request),
@@ -24,7 +24,7 @@ pub(crate) async fn check(request: Request) -> Result<Request, Problem> {
         Some(_) => Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unknown-encoding",
-            "Content-Encoding takes gzip or zstd: pack the body so, or send it unpacked and without this header",
+            "unsupported Content-Encoding: compress the body with gzip or zstd, or send it uncompressed without this header",
         )),
     }
 }
@@ -39,17 +39,17 @@ fn last_bytes_apart(body: Body) -> Body {
     Body::from_stream(chunks.try_flatten())
 }
 
-pub(crate) fn layer() -> CompressionLayer<Worth> {
-    // A node has better things to do than to find the smallest form.
-    CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(Worth)
+pub(crate) fn layer() -> CompressionLayer<Compressible> {
+    // Favor low CPU time over compression ratio.
+    CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(Compressible)
 }
 
-/// Answers without an end are never packed: a record would wait until there are enough others. They are those without a size. Values of
-/// records may be anything, also packed already.
+/// The compression predicate. Streaming responses, which have no known size, are never compressed, because buffering
+/// would delay records. Raw record values are skipped too, because they may already be compressed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Worth;
+pub(crate) struct Compressible;
 
-impl Predicate for Worth {
+impl Predicate for Compressible {
     fn should_compress<B: HttpBody>(&self, response: &Response<B>) -> bool {
         let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
         let announced = || header(header::CONTENT_LENGTH)?.parse().ok();

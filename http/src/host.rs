@@ -1,4 +1,4 @@
-//! What the node gives to its HTTP interface.
+//! The interface between the HTTP layer and the node that hosts it.
 
 use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin};
 
@@ -7,68 +7,68 @@ use quorate::{Client, ClusterInfo, Condition, Error, LoginName, MoveInfo, NodeId
 /// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// What the connection of a request has shown. The node puts it among the extensions of each request.
+/// The properties of a request's connection. The node adds them to the extensions of each request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visitor {
-    /// Where the connection comes from.
+    /// The client's address.
     pub from: SocketAddr,
-    /// Whether it is encrypted.
+    /// True if the connection uses TLS.
     pub is_encrypted: bool,
-    /// The user whose certificate the client has shown.
+    /// The user identified by the client certificate.
     pub certified: Option<LoginName>,
 }
 
 impl Visitor {
-    /// Whether nobody on the way could see a login.
+    /// Returns true if credentials cannot be intercepted: the connection is encrypted or local.
     #[must_use]
     pub fn may_log_in(&self) -> bool {
         self.is_encrypted || self.from.ip().to_canonical().is_loopback()
     }
 }
 
-/// Why a login is refused.
+/// The reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginRefused {
     /// The name or the secret is wrong.
     #[error("{0}")]
     Wrong(String),
-    /// After several wrong secrets, the next one counts in so many seconds.
-    #[error("too many wrong secrets: the next one counts in {0} s")]
+    /// Logins are throttled for this many seconds after repeated failures.
+    #[error("too many failed logins; retry in {0} s")]
     TooManyTries(u64),
     /// The node cannot check logins yet.
     #[error("{0}")]
     NotReady(String),
 }
 
-/// The cluster at one moment, as an administrator sees it.
+/// A snapshot of the cluster as an administrator sees it.
 #[derive(Clone, Debug)]
 pub struct Sight {
-    /// Its nodes, and how many partitions are in trouble.
+    /// The nodes, and the counts of unhealthy partitions.
     pub info: ClusterInfo,
     /// All topics.
     pub topics: Vec<TopicInfo>,
-    /// What the nodes report.
+    /// The conditions that nodes report.
     pub conditions: Vec<Condition>,
-    /// Replicas on their way.
+    /// The reassignments in progress.
     pub moves: Vec<MoveInfo>,
-    /// What the nodes run on. Only nodes know it of each other, and only of those that are up.
+    /// The version and disk space of each running node. Available only if the host is a node.
     pub machines: BTreeMap<NodeId, Machine>,
 }
 
-/// What a node runs, and how much room it has.
+/// The version and free disk space of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
-    /// The version of its program.
+    /// The version of the node's binary.
     pub version: String,
-    /// Bytes free on the disk of its logs, if it has looked.
+    /// The free bytes on the log disk, if already measured.
     pub disk_available_bytes: Option<u64>,
 }
 
 impl Sight {
-    /// What a client sees, for hosts that are no nodes.
+    /// Takes a snapshot through a client, for hosts that are not nodes.
     ///
     /// # Errors
-    /// Those of the client.
+    /// Returns the client's error if a request fails.
     pub async fn of(client: &Client) -> Result<Self, Error> {
         let info = client.cluster_info().await?;
         let (topics, conditions, tasks) = tokio::try_join!(client.topics(), client.conditions(), client.tasks())?;
@@ -86,24 +86,24 @@ pub trait Host: Debug + Send + Sync + 'static {
         secret: &'a str,
     ) -> BoxFuture<'a, Result<LoginName, LoginRefused>>;
 
-    /// A client that the nodes take for this user at this address, or for one without a login. It connects when it is used, and is
-    /// refused once the login is revoked.
+    /// Returns a client that acts as this user (or unauthenticated) from this address. It connects lazily and is
+    /// rejected once the login is revoked.
     fn client(&self, login: Option<&LoginName>, visitor: &Visitor) -> Client;
 
-    /// Bytes that only nodes know, the same at all nodes, and others once the secret of the login has changed. `None` if there is no such
-    /// login any more, or if it has no secret. Sessions of browsers are signed with it.
+    /// Returns the key that signs browser sessions. It is known only to nodes, is the same on all of them, and changes
+    /// with the login's secret. Returns `None` if the login no longer exists or has no secret.
     fn session_key(&self, login: &LoginName) -> Option<[u8; 32]>;
 
-    /// Bytes that are others for a later login of the same name.
+    /// Returns a value that distinguishes this login from a later one with the same name.
     fn login_mark(&self, login: &LoginName) -> Option<[u8; 32]> {
         self.session_key(login)
     }
 
-    /// Looks at the whole cluster, for what concerns nobody in particular, such as the rates of all topics. What is seen is shown only to
-    /// who may see it. The error says why nothing is seen.
+    /// Takes a snapshot of the whole cluster, for shared data such as topic rates. Callers show it only to users with
+    /// permission. The error explains why no snapshot is available.
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>>;
 
-    /// Resolves once the node stops. Answers without an end are ended then, so that their readers go on at another node.
+    /// Resolves when the node shuts down. Streaming responses then end, so that subscribers resume on another node.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }

@@ -1,9 +1,10 @@
-//! HTTP for people and programs: records, topics, groups and nodes under `/v1`, and the console.
+//! The HTTP API (records, topics, groups and nodes under `/v1`) and the web console.
 //!
-//! Everything is done by the client library, as the user who asks. So routing, retries and rights are those of all clients, and any node
-//! answers everything. The node that runs this gives a [`Host`]: who its users are, and clients in their names.
+//! Every request is executed through the SDK as the requesting user. Routing, retries and permissions are therefore the
+//! same as for other clients, and any node can serve any request. The node provides a [`Host`], which authenticates
+//! users and creates clients for them.
 //!
-//! Not here: sockets, TLS, `/livez`, `/readyz` and `/metrics`, which the node has itself.
+//! Sockets, TLS, `/livez`, `/readyz` and `/metrics` are implemented in the node.
 
 mod admin;
 mod asker;
@@ -34,37 +35,37 @@ pub use problem::overloaded;
 
 use budget::{ByteBudget, ReadersBudget};
 use clients::Clients;
-use console::{Lags, Pace};
+use console::{Lags, Throttle};
 
-/// What all requests share.
+/// The state shared by all requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Shared {
     /// The node.
     pub(crate) host: Arc<dyn Host>,
-    /// Clients in the names of those who ask.
+    /// The cached clients of recent users.
     pub(crate) clients: Arc<Clients>,
-    /// The bytes of bodies and answers that may be in memory at once.
+    /// The memory budget for request and response bodies.
     pub(crate) bytes: ByteBudget,
-    /// The part of them for answers with records.
+    /// The share of that budget for responses with records.
     pub(crate) read_bytes: ReadersBudget,
-    /// New records, read once for all who follow a topic.
+    /// The shared readers of new records.
     pub(crate) tails: Arc<records::Tails>,
-    /// What the console knows of the last minutes.
+    /// The console's recent history.
     pub(crate) watch: Arc<Watch>,
-    /// How fast the searches of the console read.
-    pub(crate) searches: Arc<Pace>,
-    /// How far the consumer groups are behind.
+    /// The limits for console searches.
+    pub(crate) searches: Arc<Throttle>,
+    /// The cached lag of consumer groups.
     pub(crate) lags: Arc<Lags>,
 }
 
-/// What may be set.
+/// The configuration of the HTTP interface.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Names by which browsers reach this node, besides its addresses and `localhost`.
     pub hosts: Vec<String>,
     /// Origins whose pages may use the interface, as in `https://shop.example`.
     pub cors_origins: Vec<String>,
-    /// The bytes of bodies and answers that may be in memory at once.
+    /// The memory budget for request and response bodies, in bytes.
     pub bytes_in_flight: usize,
 }
 
@@ -74,12 +75,12 @@ impl Default for Settings {
     }
 }
 
-/// Answers all requests. Each needs a [`Visitor`] among its extensions.
+/// Creates the router. Each request needs a [`Visitor`] in its extensions.
 pub fn router(host: Arc<dyn Host>, settings: Settings) -> Router {
     router_with(Watch::new(host), settings)
 }
 
-/// The same for a node that has looked at the cluster before.
+/// Creates the router with a [`Watch`] that is already running.
 pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
     let Settings { hosts, cors_origins, bytes_in_flight } = settings;
     let host = watch.host().clone();

@@ -1,6 +1,6 @@
-//! The description of the interface, made from the code: each route is registered and documented in one place.
+//! The OpenAPI document, generated from the code so that each route is registered and documented in one place.
 //!
-//! Routes document their answers and the problems of their own. The problems that any request may meet are added here.
+//! Routes document their own responses and errors. This module adds the errors that any request can return.
 
 use axum::{Router, http::header::CONTENT_TYPE, routing::get};
 use utoipa::{
@@ -20,35 +20,31 @@ use crate::{Shared, admin, problem::Problem, records};
     info(
         title = "Quorate",
         version = "1",
-        description = "Records, topics, groups and nodes of a Quorate cluster. Every node answers everything. Later builds only add fields, so ignore those that you do not know.",
+        description = "The HTTP API for the records, topics, consumer groups and nodes of a Quorate cluster. Any node can serve any request. Later versions only add fields, so clients should ignore unknown fields.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     components(schemas(Problem))
 )]
 struct Frame;
 
-/// Problems that any request may meet, by status: a name and when.
+/// The errors that any request can return: status, name and description.
 const PROBLEMS: [(&str, &str, &str); 9] = [
-    ("400", "Malformed", "The request is not understood; `detail` says what is wrong"),
-    ("401", "NotAuthenticated", "The request needs a login, or the login is wrong"),
-    ("403", "NotAuthorized", "The user lacks the right, or a page of another origin asks"),
-    ("429", "Overloaded", "Too much at once: try again after `Retry-After`"),
-    ("500", "Internal", "A bug of this build"),
-    ("502", "Corrupt", "Damaged data arrived from another node: try again"),
-    (
-        "503",
-        "Unavailable",
-        "The cluster cannot do it now, since too few of its nodes are up: try again after `Retry-After`",
-    ),
-    ("504", "TimedOut", "It took too long; `outcome` says whether it may have been done all the same"),
+    ("400", "Malformed", "The request is invalid; `detail` explains why"),
+    ("401", "NotAuthenticated", "Authentication is required, or the credentials are invalid"),
+    ("403", "NotAuthorized", "The user lacks the permission, or the request comes from a disallowed origin"),
+    ("429", "Overloaded", "Too many requests: retry after `Retry-After`"),
+    ("500", "Internal", "An internal error, which indicates a bug"),
+    ("502", "Corrupt", "Corrupt data was received from another node: retry"),
+    ("503", "Unavailable", "The cluster is unavailable because too few nodes are up: retry after `Retry-After`"),
+    ("504", "TimedOut", "The request timed out; `outcome` indicates whether it may still have taken effect"),
     ("507", "DiskFull", "A disk is full"),
 ];
 
 /// Problems of requests with a body.
 const PROBLEMS_OF_BODIES: [(&str, &str, &str); 3] = [
-    ("408", "TooSlow", "The body came too slowly"),
+    ("408", "TooSlow", "The body arrived too slowly"),
     ("413", "TooLarge", "The body is too large"),
-    ("415", "UnknownEncoding", "The body has another encoding than gzip and zstd"),
+    ("415", "UnknownEncoding", "The body has a content encoding other than gzip or zstd"),
 ];
 
 /// All documented routes, and their description.
@@ -86,12 +82,12 @@ fn complete(document: &mut Document) {
         components.responses.insert(name.to_owned(), RefOr::T(answer));
     }
     add_logins(components);
-    // A cluster without logins answers everybody.
+    // A cluster without authentication needs no credentials.
     let schemes = ["basic", "bearer", "session"].map(|scheme| SecurityRequirement::new(scheme, [""; 0]));
     document.security = Some(schemes.into_iter().chain([SecurityRequirement::default()]).collect());
 }
 
-/// Says that the answer is a problem.
+/// Declares the response body as a problem document.
 fn describe(answer: &mut Response) {
     let problem = Content::new(Some(Ref::from_schema_name("Problem")));
     answer.content.insert("application/problem+json".to_owned(), RefOr::T(problem));
@@ -100,9 +96,9 @@ fn describe(answer: &mut Response) {
 fn add_logins(components: &mut Components) {
     let bearer = Http::builder()
         .scheme(HttpAuthScheme::Bearer)
-        .description(Some("`NAME:SECRET`, as in `anna/ci:…` with a token"))
+        .description(Some("`NAME:SECRET`, such as `anna/ci:…` for a token"))
         .build();
-    let session = ApiKeyValue::with_description("quorate", "What `POST /v1/session` sets");
+    let session = ApiKeyValue::with_description("quorate", "The session cookie set by `POST /v1/session`");
     for (name, scheme) in [
         ("basic", SecurityScheme::Http(Http::new(HttpAuthScheme::Basic))),
         ("bearer", SecurityScheme::Http(bearer)),
@@ -117,10 +113,10 @@ fn operations(path: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
     [get, put, post, delete, patch].into_iter().flatten()
 }
 
-/// The description as JSON, as `/v1/openapi.json` answers it and `docs/openapi.json` holds it.
+/// Returns the OpenAPI document as JSON, as served at `/v1/openapi.json` and stored in `docs/openapi.json`.
 ///
 /// # Errors
-/// Those of the encoder.
+/// Returns an error if serialization fails.
 pub fn document() -> Result<String, serde_json::Error> {
     text(&routes().1)
 }
@@ -131,7 +127,7 @@ fn text(document: &Document) -> Result<String, serde_json::Error> {
     Ok(text)
 }
 
-/// Answers the description.
+/// Returns the route that serves the document.
 pub(crate) fn serve(document: Document) -> Router<Shared> {
     let answer = move || {
         let text = text(&document).map_err(|error| Problem::internal(error.to_string()));

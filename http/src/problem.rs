@@ -1,6 +1,6 @@
-//! Refusals, as RFC 9457 wants them: what is wrong, what to do, and whether another try may help.
+//! Error responses in the format of RFC 9457: the cause, the remedy, and whether a retry may succeed.
 //!
-//! `curl --retry` repeats 408, 429, 500, 502, 503 and 504. So exactly those are answered where another try may help.
+//! `curl --retry` retries 408, 429, 500, 502, 503 and 504, so exactly these statuses are used for retryable errors.
 
 use axum::{
     extract::rejection::{PathRejection, QueryRejection},
@@ -11,57 +11,58 @@ use quorate::{Error, ErrorCode};
 use quorate_views::readable_json;
 use serde::Serialize;
 
-/// What clients are told to wait before another try, seconds.
+/// The default `Retry-After` in seconds.
 const LATER_SECONDS: u32 = 1;
-/// How browsers and curl are asked to log in. Not `Basic` alone: a browser would open a window of its own instead of the console's page.
+/// The authentication challenge. With `Basic`, browsers would show their own login dialog instead of the console's
+/// page.
 const CHALLENGE: &str = "Bearer realm=\"Quorate\"";
-/// What the client library says about this is for programs that use it.
-const LOGIN_NEEDED: &str = "the cluster wants to know who you are, or your login has ended: send one, as curl --user NAME:SECRET does, \
-                            or log in at /console/login";
+/// Replaces the SDK's message, which is addressed to SDK users.
+const LOGIN_NEEDED: &str = "authentication required, or the login has expired: send credentials, as in \
+                            curl --user NAME:SECRET, or log in at /console/login";
 
-/// Whether something was changed.
+/// The effect of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Effect {
     /// Nothing was changed.
     None,
-    /// It may have been changed.
+    /// The request may have taken effect.
     Unknown,
 }
 
-/// What has become of the records for each partition.
+/// The outcome of an append for each partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(crate) struct Partitions {
-    /// The partitions that have their records.
+    /// The partitions whose records were appended.
     pub(crate) appended: Vec<u32>,
-    /// Those that may have them.
+    /// The partitions whose records may have been appended.
     pub(crate) unknown: Vec<u32>,
-    /// Those that do not have them.
+    /// The partitions whose records were not appended.
     pub(crate) refused: Vec<u32>,
 }
 
-/// A refusal.
+/// An error response (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(crate) struct Problem {
-    /// Names the kind of problem, as in `urn:quorate:problem:unknown-topic`.
+    /// The error type, such as `urn:quorate:problem:unknown-topic`.
     #[serde(rename = "type")]
     #[schema(value_type = String)]
     pub(crate) kind: Box<str>,
-    /// The kind in words.
+    /// A short, human-readable name of the error type.
     #[schema(value_type = String)]
     pub(crate) title: Box<str>,
-    /// The status of the answer.
+    /// The HTTP status code.
     pub(crate) status: u16,
-    /// What is wrong, why, and what to do.
+    /// The cause of the error and the next step.
     pub(crate) detail: String,
-    /// The code that `quorate --format json` shows for the same problem.
+    /// The code that `quorate --output json` shows for the same error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) code: Option<String>,
-    /// Whether the same request may succeed later.
+    /// True if the same request may succeed later.
     pub(crate) retryable: bool,
-    /// Whether something was changed.
+    /// The effect of the failed request.
     pub(crate) outcome: Effect,
-    /// Only if a request was appended to some of its partitions and not to all.
+    /// Present only if an append succeeded on some of its partitions but not on all.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Partitions>)]
     pub(crate) partitions: Option<Box<Partitions>>,
@@ -96,7 +97,7 @@ impl Problem {
         }
     }
 
-    /// What was sent cannot be understood, or is beyond a bound.
+    /// The request is malformed or out of range.
     pub(crate) fn malformed(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "invalid-request", detail)
     }
@@ -125,7 +126,7 @@ impl Problem {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", detail)
     }
 
-    /// Another try counts only after so many seconds.
+    /// Sets `Retry-After` in seconds.
     pub(crate) fn later(mut self, seconds: u64) -> Self {
         self.after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
         self
@@ -138,7 +139,7 @@ impl Problem {
     }
 }
 
-/// The status and the kind of a refusal by the cluster.
+/// Maps a cluster error code to an HTTP status and a problem type.
 fn kind_of(code: ErrorCode) -> (StatusCode, &'static str) {
     match code {
         ErrorCode::UnknownTopic => (StatusCode::NOT_FOUND, "unknown-topic"),
@@ -179,7 +180,7 @@ fn kind_of(code: ErrorCode) -> (StatusCode, &'static str) {
 impl From<Error> for Problem {
     fn from(error: Error) -> Self {
         let (status, kind) = match (&error, error.code()) {
-            // What has taken no effect is worth another try; the rest must be looked at first, unless it cannot double anything.
+            // A request without effect can be retried. After an unknown outcome, only an idempotent one can.
             (Error::TimedOut { outcome_unknown: true, .. }, _) => (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome"),
             (Error::InvalidArgument(_), _) => (StatusCode::BAD_REQUEST, "invalid-request"),
             (Error::Corrupt { .. }, _) => (StatusCode::BAD_GATEWAY, "corrupt-batch"),
@@ -210,15 +211,17 @@ impl From<PathRejection> for Problem {
     }
 }
 
-/// What to do over HTTP, where the cluster says only what is wrong.
+/// Returns HTTP-specific advice to append to an error from the cluster.
 fn advice(kind: &str) -> Option<&'static str> {
     match kind.rsplit(':').next()? {
         "unknown-topic" => Some("GET /v1/topics lists the topics, and PUT /v1/topics/NAME creates one"),
         "unknown-group" => Some("GET /v1/groups lists the groups"),
         "unknown-node" => Some("GET /v1/nodes lists the nodes"),
-        "end-offset-mismatch" => Some("read what has come meanwhile, then send the new end as If-Match"),
-        "unavailable" => Some("try again later; GET /v1/health tells what is wrong"),
-        "unknown-outcome" => Some("a retry may do it twice, unless an append has the Idempotency-Key of its first try"),
+        "end-offset-mismatch" => Some("read the records appended since, then send the new end offset in If-Match"),
+        "unavailable" => Some("retry later; GET /v1/health shows the cause"),
+        "unknown-outcome" => {
+            Some("a retry may apply the request twice, unless it is an append with the same Idempotency-Key")
+        }
         _ => None,
     }
 }
@@ -248,18 +251,19 @@ impl IntoResponse for Problem {
     }
 }
 
-/// The answer of a node that has no room for a request.
+/// Returns the 429 response of a node that has no capacity for a request.
 #[must_use]
 pub fn overloaded(detail: &str) -> Response {
     Problem::overloaded(detail).into_response()
 }
 
 pub(crate) async fn no_such_path(uri: Uri) -> Problem {
-    let detail = format!("there is no {}: /v1/openapi.json lists what there is, and / shows how to begin", uri.path());
+    let detail =
+        format!("the path {} does not exist: /v1/openapi.json lists all endpoints, and / shows examples", uri.path());
     Problem::new(StatusCode::NOT_FOUND, "unknown-path", detail)
 }
 
 pub(crate) async fn wrong_method(uri: Uri) -> Problem {
-    let detail = format!("{} takes other methods; /v1/openapi.json lists them", uri.path());
+    let detail = format!("{} does not support this method: /v1/openapi.json lists the supported ones", uri.path());
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
 }

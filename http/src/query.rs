@@ -1,5 +1,5 @@
-//! The parameters of a request, and names of topics in paths. What is not understood is refused by name, so that a slip is never
-//! taken for a request for something else.
+//! Parsing of query parameters and path segments. Unknown parameters are rejected by name, so that a typo never changes
+//! the meaning of a request.
 
 use std::{fmt::Display, str::FromStr};
 
@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::problem::Problem;
 
-/// The parts of a path that a route names. A path that is not understood is refused as everything else.
+/// The path parameters of a route. An invalid path is rejected with a regular problem document.
 #[derive(Debug)]
 pub(crate) struct InPath<T>(pub(crate) T);
 
@@ -27,9 +27,9 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for InPath<
     }
 }
 
-/// How many letters may be wrong in a name that is still recognised.
+/// The maximum edit distance for suggesting a name.
 const SLIPS_MAX: usize = 2;
-/// Longer names are neither compared nor repeated.
+/// Longer names are neither compared nor echoed.
 const NAME_BYTES_MAX: usize = 64;
 
 /// The parameters of a request, each given once at most.
@@ -37,7 +37,7 @@ const NAME_BYTES_MAX: usize = 64;
 pub(crate) struct Query(Vec<(&'static str, Vec<u8>)>);
 
 impl Query {
-    /// Reads the parameters of an address. Those that are not among the `known` ones are refused.
+    /// Parses the query string. Parameters that are not in `known` are rejected.
     pub(crate) fn read(uri: &Uri, known: &[&'static str]) -> Result<Self, Problem> {
         let mut given = Vec::new();
         for parameter in uri.query().unwrap_or_default().split('&').filter(|parameter| !parameter.is_empty()) {
@@ -47,7 +47,7 @@ impl Query {
                 return Err(Problem::malformed(unknown("parameter", &name, known)));
             };
             if given.iter().any(|(other, _)| other == name) {
-                return Err(Problem::malformed(format!("the parameter {name} is given twice: leave one out")));
+                return Err(Problem::malformed(format!("the parameter {name} is given twice: remove one")));
             }
             given.push((*name, decoded(value)));
         }
@@ -62,50 +62,51 @@ impl Query {
     /// The text of a parameter.
     pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, Problem> {
         let text = self.bytes(name).map(str::from_utf8).transpose();
-        text.map_err(|_| Problem::malformed(format!("the parameter {name} is no text in UTF-8")))
+        text.map_err(|_| Problem::malformed(format!("the parameter {name} is not valid UTF-8")))
     }
 
-    /// The value of a parameter. `wanted` says what it may be, as in "a number from 1 to 10".
+    /// Parses a parameter. `wanted` describes the valid values, such as "a number between 1 and 10".
     pub(crate) fn parsed<T: FromStr>(&self, name: &str, wanted: impl Display) -> Result<Option<T>, Problem> {
         let Some(text) = self.text(name)? else { return Ok(None) };
-        let value = text.parse().map_err(|_| {
-            Problem::malformed(format!("{name}={} is not understood: it takes {wanted}", visible(text, "")))
-        })?;
+        let value = text
+            .parse()
+            .map_err(|_| Problem::malformed(format!("{name}={} is invalid: expected {wanted}", visible(text, ""))))?;
         Ok(Some(value))
     }
 
-    /// Whether a parameter without a value is given, as in `?follow`.
+    /// Returns true if a flag such as `?follow` is set.
     pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
         match self.text(name)? {
             None | Some("false" | "0") => Ok(false),
             Some("" | "true" | "1") => Ok(true),
-            Some(_) => Err(Problem::malformed(format!("{name} takes no value: write it without one, or leave it out"))),
+            Some(_) => Err(Problem::malformed(format!("{name} is a flag: pass it without a value, or omit it"))),
         }
     }
 }
 
-/// As forms write them: a `+` is a blank.
+/// Decodes form encoding, in which `+` is a space.
 fn decoded(text: &str) -> Vec<u8> {
     percent_decode_str(&text.replace('+', " ")).collect()
 }
 
-/// Says that a name is unknown, and which one may be meant.
+/// Returns the message for an unknown name, with the closest known name as a suggestion.
 pub(crate) fn unknown(what: &str, name: &str, known: &[&str]) -> String {
     let all = known.join(", ");
     if name.len() > NAME_BYTES_MAX {
-        return format!("there is no {what} with a name of {} bytes: there are {all}", name.len());
+        return format!("unknown {what} with a name of {} bytes: expected one of {all}", name.len());
     }
     let name = visible(name, "");
     match known.iter().map(|known| (strsim::osa_distance(&name, known), known)).min() {
         Some((slips, nearest)) if slips <= SLIPS_MAX => {
-            format!("there is no {what} {name}: write {nearest}, if that is meant; there are {all}")
+            format!("unknown {what} {name}: did you mean {nearest}? Expected one of {all}")
         }
-        Some(_) => format!("there is no {what} {name}: there are {all}"),
-        None => format!("there is no {what} {name}: there is none at all"),
+        Some(_) => format!("unknown {what} {name}: expected one of {all}"),
+        None => format!("unknown {what} {name}: this request accepts none"),
     }
 }
 
-/// The name of a topic in a path: `orders`, or `shop:orders` with its stream, since a `/` would begin another part of the path.
+/// Parses a topic name from a path: `orders`, or `shop:orders` for a topic in a stream, because `/` separates path
+/// segments.
 pub(crate) fn topic(text: &str) -> Result<TopicName, Problem> {
     TopicName::parse(&text.replacen(':', "/", 1)).map_err(|error| Problem::malformed(error.to_string()))
 }
@@ -133,11 +134,11 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named_with_what_is_right() {
         let why = |query| read(query).unwrap_err().detail;
-        assert!(why("form=last").contains("no parameter form: write from"));
-        assert!(why("offset=1").ends_with("there is no parameter offset: there are from, limit, key, follow"));
+        assert!(why("form=last").contains("unknown parameter form: did you mean from?"));
+        assert!(why("offset=1").ends_with("unknown parameter offset: expected one of from, limit, key, follow"));
         assert!(why("limit=1&limit=2").contains("limit is given twice"));
-        let wrong = read("limit=ten").unwrap().parsed::<u32>("limit", "a number from 1 to 10").unwrap_err();
-        assert_eq!(wrong.detail, "limit=ten is not understood: it takes a number from 1 to 10");
+        let wrong = read("limit=ten").unwrap().parsed::<u32>("limit", "a number between 1 and 10").unwrap_err();
+        assert_eq!(wrong.detail, "limit=ten is invalid: expected a number between 1 and 10");
         assert!(read("follow=no").unwrap().flag("follow").is_err());
     }
 

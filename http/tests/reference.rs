@@ -1,4 +1,4 @@
-//! `docs/openapi.json` describes the interface. `make expectations` writes the file.
+//! Checks that `docs/openapi.json` matches the code. `make expectations` regenerates the file.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! The cluster as a whole: who is in it, whether it is well, and what it does by itself.
+//! Cluster endpoints: nodes, health, background tasks and rebalancing.
 
 use axum::http::Uri;
 use quorate_views::{CancelledView, ClusterView, Health, RebalanceView, TasksView};
@@ -6,7 +6,7 @@ use quorate_views::{CancelledView, ClusterView, Health, RebalanceView, TasksView
 use super::Line;
 use crate::{asker::Asker, problem::Problem, query::Query};
 
-/// Look at the cluster
+/// Describe the cluster
 #[utoipa::path(
     get,
     path = "/v1/cluster",
@@ -18,14 +18,15 @@ pub(super) async fn info(asker: Asker, uri: Uri) -> Result<Line<ClusterView>, Pr
     Ok(Line(ClusterView::new(&asker.client.cluster_info().await?)))
 }
 
-/// Ask whether all is well
+/// Check cluster health
 ///
-/// `summary` tells it in a sentence. The cluster is healthy if clients can write and read, and still could after the loss of a node.
+/// `summary` describes the health in one sentence. The cluster is healthy if clients can write and read, and still
+/// could after losing a node.
 #[utoipa::path(
     get,
     path = "/v1/health",
     tag = "cluster",
-    responses((status = 200, description = "The health of the cluster, good or bad", body = Health)),
+    responses((status = 200, description = "The health report, whether or not the cluster is healthy", body = Health)),
 )]
 pub(super) async fn health(asker: Asker, uri: Uri) -> Result<Line<Health>, Problem> {
     Query::read(&uri, &[])?;
@@ -33,28 +34,28 @@ pub(super) async fn health(asker: Asker, uri: Uri) -> Result<Line<Health>, Probl
     Ok(Line(Health::new(&info, asker.client.conditions().await?)))
 }
 
-/// Look at the changes under way
+/// List background tasks
 ///
-/// Replicas that move, nodes that leave, and rebalancing. The cluster goes on with them by itself.
+/// Replica reassignments, node removals and rebalancing. The cluster carries them out in the background.
 #[utoipa::path(
     get,
     path = "/v1/tasks",
     tag = "cluster",
-    responses((status = 200, description = "What the cluster does by itself", body = TasksView)),
+    responses((status = 200, description = "The tasks in progress", body = TasksView)),
 )]
 pub(super) async fn tasks(asker: Asker, uri: Uri) -> Result<Line<TasksView>, Problem> {
     Query::read(&uri, &[])?;
     Ok(Line(TasksView::new(&asker.client.tasks().await?)))
 }
 
-/// Move replicas until all nodes hold equally many
+/// Rebalance replicas evenly across the nodes
 ///
-/// `/v1/tasks` shows how far it is.
+/// `/v1/tasks` shows the progress.
 #[utoipa::path(
     post,
     path = "/v1/rebalance",
     tag = "cluster",
-    responses((status = 200, description = "The rebalance is decided", body = RebalanceView)),
+    responses((status = 200, description = "The rebalance has been scheduled", body = RebalanceView)),
 )]
 pub(super) async fn rebalance(asker: Asker, uri: Uri) -> Result<Line<RebalanceView>, Problem> {
     Query::read(&uri, &[])?;
@@ -64,14 +65,15 @@ pub(super) async fn rebalance(asker: Asker, uri: Uri) -> Result<Line<RebalanceVi
     Ok(Line(RebalanceView { moved: 0, left: tasks.moves.len(), done }))
 }
 
-/// Stop the rebalance
+/// Cancel the rebalance
 ///
-/// Moves whose new replica does not vote yet are taken back. Moves away from nodes that leave go on.
+/// Reassignments whose new replica is not yet a voter are rolled back. Reassignments away from nodes that are being
+/// removed continue.
 #[utoipa::path(
     delete,
     path = "/v1/rebalance",
     tag = "cluster",
-    responses((status = 200, description = "The rebalance is stopped", body = CancelledView)),
+    responses((status = 200, description = "The rebalance has been canceled", body = CancelledView)),
 )]
 pub(super) async fn cancel(asker: Asker, uri: Uri) -> Result<Line<CancelledView>, Problem> {
     Query::read(&uri, &[])?;

@@ -1,4 +1,5 @@
-//! The body of a change: a JSON object whose fields are all known. Its type is not asked for, since curl sends another one by itself.
+//! JSON request bodies with validated field names. `Content-Type` is ignored, because curl sends a form type by
+//! default.
 
 use std::marker::PhantomData;
 
@@ -17,7 +18,7 @@ use crate::{Shared, problem::Problem, query, records::receive};
 /// Enough to name all partitions of a topic.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// The fields that a request gives. They are among those of `T`, as the description of the interface has them.
+/// The fields of a request body. Each is a property of the OpenAPI schema of `T`.
 #[derive(Debug)]
 pub(super) struct Fields<T> {
     given: Map<String, Value>,
@@ -30,21 +31,22 @@ impl<T: PartialSchema> FromRequest<Shared> for Fields<T> {
     async fn from_request(request: Request, shared: &Shared) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         let too_large =
-            || Problem::too_large(format!("the body has more than {BODY_BYTES_MAX} bytes: send less at once"));
+            || Problem::too_large(format!("the body exceeds {BODY_BYTES_MAX} bytes: send a smaller request"));
         let received = receive(&shared.bytes, &parts.headers, body, BODY_BYTES_MAX, too_large).await?;
         Self::read(&received.bytes)
     }
 }
 
 impl<T: PartialSchema> Fields<T> {
-    /// Nothing at all and `null` are objects without fields.
+    /// Parses a body. An empty body and `null` count as an empty object.
     pub(super) fn read(body: &[u8]) -> Result<Self, Problem> {
-        let body = decode_text(body).map_err(|error| Problem::malformed(format!("the body is no JSON: {error}")))?;
+        let body =
+            decode_text(body).map_err(|error| Problem::malformed(format!("the body is not valid JSON: {error}")))?;
         let given: Map<String, Value> = match body.as_bytes().trim_ascii() {
             [] | b"null" => Map::new(),
             text => serde_json::from_slice(text).map_err(|error| {
                 let example = known::<T>().into_iter().next().unwrap_or_default();
-                Problem::malformed(format!("the body is no JSON object, as in {{\"{example}\": …}}: {error}"))
+                Problem::malformed(format!("the body is not a JSON object such as {{\"{example}\": …}}: {error}"))
             })?,
         };
         let known = known::<T>();
@@ -60,22 +62,24 @@ impl<T: PartialSchema> Fields<T> {
         self.given.keys().map(String::as_str)
     }
 
-    /// The same fields with a size such as `64MiB` as the number of its bytes.
+    /// Returns a copy in which the named size, such as `64MiB`, is converted to bytes.
     pub(super) fn in_bytes(&self, name: &str) -> Result<Self, Problem> {
         let mut given = self.given.clone();
         if let Some(value @ Value::String(_)) = given.get_mut(name) {
             let size = value.as_str().and_then(|text| text.parse::<ByteSize>().ok());
             let size = size.ok_or_else(|| {
-                Problem::malformed(format!("{name} is {value}, which is no size: write one as \"256MiB\""))
+                Problem::malformed(format!(
+                    "{name} is {value}, which is not a valid size: use a value such as \"256MiB\""
+                ))
             })?;
             *value = size.as_u64().into();
         }
         Ok(Self { given, of: PhantomData })
     }
 
-    /// All fields together. Each must be one that `V` can do without.
+    /// Deserializes the fields. Every field of `V` must be optional.
     pub(super) fn parsed<V: DeserializeOwned>(&self) -> Result<V, Problem> {
-        // By itself, an error would not name its field.
+        // Deserialize each field separately, so that an error can name it.
         for (name, value) in &self.given {
             let alone = Map::from_iter([(name.clone(), value.clone())]);
             V::deserialize(Value::Object(alone)).map_err(|error| Problem::malformed(format!("{name}: {error}")))?;
@@ -111,13 +115,13 @@ mod tests {
     }
 
     #[test]
-    fn fields_may_be_left_out_but_not_made_up() {
+    fn fields_are_optional_but_must_be_known() {
         assert_eq!(read(" "), Ok(Change::default()));
         assert_eq!(read("{\"partitions\": 4}\n"), Ok(Change { partitions: Some(4), name: None }));
         let why = |body| read(body).unwrap_err().detail;
-        assert!(why("{\"partition\": 4}").contains("there is no field partition: write partitions"));
+        assert!(why("{\"partition\": 4}").contains("unknown field partition: did you mean partitions?"));
         assert!(why("{\"partitions\": \"four\"}").starts_with("partitions: invalid type"));
-        assert!(why("partitions=4").starts_with("the body is no JSON object"));
-        assert!(why("[4]").starts_with("the body is no JSON object"));
+        assert!(why("partitions=4").starts_with("the body is not a JSON object"));
+        assert!(why("[4]").starts_with("the body is not a JSON object"));
     }
 }

@@ -1,4 +1,4 @@
-//! Consumer groups: who reads what, and how far behind.
+//! Consumer group endpoints: list, describe and delete.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,30 +15,30 @@ use crate::{
     query::{InPath, Query},
 };
 
-/// The most groups of one answer. Each is asked for its offsets.
+/// The maximum number of groups per response. Each group costs a request for its offsets.
 const LIMIT_MAX: usize = 100;
-/// How long to find out the lag. Partitions whose lag is not known by then are shown without it.
+/// The timeout for computing lag. Partitions that do not respond in time are shown without lag.
 const LAG_WAIT: Duration = Duration::from_secs(5);
 
-/// A consumer group, and how far it is behind.
+/// A consumer group and its lag.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct GroupWithLag {
     #[serde(flatten)]
     group: GroupSummaryView,
-    /// Records that it has not read, up to a second ago; `null` if that is not known.
+    /// The number of unread records, up to one second old; `null` if unknown.
     lag: Option<u64>,
 }
 
-/// List the consumer groups
+/// List consumer groups
 ///
-/// By name. If there are more, the header `Link` has the address of the next page.
+/// Sorted by name. If there are more groups, the `Link` header contains the URL of the next page.
 #[utoipa::path(
     get,
     path = "/v1/groups",
     tag = "groups",
     params(
-        ("after" = Option<String>, Query, description = "Begin behind this name", example = "billing"),
-        ("limit" = Option<u32>, Query, description = "The most groups, 1 to 100. Default 100", minimum = 1, maximum = 100),
+        ("after" = Option<String>, Query, description = "Start after this name", example = "billing"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of groups, between 1 and 100. Default: 100", minimum = 1, maximum = 100),
     ),
     responses((
         status = 200,
@@ -62,9 +62,9 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
     Ok((page::next(&uri, last.as_deref()), Line(groups.collect())))
 }
 
-/// Look at a consumer group
+/// Describe a consumer group
 ///
-/// Its members, and for each partition who reads it and how far behind.
+/// Returns the members of the group, and the assigned member and lag of each partition.
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}",
@@ -72,7 +72,7 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
     params(OfGroup),
     responses(
         (status = 200, description = "The group", body = GroupView),
-        (status = 404, description = "There is no such group"),
+        (status = 404, description = "The group does not exist"),
     ),
 )]
 pub(super) async fn get(asker: Asker, InPath(group): InPath<OfGroup>, uri: Uri) -> Result<Line<GroupView>, Problem> {
@@ -86,15 +86,15 @@ pub(super) async fn get(asker: Asker, InPath(group): InPath<OfGroup>, uri: Uri) 
 
 /// Delete a consumer group
 ///
-/// Its committed offsets are forgotten, and records stay. The group must have no members.
+/// Deletes the group's committed offsets. No records are deleted. The group must have no members.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}",
     tag = "groups",
     params(OfGroup),
     responses(
-        (status = 200, description = "The group is deleted", body = GroupDeletedView),
-        (status = 404, description = "There is no such group"),
+        (status = 200, description = "The group was deleted", body = GroupDeletedView),
+        (status = 404, description = "The group does not exist"),
         (status = 409, description = "The group has members: stop them first"),
     ),
 )]

@@ -1,17 +1,18 @@
-//! How far consumer groups are behind, from the ends that nodes have reported: one call for each group, and none for its partitions.
+//! Consumer group lag, computed from the end offsets that nodes have reported: one request per group and none per
+//! partition.
 
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, stream};
 use quorate::{Client, Error, GroupInfo, GroupSummary, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
 
-/// How many groups are asked for at once.
+/// The number of groups that are queried concurrently.
 const GROUPS_ASKED_MAX: usize = 16;
 
 /// The first and the end offset of each partition that the user may see.
 type Ends = BTreeMap<PartitionId, (u64, u64)>;
 
-/// The records that each of these groups has not read. `None` if nothing is known, since the group has committed nothing or is gone.
+/// Returns the lag of each group; `None` if the group has committed nothing or no longer exists.
 pub(crate) async fn lags(client: &Client, groups: &[GroupSummary]) -> Result<Vec<Option<u64>>, Error> {
     if groups.iter().all(|group| group.committed_partition_count == 0) {
         return Ok(vec![None; groups.len()]);

@@ -1,10 +1,11 @@
-//! Topics, partitions, groups, nodes and the cluster: the commands of `quorate`, by the same names and with the same JSON.
+//! The admin API for topics, partitions, groups, nodes and the cluster. It mirrors the `quorate` commands and their
+//! JSON output.
 //!
-//! * `start.rs`: what curl is shown at `/`. `session.rs`: logins of browsers.
+//! * `start.rs`: the getting-started text at `/`. `session.rs`: browser sessions.
 //! * `topics.rs`, `settings.rs`: topics and their settings. `partitions.rs`: trimming and recovery.
-//! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, and how far they are behind.
-//! * `nodes.rs`, `cluster.rs`: nodes, and the cluster as a whole.
-//! * `places.rs`: what a path names. `fields.rs`: what is sent. `page.rs`: long lists.
+//! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, their offsets and their lag.
+//! * `nodes.rs`, `cluster.rs`: nodes and the cluster.
+//! * `places.rs`: path parameters. `fields.rs`: request bodies. `page.rs`: pagination.
 
 mod cluster;
 mod fields;
@@ -52,7 +53,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(nodes::undrain))
 }
 
-/// An answer in JSON on a line of its own. It may hold text of others, so no sign in it acts on a terminal.
+/// A one-line JSON response. It may contain untrusted text, so terminal control characters are escaped.
 #[derive(Clone, Debug)]
 struct Line<T>(T);
 

@@ -1,4 +1,4 @@
-//! Nodes: listed, added, drained and removed.
+//! Node endpoints: list, add, drain and remove.
 
 use axum::{
     http::Uri,
@@ -17,13 +17,13 @@ use crate::{
     query::{InPath, Query},
 };
 
-/// List the nodes
+/// List nodes
 #[utoipa::path(
     get,
     path = "/v1/nodes",
     tag = "nodes",
-    params(("keys" = Option<bool>, Query, description = "Show the keys by which the nodes know each other")),
-    responses((status = 200, description = "The nodes, by id", body = Vec<NodeView>)),
+    params(("keys" = Option<bool>, Query, description = "Include the keys with which nodes authenticate each other")),
+    responses((status = 200, description = "The nodes, sorted by ID", body = Vec<NodeView>)),
 )]
 pub(super) async fn list(asker: Asker, uri: Uri) -> Result<Line<Vec<NodeView>>, Problem> {
     let with_keys = Query::read(&uri, &["keys"])?.flag("keys")?;
@@ -39,33 +39,36 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<Line<Vec<NodeView>>, 
     Ok(Line(nodes))
 }
 
-/// A node that is to be added.
+/// The node to add.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewNode {
-    /// Where the node waits for other nodes.
+    /// The address on which the node listens for other nodes.
     #[schema(required, nullable = false, example = "10.0.0.4:7201")]
     peer_address: Option<String>,
 }
 
 /// Add a node
 ///
-/// The node must run and wait to be added: start it with an empty data directory and `quorate-node --standby …`. The cluster gives it an
-/// id, a copy of the metadata, and then its share of the replicas and leaders; `/v1/tasks` shows how far it is.
+/// The node must be running in standby mode: start it with an empty data directory and `quorate-node --standby …`. The
+/// cluster assigns it an ID, a copy of the metadata, and then its share of replicas and leaders. `/v1/tasks` shows the
+/// progress.
 #[utoipa::path(
     post,
     path = "/v1/nodes",
     tag = "nodes",
     request_body = NewNode,
     responses(
-        (status = 200, description = "The node is part of the cluster", body = AddedView),
-        (status = 409, description = "The node does not answer"),
+        (status = 200, description = "The node has joined the cluster", body = AddedView),
+        (status = 409, description = "The node is unreachable"),
     ),
 )]
 pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Result<Line<AddedView>, Problem> {
     Query::read(&uri, &[])?;
     let missing = || {
-        Problem::malformed("the field peer_address is missing: write it as in {\"peer_address\": \"10.0.0.4:7201\"}")
+        Problem::malformed(
+            "the field peer_address is missing: send a body such as {\"peer_address\": \"10.0.0.4:7201\"}",
+        )
     };
     let address = given.parsed::<NewNode>()?.peer_address.ok_or_else(missing)?;
     let peer_address =
@@ -83,7 +86,7 @@ pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Resul
     }))
 }
 
-/// A removal that is decided, or stopped.
+/// A node removal that was scheduled or canceled.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(untagged)]
 pub(super) enum Removal {
@@ -93,28 +96,29 @@ pub(super) enum Removal {
 
 /// Remove a node
 ///
-/// The node hands its leadership over, and its replicas move to the other nodes. Then the cluster forgets it; `/v1/tasks` shows how far
-/// it is. With `?dead` its replicas are built anew from the others. `?cancel` stops a removal.
+/// The node transfers its leadership, its replicas are reassigned to the other nodes, and then it is removed from the
+/// cluster. `/v1/tasks` shows the progress. With `?dead`, its replicas are rebuilt from the remaining ones. `?cancel`
+/// cancels a removal.
 #[utoipa::path(
     delete,
     path = "/v1/nodes/{node}",
     tag = "nodes",
     params(
         OfNode,
-        ("dead" = Option<bool>, Query, description = "The node is gone for good"),
-        ("cancel" = Option<bool>, Query, description = "Keep the node after all; replicas that have left it already do not return"),
+        ("dead" = Option<bool>, Query, description = "The node is permanently lost"),
+        ("cancel" = Option<bool>, Query, description = "Cancel the removal. Replicas that have already been reassigned are not moved back"),
     ),
     responses(
-        (status = 200, description = "The removal is decided, or stopped", body = Removal),
-        (status = 404, description = "There is no such node"),
-        (status = 409, description = "The other nodes are too few, or the node has left"),
+        (status = 200, description = "The removal has been scheduled or canceled", body = Removal),
+        (status = 404, description = "The node does not exist"),
+        (status = 409, description = "Too few nodes would remain, or the node has already been removed"),
     ),
 )]
 pub(super) async fn remove(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Response, Problem> {
     let query = Query::read(&uri, &["dead", "cancel"])?;
     let (node, client) = (node.id(), &asker.client);
     let departure = match (query.flag("dead")?, query.flag("cancel")?) {
-        (true, true) => return Err(Problem::malformed("dead and cancel do not go together: leave one of them out")),
+        (true, true) => return Err(Problem::malformed("dead and cancel are mutually exclusive: use only one of them")),
         (false, true) => None,
         (true, false) => Some(Departure::Dead),
         (false, false) => Some(Departure::Serving),
@@ -130,16 +134,16 @@ pub(super) async fn remove(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri)
 
 /// Drain a node for maintenance
 ///
-/// The node hands its leadership over within seconds and leads nothing until it is undrained, also after a restart. `leads` tells what it
-/// still leads: ask again, which changes nothing.
+/// The node transfers its leadership within seconds and leads no partition until it is undrained, even after a restart.
+/// `leads` reports what it still leads. The request is idempotent, so it can be repeated to poll.
 #[utoipa::path(
     post,
     path = "/v1/nodes/{node}/drain",
     tag = "nodes",
     params(OfNode),
     responses(
-        (status = 200, description = "The node is to lead nothing", body = DrainedView),
-        (status = 404, description = "There is no such node"),
+        (status = 200, description = "The node is marked as drained", body = DrainedView),
+        (status = 404, description = "The node does not exist"),
     ),
 )]
 pub(super) async fn drain(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Line<DrainedView>, Problem> {
@@ -147,15 +151,15 @@ pub(super) async fn drain(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) 
     Ok(Line(set_drained(&asker.client, &node, true).await?))
 }
 
-/// Let a drained node lead again
+/// Undrain a node
 #[utoipa::path(
     post,
     path = "/v1/nodes/{node}/undrain",
     tag = "nodes",
     params(OfNode),
     responses(
-        (status = 200, description = "The node may lead again", body = DrainedView),
-        (status = 404, description = "There is no such node"),
+        (status = 200, description = "The node is eligible for leadership again", body = DrainedView),
+        (status = 404, description = "The node does not exist"),
     ),
 )]
 pub(super) async fn undrain(

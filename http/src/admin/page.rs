@@ -1,21 +1,23 @@
-//! Long lists, a page after the other: each answer names the address of the next one.
+//! Pagination of lists: each response links to the next page.
 
 use axum::http::{HeaderMap, HeaderValue, Uri, header::LINK};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::{problem::Problem, query::Query};
 
-/// How many entries are asked for: all that one answer may have, unless fewer are enough.
+/// Returns the requested page size. `most` is both the default and the maximum.
 pub(super) fn limit(query: &Query, most: usize) -> Result<usize, Problem> {
-    let wanted = format!("a number from 1 to {most}");
+    let wanted = format!("a number between 1 and {most}");
     match query.parsed::<usize>("limit", &wanted)? {
         None => Ok(most),
         Some(limit) if (1..=most).contains(&limit) => Ok(limit),
-        Some(limit) => Err(Problem::malformed(format!("limit={limit} is out of bounds: it takes {wanted}"))),
+        Some(limit) => {
+            Err(Problem::malformed(format!("limit={limit} is out of range: it must be between 1 and {most}")))
+        }
     }
 }
 
-/// The header with the address of the page behind `last`, with the other parameters as they were.
+/// Returns the `Link` header for the page after `last`, keeping the other query parameters.
 pub(super) fn next(uri: &Uri, last: Option<&str>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     let Some(last) = last else { return headers };

@@ -1,4 +1,4 @@
-//! What is done to single partitions: their oldest records are deleted, or they go on without their majority.
+//! Partition endpoints: trimming, and recovery after the loss of a majority.
 
 use std::time::SystemTime;
 
@@ -21,18 +21,19 @@ use crate::{
     records::{self, Position},
 };
 
-/// Where the records begin that stay.
+/// The position at which to trim.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Trim {
-    /// The first record to keep: an offset, `-1000` for the last 1,000, or a time such as `@-7d`, before which all batches are deleted.
+    /// The first record to keep: an offset, `-1000` for the last 1,000 records, or a time such as `@-7d` to delete all
+    /// earlier batches.
     #[schema(required, nullable = false)]
     before: Option<TextOrNumber>,
 }
 
 /// Delete the oldest records of a partition
 ///
-/// They never come back. Their space on the disks is freed in the background.
+/// This cannot be undone. Disk space is freed in the background.
 #[utoipa::path(
     post,
     path = "/v1/topics/{topic}/partitions/{partition}/trim",
@@ -40,8 +41,8 @@ pub(super) struct Trim {
     params(OfPartition),
     request_body = Trim,
     responses(
-        (status = 200, description = "The records are deleted", body = TrimmedView),
-        (status = 404, description = "There is no such topic or partition"),
+        (status = 200, description = "The records were deleted", body = TrimmedView),
+        (status = 404, description = "The topic or partition does not exist"),
     ),
 )]
 pub(super) async fn trim(
@@ -52,7 +53,11 @@ pub(super) async fn trim(
 ) -> Result<Line<TrimmedView>, Problem> {
     Query::read(&uri, &[])?;
     let (topic, partition, client) = (of.name()?, of.partition, &asker.client);
-    let missing = || Problem::malformed("say which records stay, as in {\"before\": 5000} or {\"before\": \"@-7d\"}");
+    let missing = || {
+        Problem::malformed(
+            "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \"@-7d\"}",
+        )
+    };
     let position = given.parsed::<Trim>()?.before.ok_or_else(missing)?.position(SystemTime::now())?;
     let info = client.topic(&topic).await?;
     if partition >= info.config.partitions {
@@ -63,24 +68,25 @@ pub(super) async fn trim(
     let (before, end) = (found.get(partition).unwrap_or_default(), ends.get(partition).unwrap_or_default());
     if before > end {
         return Err(Problem::malformed(format!(
-            "partition {partition} of topic {topic} ends at offset {end}, before {before}: use one up to {end}"
+            "offset {before} is beyond the end of partition {partition} of topic {topic}: use an offset up to {end}"
         )));
     }
     let log_start_offset = client.trim(&topic, partition, before).await?;
     Ok(Line(TrimmedView { topic: topic.to_string(), partition, log_start_offset }))
 }
 
-/// Look at what a recovery would do
+/// Preview a recovery
 ///
-/// Only for partitions whose majority is gone for good: if one of the missing nodes can still be started, start it instead.
+/// Recovery is only for partitions that have permanently lost a majority of their replicas. If one of the missing nodes
+/// can still be started, start it instead.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/outlook",
     tag = "topics",
     params(OfTopic),
     responses(
-        (status = 200, description = "What is left of each partition", body = RecoverView),
-        (status = 404, description = "There is no such topic"),
+        (status = 200, description = "The surviving replicas of each partition", body = RecoverView),
+        (status = 404, description = "The topic does not exist"),
     ),
 )]
 pub(super) async fn outlook(
@@ -93,20 +99,21 @@ pub(super) async fn outlook(
     Ok(Line(RecoverView::new(&topic, &asker.client.outlook(&topic).await?)))
 }
 
-/// How a partition is to be recovered.
+/// The options of a partition recovery.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Recovery {
-    /// Must be true: the records that only the missing replicas have are lost, also acknowledged ones.
+    /// Must be true. Records that exist only on the missing replicas are lost, including acknowledged ones.
     #[schema(required)]
     accept_data_loss: bool,
-    /// Go on from the replica on this node instead of the best one.
+    /// Recover from the replica on this node instead of the best one.
     from: Option<u64>,
 }
 
-/// Have a partition go on from one replica
+/// Recover a partition from a single replica
 ///
-/// *Records are lost.* Look at `/v1/topics/{topic}/outlook` first. A partition that has its majority is left alone.
+/// *This can lose records.* Check `/v1/topics/{topic}/outlook` first. A partition that still has a majority is not
+/// changed.
 #[utoipa::path(
     post,
     path = "/v1/topics/{topic}/partitions/{partition}/recover",
@@ -114,9 +121,9 @@ pub(super) struct Recovery {
     params(OfPartition),
     request_body = Recovery,
     responses(
-        (status = 200, description = "The partition goes on, or was well", body = RecoverView),
-        (status = 404, description = "There is no such topic or partition"),
-        (status = 409, description = "No replica is left"),
+        (status = 200, description = "The partition was recovered, or did not need recovery", body = RecoverView),
+        (status = 404, description = "The topic or partition does not exist"),
+        (status = 409, description = "No replica has survived"),
     ),
 )]
 pub(super) async fn recover(
@@ -130,7 +137,7 @@ pub(super) async fn recover(
     let Recovery { accept_data_loss, from } = given.parsed()?;
     if !accept_data_loss {
         return Err(Problem::malformed(format!(
-            "records may be lost: /v1/topics/{}/outlook shows which; if the missing nodes are gone for good, send {{\"accept_data_loss\": true}}",
+            "recovery may lose records: see /v1/topics/{}/outlook for details; if the missing nodes are permanently lost, send {{\"accept_data_loss\": true}}",
             topic.to_string().replace('/', ":")
         )));
     }
@@ -150,7 +157,7 @@ pub(super) async fn recover(
         (Verdict::Healthy, _) => {}
         (Verdict::Recoverable { .. } | Verdict::Lost, _) => {
             let why = format!(
-                "partition {partition} of topic {topic} has no replica left: start a node that has one, or delete the topic"
+                "partition {partition} of topic {topic} has no surviving replica: start a node that has one, or delete the topic"
             );
             return Err(Problem::new(StatusCode::CONFLICT, "no-replica", why));
         }
@@ -167,7 +174,7 @@ fn choose(outlook: &mut OutlookInfo, from: Option<u64>) -> Result<(), Problem> {
         return Ok(());
     }
     let why = format!(
-        "node {node} has no replica of partition {} to go on from: leave out `from`, or name another node",
+        "node {node} has no replica of partition {} to recover from: omit `from`, or specify another node",
         outlook.partition
     );
     Err(Problem::malformed(why))

@@ -1,4 +1,4 @@
-//! What the path of a request names.
+//! Path parameters of the admin API.
 
 use quorate::{Name, NodeId, PartitionIndex, TopicName};
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use crate::{problem::Problem, query};
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct OfTopic {
-    /// The topic, as in `orders`, or `shop:orders` with its stream.
+    /// The topic name, such as `orders`, or `shop:orders` for a topic in a stream.
     #[param(pattern = "^[A-Za-z0-9_-]{1,100}(:[A-Za-z0-9_-]{1,100})?$", example = "orders")]
     topic: String,
 }
@@ -25,10 +25,10 @@ impl OfTopic {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct OfPartition {
-    /// The topic, as in `orders`, or `shop:orders` with its stream.
+    /// The topic name, such as `orders`, or `shop:orders` for a topic in a stream.
     #[param(pattern = "^[A-Za-z0-9_-]{1,100}(:[A-Za-z0-9_-]{1,100})?$", example = "orders")]
     topic: String,
-    /// The partition, from 0.
+    /// The partition number, starting at 0.
     #[param(example = 0)]
     pub(super) partition: PartitionIndex,
 }
@@ -58,7 +58,7 @@ impl OfGroup {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct OfNode {
-    /// The id of the node.
+    /// The node ID.
     #[param(example = 2, minimum = 1)]
     node: u64,
 }

@@ -1,4 +1,4 @@
-//! What the node shows at `/`: the first steps to whoever comes with curl, the console to a browser.
+//! The root path `/`: getting-started commands for curl, and a redirect to the console for browsers.
 
 use axum::{
     http::{
@@ -10,16 +10,16 @@ use axum::{
 
 use crate::{asker::Asker, problem::Problem, query::Query};
 
-/// Begin
+/// Get started
 ///
-/// Lines to paste into a shell. A browser is sent to the console.
+/// Returns example commands to paste into a shell. Browsers are redirected to the console.
 #[utoipa::path(
     get,
     path = "/",
     tag = "start",
     responses(
-        (status = 200, description = "The first steps with curl", body = String, content_type = "text/plain"),
-        (status = 303, description = "The console, for browsers"),
+        (status = 200, description = "Example curl commands", body = String, content_type = "text/plain"),
+        (status = 303, description = "A redirect to the console, for browsers"),
     ),
 )]
 pub(super) async fn start(asker: Asker, headers: HeaderMap, uri: Uri) -> Result<Response, Problem> {
@@ -32,14 +32,14 @@ pub(super) async fn start(asker: Asker, headers: HeaderMap, uri: Uri) -> Result<
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8"), (VARY, "accept")], steps).into_response())
 }
 
-/// Each line works by itself, in any shell.
+/// Returns the example commands. Each works independently, in any shell.
 fn steps(host: &str, is_encrypted: bool) -> String {
-    // It goes into a line that somebody pastes.
+    // The host ends up in a command that the user pastes into a shell.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:-[]".contains(letter);
     let host = if !host.is_empty() && host.chars().all(is_plain) { host } else { "localhost:7301" };
     let topic = format!("{}{host}/v1/topics/orders", if is_encrypted { "https://" } else { "" });
     format!(
-        "This is Quorate. Paste these lines to create a topic, write records to it, and read them:
+        "This is Quorate. Paste these commands to create a topic, write records to it, and read them:
 
 curl -X PUT '{topic}'
 curl -d 'hello' '{topic}/records'
@@ -47,8 +47,9 @@ ls / | curl --data-binary @- '{topic}/records?split=lines'
 curl --retry 9 --retry-all-errors -H 'Idempotency-Key: invoice-42' -d 'paid' '{topic}/records'
 curl -N '{topic}/records?follow'
 
-The third line writes a record for each line of its input. The fourth writes one, however often it is sent. The last goes on until you
-end it. If this cluster wants a login, add -u NAME:SECRET. A browser shows the console here, and /v1/openapi.json describes everything.
+The third command writes one record per input line. The fourth writes its record only once, even if it is retried. The last streams
+records until you interrupt it. If this cluster requires authentication, add -u NAME:SECRET. Open this address in a browser for the
+console. /v1/openapi.json describes the whole API.
 "
     )
 }

@@ -1,4 +1,4 @@
-//! Topics: listed, created, looked at, changed and deleted.
+//! Topic endpoints: list, create, describe, alter and delete.
 
 use axum::{
     http::{HeaderMap, StatusCode, Uri},
@@ -20,20 +20,20 @@ use crate::{
     query::{self, InPath, Query},
 };
 
-/// The most topics of one answer.
+/// The maximum number of topics per response.
 const LIMIT_MAX: usize = 1_000;
 
-/// List the topics
+/// List topics
 ///
-/// By name. If there are more, the header `Link` has the address of the next page.
+/// Sorted by name. If there are more topics, the `Link` header contains the URL of the next page.
 #[utoipa::path(
     get,
     path = "/v1/topics",
     tag = "topics",
     params(
-        ("after" = Option<String>, Query, description = "Begin behind this name", example = "orders"),
-        ("limit" = Option<u32>, Query, description = "The most topics, 1 to 1000. Default 1000", minimum = 1, maximum = 1000),
-        ("all" = Option<bool>, Query, description = "Also list the cluster's own topics"),
+        ("after" = Option<String>, Query, description = "Start after this name", example = "orders"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of topics, between 1 and 1000. Default: 1000", minimum = 1, maximum = 1000),
+        ("all" = Option<bool>, Query, description = "Include internal topics"),
     ),
     responses((
         status = 200,
@@ -57,9 +57,10 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
     Ok((page::next(&uri, next.as_deref()), Line(topics.iter().map(TopicSummaryView::new).collect())))
 }
 
-/// Look at a topic
+/// Describe a topic
 ///
-/// Its settings, and for each partition where its replicas are and how far they are. The numbers are up to a second old.
+/// Returns the topic's settings, and the location and progress of each partition's replicas. The figures may be up to
+/// one second old.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}",
@@ -67,7 +68,7 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
     params(OfTopic),
     responses(
         (status = 200, description = "The topic", body = TopicView),
-        (status = 404, description = "There is no such topic"),
+        (status = 404, description = "The topic does not exist"),
     ),
 )]
 pub(super) async fn get(asker: Asker, InPath(topic): InPath<OfTopic>, uri: Uri) -> Result<Line<TopicView>, Problem> {
@@ -77,7 +78,8 @@ pub(super) async fn get(asker: Asker, InPath(topic): InPath<OfTopic>, uri: Uri) 
 
 /// Create a topic
 ///
-/// Without a body, it has one partition and the usual settings. If the topic exists with the settings that are given, that is as good.
+/// Without a body, the topic has one partition and the default settings. The request also succeeds if the topic already
+/// exists with the given settings.
 #[utoipa::path(
     put,
     path = "/v1/topics/{topic}",
@@ -85,9 +87,9 @@ pub(super) async fn get(asker: Asker, InPath(topic): InPath<OfTopic>, uri: Uri) 
     params(OfTopic),
     request_body = Option<TopicSettings>,
     responses(
-        (status = 200, description = "The topic was there already", body = CreatedView),
-        (status = 201, description = "The topic was created, and takes records", body = CreatedView),
-        (status = 409, description = "The topic exists with other settings, or the cluster has too few nodes"),
+        (status = 200, description = "The topic already exists with these settings", body = CreatedView),
+        (status = 201, description = "The topic was created and accepts writes", body = CreatedView),
+        (status = 409, description = "The topic exists with different settings, or the cluster has too few nodes"),
     ),
 )]
 pub(super) async fn put(
@@ -108,7 +110,7 @@ pub(super) async fn put(
     let nodes = client.cluster_info().await?.nodes.iter().filter(|node| node.leaving.is_none()).count();
     match client.create_topic(&name, settings::new(&given, nodes)?).await {
         Ok(topic) => Ok((StatusCode::CREATED, Line(CreatedView::new(&topic))).into_response()),
-        // Somebody else was faster. If the user may not see that topic, the first refusal says more.
+        // The topic was created concurrently. If the user may not see it, the original error is more useful.
         Err(error) if error.code() == Some(ErrorCode::TopicExists) => match client.topic(&name).await {
             Ok(topic) => found(topic),
             Err(_) => Err(error.into()),
@@ -119,8 +121,8 @@ pub(super) async fn put(
 
 /// Change the settings of a topic
 ///
-/// Replicas are added and removed one after the other while producers and consumers go on; `done` tells whether that is finished, and
-/// `/v1/tasks` how far it is.
+/// Replicas are added and removed one at a time, without interrupting producers or consumers. `done` indicates whether
+/// this has finished, and `/v1/tasks` shows the progress.
 #[utoipa::path(
     patch,
     path = "/v1/topics/{topic}",
@@ -128,8 +130,8 @@ pub(super) async fn put(
     params(OfTopic),
     request_body = TopicChange,
     responses(
-        (status = 200, description = "The change is recorded", body = AlteredView),
-        (status = 404, description = "There is no such topic"),
+        (status = 200, description = "The change was committed", body = AlteredView),
+        (status = 404, description = "The topic does not exist"),
         (status = 409, description = "The cluster has too few nodes"),
     ),
 )]
@@ -149,7 +151,7 @@ pub(super) async fn patch(
 
 async fn has_all_replicas(client: &Client, topic: &TopicInfo) -> bool {
     let factor = topic.config.replication_factor as usize;
-    // Right after the change, no move has begun yet.
+    // Immediately after the change, no reassignment has started yet.
     let all = topic.partitions.iter().all(|partition| partition.replicas.len() == factor);
     all && client.tasks().await.is_ok_and(|tasks| tasks.moves.iter().all(|info| info.topic != topic.id))
 }
@@ -161,8 +163,8 @@ async fn has_all_replicas(client: &Client, topic: &TopicInfo) -> bool {
     tag = "topics",
     params(OfTopic),
     responses(
-        (status = 200, description = "The topic is deleted", body = TopicDeletedView),
-        (status = 404, description = "There is no such topic"),
+        (status = 200, description = "The topic was deleted", body = TopicDeletedView),
+        (status = 404, description = "The topic does not exist"),
     ),
 )]
 pub(super) async fn delete(

@@ -1,4 +1,4 @@
-//! The style sheet and the scripts, built into the program and named by their content: browsers keep them for ever.
+//! Static assets, embedded in the binary. Their URLs contain a content hash, so browsers can cache them indefinitely.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,7 @@ use crate::Shared;
 /// A file that pages refer to.
 #[derive(Debug)]
 pub(super) struct Asset {
-    /// Its address.
+    /// The URL path.
     pub(super) path: String,
     kind: &'static str,
     content: &'static str,
@@ -42,11 +42,11 @@ pub(super) static LIVE: LazyLock<Asset> = LazyLock::new(|| Asset::new("live.js",
 /// Confirmations in dialogs, and buttons that copy.
 pub(super) static FORM: LazyLock<Asset> = LazyLock::new(|| Asset::new("form.js", JAVASCRIPT, include_str!("form.js")));
 
-/// Records as they come.
+/// Live tailing and incremental search of records.
 pub(super) static FOLLOW: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("follow.js", JAVASCRIPT, include_str!("follow.js")));
 
-/// What tabs of browsers show.
+/// The favicon.
 pub(super) static ICON: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("icon.svg", "image/svg+xml", include_str!("icon.svg")));
 

@@ -1,7 +1,7 @@
-//! Charts of the last minutes: lines as SVG, words as HTML, numbers as a table.
+//! Charts of recent history: SVG lines, HTML labels, and a data table.
 //!
-//! The words are outside of the SVG, so that they stay readable however narrow the chart is. Attributes and classes only: the policy of the
-//! pages allows no styles within them.
+//! Labels are outside the SVG so that they stay readable in a narrow chart. Only attributes and classes are used,
+//! because the content security policy forbids inline styles.
 
 use std::fmt::Write;
 
@@ -9,11 +9,11 @@ use maud::{Markup, html};
 
 use super::shown::{rate, size};
 
-/// The chart's own units. The page stretches them.
+/// The size of the SVG view box. The page scales it.
 const WIDTH: f64 = 600.0;
 const HEIGHT: f64 = 100.0;
 
-/// What the values are.
+/// The unit of a chart's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
     Count,
@@ -23,9 +23,9 @@ pub(super) enum Unit {
 /// A line.
 #[derive(Clone, Debug)]
 pub(super) struct Series<'a> {
-    /// What it shows.
+    /// The label.
     pub(super) name: &'a str,
-    /// The values, oldest first, at equal distances. `None` where nothing was measured.
+    /// Evenly spaced values, oldest first; `None` where there is no sample.
     pub(super) values: &'a [Option<f64>],
 }
 
@@ -56,14 +56,14 @@ pub(super) fn chart(title: &str, from: &str, series: &[Series<'_>], unit: Unit) 
     }
 }
 
-/// The numbers, minute by minute or as many as fit, for those who do not see the lines.
+/// Renders the data as a table of at most 15 rows, as an accessible alternative to the lines.
 fn numbers(series: &[Series<'_>], unit: Unit) -> Markup {
     const ROWS: usize = 15;
     let length = series.iter().map(|series| series.values.len()).max().unwrap_or_default();
     let part = length.div_ceil(ROWS).max(1);
     html! {
         details {
-            summary { "Numbers" }
+            summary { "Data table" }
             table {
                 thead { tr { th scope="col" { "Minutes ago" } @for series in series { th.n scope="col" { (series.name) } } } }
                 tbody {
@@ -81,7 +81,7 @@ fn numbers(series: &[Series<'_>], unit: Unit) -> Markup {
     }
 }
 
-/// A small line without words, for a row of a table.
+/// Renders a sparkline for a table row.
 pub(super) fn spark(values: &[Option<f64>]) -> Markup {
     let greatest = values.iter().flatten().copied().fold(0.0, f64::max);
     html! {
@@ -91,7 +91,7 @@ pub(super) fn spark(values: &[Option<f64>]) -> Markup {
     }
 }
 
-/// The mean of what was measured.
+/// Returns the mean of the available samples.
 pub(super) fn mean(values: &[Option<f64>]) -> Option<f64> {
     let (sum, count) = values.iter().flatten().fold((0.0, 0_u32), |(sum, count), value| (sum + value, count + 1));
     (count > 0).then(|| sum / f64::from(count))
@@ -105,9 +105,9 @@ impl Unit {
         }
     }
 
-    /// The next round number, at which the scale ends.
+    /// Returns the round number at which the scale ends.
     fn top(self, greatest: f64) -> f64 {
-        // The middle of the scale is not half a byte.
+        // Avoid half a byte as the midpoint of the scale.
         let greatest = if self == Self::Bytes { greatest.max(2.0) } else { greatest };
         let mut unit = 1.0;
         while self == Self::Bytes && greatest / unit > 1_000.0 {
@@ -135,7 +135,7 @@ fn path(values: &[Option<f64>], top: f64, closed: bool) -> String {
     path
 }
 
-/// The values that follow each other without a gap, each with the place of the first one.
+/// Returns the gap-free runs of values, each with its start index.
 fn runs(values: &[Option<f64>]) -> impl Iterator<Item = (&[Option<f64>], usize)> {
     let mut at = 0;
     values.chunk_by(|one, next| one.is_some() == next.is_some()).filter_map(move |run| {

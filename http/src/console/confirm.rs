@@ -1,6 +1,6 @@
-//! The confirmation of what cannot be taken back: a page where the name has to be typed, and a check of what was typed.
+//! Confirmation of irreversible actions: a page on which the user types the name, and the validation of that input.
 //!
-//! The node does both, so a form that somebody has made up is refused, too. One handler answers `GET` and `POST` of the same path:
+//! Validation is server-side, so forged forms are rejected too. One handler serves `GET` and `POST` on the same path:
 //!
 //! ```text
 //! async fn delete(asker: Asker, Path(name): Path<TopicName>, fields: Fields) -> Response {
@@ -32,33 +32,34 @@ use super::{
 };
 use crate::asker::Asker;
 
-/// What has to be typed besides the name where records are lost that nothing else has.
+/// The phrase that the user must also type when the only copy of records may be lost.
 const LOSE_RECORDS: &str = "lose records";
 
-/// What is about to happen.
+/// An irreversible action that needs confirmation.
 #[derive(Clone, Debug)]
 pub(super) struct Danger {
-    /// What is done, as in `Delete topic orders`: the title and the button.
+    /// The title and button label, such as `Delete topic orders`.
     pub(super) action: String,
-    /// What is lost by it, and what stays.
+    /// A description of the data that is lost and kept.
     pub(super) consequences: Markup,
-    /// What has to be typed.
+    /// The name that the user must type.
     pub(super) name: String,
-    /// Whether `lose records` has to be typed, too.
+    /// True if the user must also type `lose records`.
     pub(super) loses_records: bool,
-    /// What the consequences were worked out from, such as offsets or a metadata index, as text. If it is another one when the answer
-    /// comes, the page is shown again. Not what changes all the time by itself, as the end of a busy partition does.
+    /// The state that the consequences were computed from, such as offsets or a metadata index. If it differs on
+    /// submission, the page is shown again. It must not include values that change constantly, such as the end offset
+    /// of a busy partition.
     pub(super) seen: String,
-    /// Fields that the answer brings along, such as the settings that are to be changed.
+    /// Hidden fields that the form submits, such as the new settings.
     pub(super) keep: Vec<(String, String)>,
-    /// The page to return to if it is not to be.
+    /// The page to return to on cancel.
     pub(super) back: String,
 }
 
-/// Why the page is shown.
+/// The reason for showing the confirmation page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Objection {
-    /// Nobody was asked yet.
+    /// The user has not been asked yet.
     NotAsked,
     Changed,
     OtherName,
@@ -66,7 +67,7 @@ enum Objection {
 }
 
 impl Danger {
-    /// The page that asks; `None` once it is confirmed.
+    /// Returns the confirmation page, or `None` once the action is confirmed.
     pub(super) fn ask(&self, asker: &Asker, section: Section, fields: &Fields) -> Option<Response> {
         let objection = self.objection(fields)?;
         let mut page = layout::page(asker, section, &self.action, self.form(&fields.path, objection));
@@ -93,7 +94,7 @@ impl Danger {
         }
     }
 
-    /// Stands for what the page shows, however much that is.
+    /// Returns a fixed-size digest of the state that the page shows.
     fn tag(&self) -> String {
         let hash = digest::digest(&digest::SHA256, self.seen.as_bytes());
         hash.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
@@ -104,12 +105,12 @@ impl Danger {
             form.confirm method="post" action=(path) {
                 @if objection != Objection::NotAsked {
                     p.problem role="alert" {
-                        "Nothing was done. "
+                        "No changes were made. "
                         @match objection {
                             Objection::NotAsked => {},
-                            Objection::Changed => "Something has changed since this page was shown: look at it once more.",
+                            Objection::Changed => "The state has changed since this page was loaded. Review it and confirm again.",
                             Objection::OtherName => { "The name does not match: type " (text(&self.name)) "." },
-                            Objection::RecordsNotGivenUp => { "Type " (LOSE_RECORDS) " if that is what you want." },
+                            Objection::RecordsNotGivenUp => { "Type " (LOSE_RECORDS) " to accept the data loss." },
                         }
                     }
                 }
@@ -117,12 +118,12 @@ impl Danger {
                 @for (name, value) in &self.keep { input type="hidden" name=(name) value=(value); }
                 input type="hidden" name="confirm_seen" value=(self.tag());
                 label {
-                    span { "To go on, type " strong { (text(&self.name)) } }
+                    span { "To confirm, type " strong { (text(&self.name)) } }
                     input name="confirm_name" required autocomplete="off" autocapitalize="off" spellcheck="false";
                 }
                 @if self.loses_records {
                     label {
-                        span { "and, as records are lost for good, " strong { (LOSE_RECORDS) } }
+                        span { "To accept permanent data loss, also type " strong { (LOSE_RECORDS) } }
                         input name="confirm_loss" required autocomplete="off" autocapitalize="off" spellcheck="false";
                     }
                 }

@@ -1,12 +1,13 @@
-//! Values of records as text. Whatever is in them, it stays text, and signs that would act on what is around them are drawn.
+//! Rendering of record contents as inert text, with control characters made visible.
 
 use maud::{Markup, html};
 use quorate_cluster_config::is_control;
 
-/// So many signs of a text get a frame. Each frame is an element, and a value may consist of 262,144 control characters.
+/// The maximum number of characters that get a frame. Each frame is an element, and a value may have 262,144 control
+/// characters.
 const FRAMED_MAX: usize = 4_096;
 
-/// A text with its control characters drawn as signs, such as `␀` and `U+202E`. Those in `kept` stay as they are.
+/// Renders text with control characters shown as symbols such as `␀` and `U+202E`, except those in `kept`.
 ///
 /// Its direction does not change that of its surroundings. Nothing in it becomes a link.
 pub(super) fn signs(text: &str, kept: &str) -> Markup {
@@ -29,7 +30,7 @@ pub(super) fn drawn(text: &str, kept: &str) -> Markup {
 }
 
 fn is_drawn(character: char, kept: &str) -> bool {
-    // A byte order mark and the signs for interlinear notes are not seen, and change what follows.
+    // The byte order mark and the interlinear annotation characters are invisible and affect the following text.
     let is_unseen = matches!(character, '\u{feff}' | '\u{fff9}'..='\u{fffb}');
     (is_control(character) || is_unseen) && !kept.contains(character)
 }

@@ -1,4 +1,5 @@
-//! Replicas that are damaged or do not run, each with its reason; and partitions that can only go on with a loss.
+//! The Repairs page: damaged and failed replicas with their causes, and recovery of partitions that have lost their
+//! majority.
 
 use axum::{
     Router,
@@ -14,13 +15,13 @@ use super::{
     fields::Fields,
     layout::{self, Section},
     shown::{self, count, number, when},
-    snapshot::{Seen, see},
+    snapshot::{Snapshot, see},
     text::text,
     topics::{self, ReplicaHealth},
 };
 use crate::{Shared, asker::Asker, problem::Problem};
 
-/// So many replicas are listed. More of them have the same cause, such as a lost disk.
+/// The maximum number of replicas listed. Larger numbers share a cause, such as a lost disk.
 const LISTED_MAX: usize = 200;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -30,12 +31,12 @@ pub(super) fn routes() -> Router<Shared> {
 }
 
 async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
-    let page = content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Damage, "Damage", content));
+    let page = content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Damage, "Repairs", content));
     layout::page_or_problem(&asker, Section::Damage, page)
 }
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Seen { rights, info, topics, .. } = see(shared, asker).await?;
+    let Snapshot { rights, info, topics, .. } = see(shared, asker).await?;
     let partitions =
         || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let leaderless: Vec<_> = partitions().filter(|(_, partition)| partition.leader.is_none()).collect();
@@ -66,19 +67,19 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
     })
 }
 
-/// Partitions that take no records.
+/// Lists the partitions without a leader.
 fn stopped(partitions: &[(&TopicInfo, &PartitionInfo)], may_recover: bool) -> Markup {
     html! {
         section {
             h2 { "Partitions without a leader" }
-            p { "They take no records. They go on by themselves once a majority of their replicas runs: start the nodes that are down." }
+            p { "These partitions do not accept writes. They resume automatically once a majority of their replicas is running. Start the nodes that are down." }
             ul {
                 @for (topic, partition) in partitions.iter().take(LISTED_MAX) {
                     li {
                         (text(&topic.name.to_string())) " " (partition.index)
                         @if may_recover {
                             ": " a href=(format!("/console/damage/{}/{}", topic.name.to_string().replace('/', ":"), partition.index)) {
-                                "if its nodes are gone for good…"
+                                "Recover if its nodes are permanently lost…"
                             }
                         }
                     }
@@ -96,13 +97,13 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
         section {
             h2 { "Replicas" }
             p {
-                "The other replicas of their partitions go on. Damage in one that runs is repaired from them. One that does not run is replaced by a "
-                "new one on the same node after ten seconds, at most once an hour."
+                "The other replicas of these partitions keep running. A damaged replica is repaired from them. A failed replica is replaced by a "
+                "new one on the same node after ten seconds, at most once per hour."
             }
             @for node in nodes.iter().filter(|node| are_not_replaced(node)) {
                 p.note {
-                    "So many replicas of node " (node.id) " have failed at once that none is replaced. See whether its disk is mounted and whether it "
-                    "runs the right build. Then restart the node, or remove it."
+                    "Too many replicas on node " (node.id) " failed at the same time, so none is being replaced. Check that its disk is mounted and that it "
+                    "runs the correct version. Then restart or remove the node."
                 }
             }
             div.scroll tabindex="0" {
@@ -113,7 +114,7 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
                             th scope="col" { "Partition" }
                             th scope="col" { "Node" }
                             th scope="col" { "State" }
-                            th scope="col" { "Why" }
+                            th scope="col" { "Reason" }
                         }
                     }
                     tbody {
@@ -136,7 +137,8 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
     }
 }
 
-/// More than three, and more than a tenth of all: then the cause is not in the replicas, and new ones would not help.
+/// Returns true if more than three replicas, and more than a tenth of all, have failed. The cause is then the node, and
+/// replacements would not help.
 fn are_not_replaced(node: &NodeInfo) -> bool {
     node.failed_replica_count > 3 && node.failed_replica_count * 10 > node.replica_count
 }
@@ -147,12 +149,12 @@ fn recoveries(info: &quorate::ClusterInfo, topics: &[TopicInfo]) -> Markup {
             h2 { "Recoveries" }
             ul {
                 @for of in &info.metadata_recoveries {
-                    li { (when(of.decided_at_ms)) ": the metadata went on from node " (of.node) " alone." }
+                    li { (when(of.decided_at_ms)) ": the metadata was recovered from node " (of.node) "." }
                 }
                 @for (topic, of) in topics.iter().flat_map(|topic| topic.recoveries.iter().map(move |of| (topic, of))).take(LISTED_MAX) {
                     li {
-                        (when(of.decided_at_ms)) ": " (text(&topic.name.to_string())) " " (of.partition) " went on from node " (of.node)
-                        " alone, which ended at offset " (number(of.log_end_offset)) "."
+                        (when(of.decided_at_ms)) ": " (text(&topic.name.to_string())) " " (of.partition) " was recovered from node " (of.node)
+                        ", whose log ended at offset " (number(of.log_end_offset)) "."
                     }
                 }
             }
@@ -176,13 +178,13 @@ async fn recover_partition(
     let title = format!("Recover partition {partition} of {topic}");
     let say = |what: &str| Ok(layout::page(asker, Section::Damage, &title, html! { p.verdict { (what) } }));
     let Some(outlook) = outlook.into_iter().find(|outlook| outlook.partition == partition) else {
-        return say("There is no such partition.");
+        return say("This partition does not exist.");
     };
     if outlook.has_majority {
-        return say("A majority of its replicas is there, so nothing needs to be recovered.");
+        return say("A majority of this partition's replicas is available, so no recovery is needed.");
     }
     let Some(survivor) = outlook.survivors.first() else {
-        return say("None of its replicas is there. Start a node that has one, or delete the topic.");
+        return say("No replica of this partition is available. Start a node that has one, or delete the topic.");
     };
     let danger = danger(&topic, &outlook, survivor, title.clone());
     if let Some(page) = danger.ask(asker, Section::Damage, fields) {
@@ -198,16 +200,16 @@ fn danger(topic: &TopicName, outlook: &OutlookInfo, survivor: &SurvivorInfo, act
     Danger {
         action,
         consequences: html! {
-            p { "Only if the missing nodes (" (missing) ") are gone for good. If one of them can still be started, start it instead." }
+            p { "Continue only if the missing nodes (" (missing) ") are permanently lost. If one of them can still be started, start it instead." }
             ul {
-                li { "The partition goes on from the replica on node " (survivor.node) ", which ends at offset " (number(end)) "." }
-                li { "Lost: records from there on that only the missing nodes have, acknowledged or not." }
+                li { "The partition will be recovered from the replica on node " (survivor.node) ", which ends at offset " (number(end)) "." }
+                li { "Lost: all later records that exist only on the missing nodes, including acknowledged ones." }
                 @if survivor.high_watermark < end {
                     li { "Kept: offsets " (number(survivor.high_watermark)) " to " (number(end - 1)) ", which may never have been acknowledged." }
                 }
-                @if survivor.damaged { li { "Its log is damaged: the records there are lost, too." } }
+                @if survivor.damaged { li { "The log of this replica is damaged, so the records in the damaged parts are also lost." } }
             }
-            p { "Empty the disks of the missing nodes before you ever start them again." }
+            p { "Wipe the disks of the missing nodes before you start them again." }
         },
         name: topic.to_string(),
         loses_records: true,

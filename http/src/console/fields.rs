@@ -1,4 +1,4 @@
-//! The fields of a form, and of the address of a page.
+//! Extraction of form fields and query parameters for console pages.
 
 use std::sync::Arc;
 
@@ -13,31 +13,30 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::records::FORM_BYTES_MAX as RECORD_FORM_BYTES_MAX;
 use crate::{Shared, problem::Problem, records::receive};
 
-/// The largest form, but for that of a record.
+/// The maximum size of a form, except the form that writes a record.
 const FORM_BYTES_MAX: usize = 256 << 10;
-/// Each field takes far more memory than the two bytes that make one.
+/// The maximum number of fields. A field uses far more memory than the two bytes that encode it.
 const FIELDS_MAX: usize = 10_000;
 
-/// What a browser has sent: the fields of a form, or what stands behind the `?` of an address. One handler can so answer both the
-/// request for a page and that of its form.
+/// The submitted form fields or the query parameters, so that one handler can serve both a page and its form.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fields {
-    /// The path of the request, where the form of a page sends its fields.
+    /// The request path, to which the page's form is submitted.
     pub(super) path: String,
-    /// Whether a form was sent that may change something. An address never does.
+    /// True for a `POST`. Query parameters never trigger a change.
     pub(super) is_posted: bool,
     fields: Vec<(String, String)>,
-    /// The memory for a form, which is free again once nobody needs the fields.
+    /// The memory reservation for the form, released when the fields are dropped.
     _claim: Option<Arc<OwnedSemaphorePermit>>,
 }
 
 impl Fields {
-    /// The text of a field, without spaces at its ends; empty if there is no such field.
+    /// Returns the trimmed value of a field, or an empty string if it is missing.
     pub(super) fn get(&self, name: &str) -> &str {
         self.raw(name).unwrap_or_default().trim()
     }
 
-    /// The text of a field as it is.
+    /// Returns the untrimmed value of a field.
     pub(super) fn raw(&self, name: &str) -> Option<&str> {
         self.fields.iter().find(|(of, _)| of == name).map(|(_, value)| value.as_str())
     }
@@ -53,7 +52,7 @@ impl FromRequest<Shared> for Fields {
 
     async fn from_request(mut request: Request, shared: &Shared) -> Result<Self, Problem> {
         let (path, is_posted) = (request.uri().path().to_owned(), request.method() == Method::POST);
-        let too_large = || Problem::too_large("the form is too large: nothing was done");
+        let too_large = || Problem::too_large("the form is too large: no changes were made");
         let mut claim = None;
         if is_posted {
             let bytes_max = if path.ends_with("/write") { RECORD_FORM_BYTES_MAX } else { FORM_BYTES_MAX };
@@ -79,7 +78,7 @@ impl Fields {
         Self { path: "/console/there".to_owned(), is_posted: true, fields, _claim: None }
     }
 
-    /// The same fields in an address.
+    /// Returns the same fields as query parameters.
     pub(super) fn in_address(self) -> Self {
         Self { is_posted: false, ..self }
     }

@@ -1,4 +1,4 @@
-// Records as they come: new ones of a topic, and those of a search that goes on. Everything of a record is set by textContent.
+// Live tailing of a topic, and incremental search. Record contents are only ever inserted as text nodes.
 
 const ROWS_MAX = 200;
 const FOUND_MAX = 50;
@@ -20,7 +20,7 @@ function element(name, className, ...parts) {
   return made;
 }
 
-// The same signs as those of the server (signs.rs).
+// The same characters as on the server (control_chars.rs).
 const UNSEEN = /[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\ufff9-\ufffb]/u;
 
 function sign(character) {
@@ -29,7 +29,7 @@ function sign(character) {
   return code === 0x7f ? '\u2421' : `U+${code.toString(16).toUpperCase().padStart(4, '0')}`;
 }
 
-function glimpse(text, base64) {
+function preview(text, base64) {
   if (base64 !== undefined) {
     const bytes = atob(base64.slice(0, SHOWN_BYTES / 3 * 4));
     const hex = [...bytes].map((byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
@@ -58,13 +58,13 @@ function row(record) {
   return element(
     'tr', '', name,
     element('td', 'when', time),
-    element('td', 'key', ...glimpse(record.key, record.key_base64)),
-    element('td', 'value', ...glimpse(record.value, record.value_base64)),
+    element('td', 'key', ...preview(record.key, record.key_base64)),
+    element('td', 'value', ...preview(record.value, record.value_base64)),
     element('td', 'n muted', size(record)),
   );
 }
 
-/** Why records cannot be read, if the node says so. A browser does not tell why a WebSocket was refused. */
+/** Fetches the reason why records cannot be read. Browsers do not expose why a WebSocket was rejected. */
 async function refusal(address) {
   try {
     const answer = await fetch(`${address}?from=last&limit=1`, { signal: AbortSignal.timeout(REFUSAL_MS) });
@@ -74,8 +74,8 @@ async function refusal(address) {
   }
 }
 
-/** New records at the top of the table, not more than somebody can see. */
-class Follower {
+/** Prepends new records to the table, at a readable rate. */
+class Subscriber {
   constructor(button) {
     [this.button, this.words] = [button, button.textContent];
     [this.seen, this.leftOut, this.waiting, this.note] = [0, 0, [], ''];
@@ -94,7 +94,7 @@ class Follower {
     let wasOpen = false;
     this.socket.onopen = () => {
       wasOpen = true;
-      if (this.note) this.note = ' The connection was interrupted: what came meanwhile is not shown.';
+      if (this.note) this.note = ' The connection was interrupted. Records written in the meantime are not shown.';
     };
     this.socket.onmessage = ({ data }) => {
       if (data.startsWith('{"problem"')) {
@@ -105,7 +105,7 @@ class Follower {
       if (data.startsWith('{"gap"')) return;
       this.seen += 1;
       this.waiting.push(data);
-      // The newest ones count.
+      // Keep the newest records.
       if (this.waiting.length > ROWS_A_SECOND * TURN_MS / 1000) {
         this.waiting.shift();
         this.leftOut += 1;
@@ -115,10 +115,10 @@ class Follower {
       if (!wasOpen) this.problem = await refusal(this.button.dataset.follow);
       if (!this.socket.onclose) return;
       if (this.problem && !this.problem.retryable) {
-        this.note = ` It has ended: ${this.problem.detail}`;
+        this.note = ` The subscription ended: ${this.problem.detail}`;
         return;
       }
-      this.note = ' The connection has ended and is made anew: what comes meanwhile is not shown.';
+      this.note = ' Connection lost, reconnecting. Records written in the meantime are not shown.';
       this.again = setTimeout(() => this.connect(), AGAIN_MS);
     };
   }
@@ -128,7 +128,7 @@ class Follower {
     this.waiting = [];
     table.prepend(...rows.reverse());
     while (table.rows.length > ROWS_MAX) table.lastElementChild.remove();
-    const leftOut = this.leftOut > 0 ? `, ${number(this.leftOut)} of them left out: they come too fast to be read` : '';
+    const leftOut = this.leftOut > 0 ? `, ${number(this.leftOut)} of them skipped because they arrive too fast to display` : '';
     const said = `${state}: ${number(this.seen)} new ${this.seen === 1 ? 'record' : 'records'}${leftOut}.${this.note}`;
     if (progress.textContent !== said) progress.textContent = said;
   }
@@ -146,8 +146,8 @@ class Follower {
 
 let stopped = null;
 
-/** Asks for page after page of a search until enough is found, nothing is left, or somebody stops it. Then nothing is read any more. */
-async function goOn(link) {
+/** Fetches search pages until there are enough matches, the search is complete, or the user stops it. */
+async function continueSearch(link) {
   stopped = new AbortController();
   const hasFocus = document.activeElement === link;
   const stop = element('button', 'quiet', 'Stop');
@@ -171,8 +171,8 @@ async function goOn(link) {
     }
     link.removeAttribute('data-goes-on');
   } catch {
-    // The link goes on from here.
-    progress.append(stopped.signal.aborted ? ' Stopped.' : ' Interrupted: the node is busy or gives no answer.');
+    // The link resumes from here.
+    progress.append(stopped.signal.aborted ? ' Stopped.' : ' Interrupted: the node is busy or not responding.');
   }
   link.hidden = false;
   if (document.activeElement === stop) link.focus({ preventScroll: true });
@@ -180,22 +180,22 @@ async function goOn(link) {
 }
 
 const button = document.getElementById('follow');
-let follower = null;
+let subscriber = null;
 if (button && table) {
   button.hidden = false;
   button.addEventListener('click', () => {
-    // The table is for one of both.
+    // Search and tailing share the table.
     stopped?.abort();
     document.querySelector('#found nav').hidden = true;
-    if (follower) follower.stop();
-    follower = follower ? null : new Follower(button);
+    if (subscriber) subscriber.stop();
+    subscriber = subscriber ? null : new Subscriber(button);
   });
 }
 const more = document.getElementById('more');
-if (more?.hasAttribute('data-goes-on')) goOn(more);
+if (more?.hasAttribute('data-goes-on')) continueSearch(more);
 // A search that was stopped keeps what it has found.
 more?.addEventListener('click', (event) => {
   if (!more.hasAttribute('data-goes-on')) return;
   event.preventDefault();
-  goOn(more);
+  continueSearch(more);
 });

@@ -1,9 +1,9 @@
-// What cannot be taken back is confirmed in a dialog, and texts are copied by a button. Without this script, a confirmation is a page of
-// its own, and a text is marked by hand.
+// Confirmation dialogs for irreversible actions, and copy buttons. Without this script, a confirmation is a separate
+// page and text is selected manually.
 
 const CONFIRMED_MS = 2000;
 
-/** Shows the form of a confirmation above the page that leads to it. It is sent as from its own page. */
+/** Shows a confirmation form in a dialog. It is submitted exactly as from its own page. */
 async function ask(link) {
   try {
     const answer = await fetch(link.href);
@@ -27,13 +27,13 @@ async function ask(link) {
   }
 }
 
-/** Puts a text into the clipboard. The modern way exists only on encrypted pages and on this machine. */
+/** Copies text to the clipboard. The Clipboard API is available only over HTTPS and on localhost. */
 async function write(text) {
   try {
     await navigator.clipboard.writeText(text);
     return;
   } catch {
-    // There is none, or it is not allowed.
+    // The API is unavailable or not permitted.
   }
   const area = document.createElement('textarea');
   area.value = text;
@@ -44,7 +44,7 @@ async function write(text) {
   if (!isCopied) throw new Error('the browser does not allow it');
 }
 
-/** Copies the text of an element (`#id`), or what an address answers: the value itself, not what the page shows of it. */
+/** Copies the text of an element (`#id`), or the response from a URL: the raw value, not its rendering. */
 async function copy(button) {
   const { copy: source } = button.dataset;
   const words = button.textContent;
@@ -58,7 +58,7 @@ async function copy(button) {
     }
     button.textContent = 'Copied';
   } catch {
-    button.textContent = 'Not copied';
+    button.textContent = 'Copy failed';
   }
   setTimeout(() => { button.textContent = words; }, CONFIRMED_MS);
 }
@@ -75,7 +75,7 @@ document.addEventListener('click', (event) => {
   }
 });
 
-// A second click must not do a thing twice.
+// Prevent double submission.
 let sent = new WeakSet();
 document.addEventListener('submit', (event) => {
   if (event.target.method !== 'post') return;

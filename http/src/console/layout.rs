@@ -1,4 +1,4 @@
-//! The frame of all pages.
+//! The page layout and response headers shared by all console pages.
 
 use axum::{
     http::{HeaderName, StatusCode, header},
@@ -9,11 +9,11 @@ use maud::{DOCTYPE, Markup, html};
 use super::{assets, login, text::text};
 use crate::{asker::Asker, problem::Problem};
 
-/// Nothing comes from elsewhere, and nothing that a record says can run.
+/// The content security policy: no external resources and no inline scripts, so record contents cannot execute.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// The parts of the console, as its navigation shows them.
+/// The sections in the navigation bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Section {
     Overview,
@@ -29,8 +29,8 @@ const SECTIONS: [(Section, &str, &str); 6] = [
     (Section::Topics, "Topics", "/console/topics"),
     (Section::Groups, "Groups", "/console/groups"),
     (Section::Nodes, "Nodes", "/console/nodes"),
-    (Section::Moves, "Moves", "/console/moves"),
-    (Section::Damage, "Damage", "/console/damage"),
+    (Section::Moves, "Reassignments", "/console/moves"),
+    (Section::Damage, "Repairs", "/console/damage"),
 ];
 
 /// A whole page.
@@ -38,14 +38,14 @@ pub(super) fn page(asker: &Asker, section: Section, title: &str, content: Markup
     answer(StatusCode::OK, frame(asker, section, title, content))
 }
 
-/// A page that says why there is no other.
+/// Renders an error page.
 pub(super) fn problem_page(asker: &Asker, section: Section, problem: &Problem) -> Response {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    // Whoever has no login yet may have the right with one.
+    // An unauthenticated user may have the permission after logging in.
     let needs_login = asker.login.is_none() && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
     let content = html! {
         @if status == StatusCode::UNAUTHORIZED {
-            p.note role="status" { "This cluster serves only users who have logged in. If you had, your session has ended." }
+            p.note role="status" { "This cluster requires authentication. If you were logged in, your session has expired." }
         } @else {
             p.problem role="alert" { (text(&problem.detail)) }
         }
@@ -55,18 +55,18 @@ pub(super) fn problem_page(asker: &Asker, section: Section, problem: &Problem) -
     answer(status, frame(asker, section, title, content))
 }
 
-/// The page, or the reason why there is none.
+/// Returns the page or an error page.
 pub(super) fn page_or_problem(asker: &Asker, section: Section, page: Result<Response, Problem>) -> Response {
     page.unwrap_or_else(|problem| problem_page(asker, section, &problem))
 }
 
-/// To another page, once a form has done its work. Loading that page anew does nothing twice.
+/// Redirects after a successful form submission, so that reloading does not repeat the action.
 pub(super) fn go_to(path: &str) -> Response {
     (StatusCode::SEE_OTHER, [(header::LOCATION, path)]).into_response()
 }
 
-/// A button that does something at once, because it can be taken back. The rest asks first: see `confirm.rs`.
-pub(super) fn do_it(path: &str, words: &str) -> Markup {
+/// Renders a button for a reversible action that needs no confirmation. For other actions, see `confirm.rs`.
+pub(super) fn action_button(path: &str, words: &str) -> Markup {
     html! { form method="post" action=(path) { button.quiet { (words) } } }
 }
 
@@ -85,7 +85,7 @@ fn frame(asker: &Asker, section: Section, title: &str, content: Markup) -> Marku
                 script type="module" src=(assets::FORM.path) {}
             }
             body {
-                a.skip href="#content" { "Skip to the content" }
+                a.skip href="#content" { "Skip to content" }
                 header {
                     (mark())
                     nav aria-label="Console" {
@@ -103,14 +103,14 @@ fn frame(asker: &Asker, section: Section, title: &str, content: Markup) -> Marku
                     }
                 }
                 p #stale .stale role="status" hidden {}
-                p #paused .paused hidden { "Updates are paused in the part with the focus or selection." }
+                p #paused .paused hidden { "Updates are paused in the section that has the focus or a selection." }
                 main id="content" { h1 { (text(title)) } (content) }
             }
         }
     }
 }
 
-/// Three replicas, of which two are a majority: enough to go on.
+/// Renders the logo: three replicas, two of which form a majority.
 fn mark() -> Markup {
     html! {
         a.mark href="/console" {

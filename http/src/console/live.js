@@ -1,5 +1,5 @@
-// Keeps a page up to date: every two seconds the page is fetched anew, and each element with data-live takes over what differs.
-// Elements are kept and only changed, so that scroll positions and opened details stay. Tabs that nobody sees ask for nothing.
+// Live updates: the page is fetched every two seconds, and each element with data-live is patched with the differences.
+// Elements are updated in place, which preserves scroll positions and open details. Hidden tabs do not poll.
 
 const PAUSE_MS = 2000;
 const TIMEOUT_MS = 10000;
@@ -9,7 +9,7 @@ let shownAt = new Date();
 
 const utc = (date) => date.toISOString().replace('T', ' ').replace('Z', ' UTC');
 
-/** Nothing changes under a selection, or under the focus: what a key press is about to do has to stay the same. */
+/** Regions with the focus or a selection are not updated, so that the target of a key press does not change. */
 function isInUse(region) {
   const focus = document.activeElement;
   const selection = getSelection();
@@ -43,7 +43,7 @@ function updateChildren(old, fresh) {
   was.slice(is.length).forEach((node) => node.remove());
 }
 
-/** Rows are known by their ids. They do not change places under the pointer: whoever is about to click would meet another one. */
+/** Matches rows by ID. Rows are not reordered under the pointer, so that a click cannot hit the wrong row. */
 function updateRows(old, fresh) {
   const known = new Map([...old.rows].filter((row) => row.id).map((row) => [row.id, row]));
   if (known.size === 0) return updateChildren(old, fresh);
@@ -59,7 +59,7 @@ function updateRows(old, fresh) {
   return undefined;
 }
 
-/** The time of whoever reads, for whoever points at it. */
+/** Adds the user's local time as a tooltip. */
 function localize() {
   for (const time of document.querySelectorAll('time[datetime]')) {
     time.title = new Date(time.dateTime).toLocaleString(undefined, { dateStyle: 'full', timeStyle: 'long' });
@@ -89,9 +89,9 @@ async function run() {
       shownAt = new Date();
       stale.hidden = true;
     } catch ({ cause }) {
-      // What is deleted, or may no longer be seen, is refused.
-      const why = cause < 500 ? `The node refuses this page now (${cause}).` : 'The node gives no answer.';
-      stale.textContent = `${why} What you see is from ${utc(shownAt)}.`;
+      // The resource was deleted, or the user has lost access to it.
+      const why = cause < 500 ? `The node rejected the request for this page (${cause}).` : 'The node is not responding.';
+      stale.textContent = `${why} Last updated at ${utc(shownAt)}.`;
       stale.hidden = false;
     }
   }

@@ -1,14 +1,14 @@
-//! The console: pages made on the server, complete without JavaScript and without network.
+//! The web console: server-rendered pages that work without JavaScript and without internet access.
 //!
-//! * `layout.rs`: the frame of all pages. `assets.rs`: the style sheet and the scripts, built in.
-//! * `text.rs`: text of others. Records, names of clients and messages of nodes may hold anything. `signs.rs`: values of records.
-//! * `shown.rs`: numbers, sizes and times. `chart.rs`: lines. `pager.rs`: long tables.
-//! * `seen.rs`: the cluster as the user may see it. `rights.rs`: what is offered to whom. `login.rs`: logging in and out.
-//! * `confirm.rs`: the confirmation of what cannot be taken back. `fields.rs`: what a form has sent.
-//! * `watch.rs`: looks at the cluster now and then, for what only the last minutes tell.
+//! * `layout.rs`: the page layout. `assets.rs`: the embedded style sheet and scripts.
+//! * `text.rs`: untrusted text, such as client names and node messages. `control_chars.rs`: record contents.
+//! * `shown.rs`: formatting of numbers, sizes and times. `chart.rs`: charts. `pager.rs`: pagination.
+//! * `snapshot.rs`: the cluster state visible to the user. `rights.rs`: permissions. `login.rs`: login and logout.
+//! * `confirm.rs`: confirmation of irreversible actions. `fields.rs`: form fields.
+//! * `watch.rs`: periodic sampling of the cluster, for recent history.
 //!
-//! Each section has its own routes, so that a page and what it does are in one place. What stands in an element with `data-live` and an id is
-//! kept up to date by `live.js`.
+//! Each section defines its own routes, which keeps a page and its actions together. `live.js` refreshes every element
+//! that has `data-live` and an ID.
 
 mod assets;
 mod chart;
@@ -38,7 +38,7 @@ use axum::Router;
 use crate::Shared;
 
 pub(crate) use groups::Lags;
-pub(crate) use records::Pace;
+pub(crate) use records::Throttle;
 pub use watch::Watch;
 
 pub(crate) fn routes() -> Router<Shared> {

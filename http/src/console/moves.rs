@@ -1,4 +1,4 @@
-//! What is on its way from one node to another, and why.
+//! The Reassignments page: replicas that are moving between nodes, and the reasons.
 
 use axum::{
     Router,
@@ -26,7 +26,8 @@ pub(super) fn routes() -> Router<Shared> {
 }
 
 async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
-    let page = content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Moves, "Moves", content));
+    let page =
+        content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Moves, "Reassignments", content));
     layout::page_or_problem(&asker, Section::Moves, page)
 }
 
@@ -38,37 +39,37 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
             @if !tasks.moves.is_empty() { (table(shared, &tasks.moves)) }
             @if rights.is_admin() {
                 div.row {
-                    (button("/console/moves/cancel", "Cancel the moves", tasks.evening || !tasks.moves.is_empty()))
+                    (button("/console/moves/cancel", "Cancel reassignments", tasks.evening || !tasks.moves.is_empty()))
                     (button("/console/moves/rebalance", "Rebalance", !tasks.evening))
-                    span.muted { "Rebalancing moves replicas until all nodes hold equally many. Producers and consumers go on." }
+                    span.muted { "Rebalancing distributes replicas evenly across the nodes. Producers and consumers are not interrupted." }
                 }
             }
         }
     })
 }
 
-/// A button that keeps its place while it has nothing to do: no other one comes under the pointer.
+/// Renders a button that is disabled rather than hidden, so that no other button shifts under the pointer.
 fn button(path: &str, words: &str, is_of_use: bool) -> Markup {
     html! { form method="post" action=(path) { button.quiet disabled[!is_of_use] { (words) } } }
 }
 
-/// What the cluster does by itself, in sentences.
+/// Summarizes the background tasks.
 fn why(tasks: &Tasks) -> Markup {
     let awaited: Vec<String> = tasks.awaited.iter().map(ToString::to_string).collect();
     html! {
-        @if tasks.moves.is_empty() && tasks.leaving.is_empty() && !tasks.evening { p { "Nothing moves." } }
-        @else { p { (count(tasks.moves.len() as u64, "replica")) " on the way." } }
+        @if tasks.moves.is_empty() && tasks.leaving.is_empty() && !tasks.evening { p { "No reassignments in progress." } }
+        @else { p { (count(tasks.moves.len() as u64, "replica")) " being reassigned." } }
         @for leaving in &tasks.leaving {
             p {
                 "Node " (leaving.node)
-                @if leaving.departure == Departure::Dead { " was given up as dead: " (count(leaving.replicas.into(), "replica")) " are to be built anew." }
-                @else { " leaves: " (count(leaving.replicas.into(), "replica")) " are still to be moved." }
+                @if leaving.departure == Departure::Dead { " was declared dead: " (count(leaving.replicas.into(), "replica")) " left to rebuild." }
+                @else { " is being removed: " (count(leaving.replicas.into(), "replica")) " left to reassign." }
             }
         }
         @if tasks.evening {
             p {
-                "Replicas are evened out over the nodes"
-                @if !awaited.is_empty() { ", once node " (awaited.join(", ")) " answers" }
+                "A rebalance is in progress"
+                @if !awaited.is_empty() { ", waiting for node " (awaited.join(", ")) " to respond" }
                 "."
             }
         }
@@ -76,20 +77,20 @@ fn why(tasks: &Tasks) -> Markup {
 }
 
 fn table(shared: &Shared, moves: &[MoveInfo]) -> Markup {
-    let left: Vec<_> = shared.watch.lately(|lately| moves.iter().map(|of| lately.time_left(of)).collect());
+    let left: Vec<_> = shared.watch.history(|history| moves.iter().map(|of| history.time_left(of)).collect());
     let node = |node: Option<quorate::NodeId>| node.map_or_else(|| "–".to_owned(), shown::node);
     html! {
         div.scroll tabindex="0" {
             table {
-                caption { "Replicas on the way" }
+                caption { "Reassignments in progress" }
                 thead {
                     tr {
                         th scope="col" { "Partition" }
                         th scope="col" { "From" }
                         th scope="col" { "To" }
                         th scope="col" { "State" }
-                        th scope="col" { "Done" }
-                        th.n scope="col" { "Of" }
+                        th scope="col" { "Copied" }
+                        th.n scope="col" { "Total" }
                         th.n scope="col" { "Time left" }
                     }
                 }
@@ -104,7 +105,7 @@ fn table(shared: &Shared, moves: &[MoveInfo]) -> Markup {
                             td { (node(of.to)) }
                             td { (state(of.state)) }
                             td {
-                                progress max=(of.bytes_total.max(1)) value=(of.bytes_done.min(of.bytes_total)) aria-label="Done" {}
+                                progress max=(of.bytes_total.max(1)) value=(of.bytes_done.min(of.bytes_total)) aria-label="Copied" {}
                                 " " (size(of.bytes_done))
                             }
                             td.n { (size(of.bytes_total)) }
@@ -119,10 +120,10 @@ fn table(shared: &Shared, moves: &[MoveInfo]) -> Markup {
 
 fn state(of: MoveState) -> &'static str {
     match of {
-        MoveState::Adding => "begins",
-        MoveState::CatchingUp => "catches up",
-        MoveState::Switching => "takes over",
-        MoveState::TakingBack => "is taken back",
+        MoveState::Adding => "starting",
+        MoveState::CatchingUp => "catching up",
+        MoveState::Switching => "switching over",
+        MoveState::TakingBack => "rolling back",
     }
 }
 

@@ -1,4 +1,4 @@
-//! Nodes: who is down, drained or leaves, and what each of them carries.
+//! The Nodes page: the state and load of each node, and the drain and remove actions.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,9 +14,9 @@ use quorate::{ClusterInfo, Condition, Departure, NodeId, NodeInfo, NodeState, Re
 use super::{
     confirm::Danger,
     fields::Fields,
-    layout::{self, Section, do_it},
+    layout::{self, Section, action_button},
     shown::{self, count, size},
-    snapshot::{Seen, see},
+    snapshot::{Snapshot, see},
     text::text,
     topics::ReplicaHealth,
 };
@@ -37,7 +37,7 @@ async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
 }
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Seen { rights, info, topics, conditions, machines } = see(shared, asker).await?;
+    let Snapshot { rights, info, topics, conditions, machines } = see(shared, asker).await?;
     Ok(html! {
         div #nodes data-live {
             (table(&info, &topics, &machines, rights.is_admin()))
@@ -46,9 +46,9 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
         @if rights.is_admin() {
             details.more {
                 summary { "Add a node" }
-                p { "Start it with an empty directory and the address of any node of this cluster:" }
+                p { "Start it with an empty data directory and the address of any node in this cluster:" }
                 pre { "quorate-node --data-dir /var/lib/quorate --join " (info.nodes.first().map_or_else(String::new, |node| node.peer_address.to_string())) }
-                p.muted { "A closed cluster wants an invitation, too: " code { "quorate node invite" } " makes one." }
+                p.muted { "If the cluster requires authentication, the node also needs an invitation. Create one with " code { "quorate node invite" } "." }
             }
         }
     })
@@ -57,7 +57,7 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
 fn reported(conditions: &[Condition]) -> Markup {
     html! {
         section {
-            h2 { "What they report" }
+            h2 { "Reported conditions" }
             ul {
                 @for condition in conditions {
                     li {
@@ -70,7 +70,7 @@ fn reported(conditions: &[Condition]) -> Markup {
     }
 }
 
-/// All nodes. With `acts`, what can be done with each of them stands in its row.
+/// Renders the node table. With `acts`, each row includes its actions.
 pub(super) fn table(
     info: &ClusterInfo,
     topics: &[TopicInfo],
@@ -87,9 +87,9 @@ pub(super) fn table(
                     tr {
                         th scope="col" { "Node" }
                         th scope="col" { "State" }
-                        th.n scope="col" { "Leads" }
+                        th.n scope="col" { "Leaders" }
                         th.n scope="col" { "Replicas" }
-                        th.n scope="col" { "Logs" }
+                        th.n scope="col" { "Log size" }
                         @if !machines.is_empty() { th.n scope="col" { "Disk free" } th scope="col" { "Version" } }
                         @if has_racks { th scope="col" { "Rack" } }
                         th scope="col" { "Metadata" }
@@ -110,7 +110,7 @@ pub(super) fn table(
                             td {
                                 @if info.metadata_leader == Some(node.id) { "leader" }
                                 @else if node.metadata_voter { "voter" }
-                                @else { "copy" }
+                                @else { "non-voter" }
                             }
                             td { (text(&node.client_address.to_string())) }
                             @if acts { td.actions { (actions(node)) } }
@@ -122,7 +122,7 @@ pub(super) fn table(
     }
 }
 
-/// Two cells. Nodes that are down or of older builds tell neither.
+/// Renders the disk and version cells. Nodes that are down or run older versions report neither.
 fn machine(machine: Option<&Machine>) -> Markup {
     html! {
         td.n { @if let Some(bytes) = machine.and_then(|machine| machine.disk_available_bytes) { (size(bytes)) } @else { "–" } }
@@ -130,7 +130,7 @@ fn machine(machine: Option<&Machine>) -> Markup {
     }
 }
 
-/// The bytes of the logs on each node, as far as it tells them.
+/// Returns the reported log size of each node in bytes.
 fn sizes(topics: &[TopicInfo]) -> HashMap<NodeId, u64> {
     let mut sizes = HashMap::new();
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
@@ -144,9 +144,9 @@ fn sizes(topics: &[TopicInfo]) -> HashMap<NodeId, u64> {
 fn state(node: &NodeInfo) -> Markup {
     html! {
         @match (node.state, node.leaving) {
-            (NodeState::Down, Some(Departure::Dead)) => span.state.off { "given up" },
+            (NodeState::Down, Some(Departure::Dead)) => span.state.off { "declared dead" },
             (NodeState::Down, _) => span.state.bad { "down" },
-            (NodeState::Up, Some(_)) => span.state.off { "leaves" },
+            (NodeState::Up, Some(_)) => span.state.off { "leaving" },
             (NodeState::Up, None) if node.drained => span.state.off { "drained" },
             (NodeState::Up, None) => span.state.good { "up" },
         }
@@ -161,10 +161,10 @@ fn actions(node: &NodeInfo) -> Markup {
     let at = |action: &str| format!("/console/nodes/{}/{action}", node.id);
     html! {
         @if node.leaving.is_some() {
-            (do_it(&at("keep"), "Keep"))
+            (action_button(&at("keep"), "Cancel removal"))
         } @else {
-            @if node.drained { (do_it(&at("undrain"), "Undrain")) }
-            @else if node.state == NodeState::Up { (do_it(&at("drain"), "Drain")) }
+            @if node.drained { (action_button(&at("undrain"), "Undrain")) }
+            @else if node.state == NodeState::Up { (action_button(&at("drain"), "Drain")) }
             " "
             a href=(at("remove")) data-dialog { "Remove…" }
         }
@@ -196,7 +196,11 @@ async fn remove(asker: Asker, Path(node): Path<u64>, fields: Fields) -> Response
 async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Response, Problem> {
     let (info, topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
     let Some(node) = info.nodes.iter().find(|node| node.id == id) else {
-        return Err(Problem::new(axum::http::StatusCode::NOT_FOUND, "unknown-node", format!("there is no node {id}")));
+        return Err(Problem::new(
+            axum::http::StatusCode::NOT_FOUND,
+            "unknown-node",
+            format!("node {id} does not exist"),
+        ));
     };
     let is_down = node.state == NodeState::Down;
     let lost = if is_down { without_majority(&info, &topics, id) } else { 0 };
@@ -205,19 +209,19 @@ async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Respo
         consequences: html! {
             @if is_down {
                 p {
-                    "The node does not answer, so it is given up as dead: its " (count(node.replica_count.into(), "replica"))
-                    " are built anew on other nodes. Should it come back, the cluster ignores it."
+                    "The node is not responding, so it will be declared dead and its " (count(node.replica_count.into(), "replica"))
+                    " will be rebuilt on other nodes. If it comes back, the cluster ignores it."
                 }
                 @if lost > 0 {
                     p.problem {
-                        (count(lost, "partition")) " have no majority without it. They take no records until they are recovered, and what only the "
-                        "missing nodes have is lost."
+                        (count(lost, "partition")) " will have no majority without this node. Writes to them fail until they are recovered, and records that exist only on the "
+                        "missing nodes are lost."
                     }
                 } @else { p { "If it can still be started, start it instead." } }
             } @else {
                 p {
-                    "Its " (count(node.replica_count.into(), "replica")) " move to the other nodes. Then it leaves the cluster and stops. "
-                    "Producers and consumers go on meanwhile, and you can change your mind until then."
+                    "Its " (count(node.replica_count.into(), "replica")) " will be reassigned to other nodes. The node then leaves the cluster and shuts down. "
+                    "Producers and consumers are not interrupted, and you can cancel the removal until it completes."
                 }
             }
         },
@@ -235,7 +239,7 @@ async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Respo
     Ok(layout::go_to("/console/nodes"))
 }
 
-/// The partitions with a replica on this node of which too few others run.
+/// Counts the partitions with a replica on this node that have no majority without it.
 fn without_majority(info: &ClusterInfo, topics: &[TopicInfo], id: NodeId) -> u64 {
     let is_up = |of: NodeId| of != id && info.nodes.iter().any(|node| node.id == of && node.state == NodeState::Up);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);

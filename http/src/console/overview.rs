@@ -1,4 +1,4 @@
-//! Whether all is well; if not, what is wrong, since when, what the cluster does by itself, and what helps.
+//! The Overview page: cluster health, with the start time, automatic response and remedy of each problem.
 
 use std::collections::HashSet;
 
@@ -14,12 +14,12 @@ use super::{
     nodes,
     rates::Rate,
     shown::{number, size, when},
-    snapshot::{Seen, see},
+    snapshot::{Snapshot, see},
     text::text,
 };
 use crate::{Shared, asker::Asker, problem::Problem};
 
-/// How many consumer groups are shown, of those that are behind.
+/// The number of lagging consumer groups shown.
 const GROUPS: usize = 5;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -33,19 +33,19 @@ async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
 }
 
 async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Seen { rights, info, topics, conditions, machines } = see(shared, asker).await?;
+    let Snapshot { rights, info, topics, conditions, machines } = see(shared, asker).await?;
     let nodes = nodes::table(&info, &topics, &machines, false);
     let topics: Vec<TopicInfo> = topics.into_iter().filter(|topic| !topic.name.is_system()).collect();
-    let (since, rates) = shared.watch.lately(|lately| {
+    let (since, rates) = shared.watch.history(|history| {
         let rates = match rights.may_monitor() {
-            true => lately.rates.of_all(),
-            false => lately.rates.of_some(&topics.iter().map(|topic| topic.id).collect::<HashSet<TopicId>>()),
+            true => history.rates.of_all(),
+            false => history.rates.of_some(&topics.iter().map(|topic| topic.id).collect::<HashSet<TopicId>>()),
         };
-        (lately.since(&info, &conditions), rates)
+        (history.since(&info, &conditions), rates)
     });
     let behind = groups::furthest(shared, asker, GROUPS).await;
     Ok(html! {
-        // A part of its own: the focus on a link below must not hold back bad news.
+        // A separate live region, so that focus on a link below does not pause health updates.
         div #health data-live { (verdict(&info, conditions, &since)) }
         div #overview data-live {
             div.columns { (charts(&rates)) }
@@ -57,7 +57,7 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
             }
         }
         @if asker.login.is_none() && rights.is_admin() {
-            p.note { "This cluster is open: whoever reaches it may do everything. " code { "quorate security status" } " tells how to close it." }
+            p.note { "This cluster does not require authentication: anyone who can reach it has full access. " code { "quorate security status" } " explains how to secure it." }
         }
     })
 }
@@ -77,19 +77,19 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
                 ul {
                     @for (at, trouble) in health.troubles.iter().enumerate() {
                         li {
-                            // What a node reports is a whole paragraph, with its own remedy.
+                            // A condition reported by a node is a whole paragraph that includes its remedy.
                             @if trouble.remedy.is_some() { h3 { (text(&trouble.what)) } } @else { p { (text(&trouble.what)) } }
-                            @if let Some(Some(ms)) = since.get(at) { p.muted { "Seen since " (when(*ms)) } }
-                            @if let Some(meanwhile) = &trouble.meanwhile { p { "By itself: " (text(meanwhile)) "." } }
+                            @if let Some(Some(ms)) = since.get(at) { p.muted { "First seen " (when(*ms)) } }
+                            @if let Some(meanwhile) = &trouble.meanwhile { p { "Automatic response: " (text(meanwhile)) "." } }
                             @if let Some(remedy) = &trouble.remedy {
-                                p { "What helps: " (text(remedy)) "." @if let Some(command) = &trouble.command { " " code { (text(command)) } } }
+                                p { "Recommended action: " (text(remedy)) "." @if let Some(command) = &trouble.command { " " code { (text(command)) } } }
                             }
                         }
                     }
                 }
             }
             @if info.leaderless_partition_count > 0 || info.nodes.iter().any(|node| node.failed_replica_count > 0) {
-                p { a href="/console/damage" { "Which partitions, and why" } }
+                p { a href="/console/damage" { "Show affected partitions" } }
             }
             @for note in health.notes() { p.muted { (text(&note)) } }
         }
@@ -101,14 +101,14 @@ fn charts(rates: &[Option<Rate>]) -> Markup {
     let (records, bytes) = (values(|rate| rate.records), values(|rate| rate.bytes));
     let from = "15 min ago";
     html! {
-        (chart("Records written a second", from, &[Series { name: "records/s", values: &records }], Unit::Count))
-        (chart("Bytes written a second", from, &[Series { name: "bytes/s", values: &bytes }], Unit::Bytes))
+        (chart("Records written per second", from, &[Series { name: "records/s", values: &records }], Unit::Count))
+        (chart("Bytes written per second", from, &[Series { name: "bytes/s", values: &bytes }], Unit::Bytes))
     }
 }
 
 fn figures(info: &ClusterInfo, topics: &[TopicInfo]) -> Markup {
     let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
-    // The verdict counts them, too.
+    // The health summary includes internal partitions.
     let partitions_name = match u64::from(info.partition_count).saturating_sub(partitions as u64) {
         0 => "partitions".to_owned(),
         own => format!("partitions, plus {} internal", number(own)),

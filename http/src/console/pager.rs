@@ -1,13 +1,13 @@
-//! Long tables in parts.
+//! Pagination of long tables.
 
 use maud::{Markup, html};
 
 use super::{fields::Fields, shown::number};
 
-/// So many rows are on a page.
+/// The number of rows per page.
 const ROWS: usize = 100;
 
-/// A part of a table.
+/// A page of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     /// The first row, from 0.
@@ -16,7 +16,7 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// The part that the address names with `from`, of a table with so many rows.
+    /// Returns the page that the `from` parameter selects in a table of `all` rows.
     pub(super) fn of(fields: &Fields, all: usize) -> Self {
         let from = fields.get("from").parse().unwrap_or(0_usize);
         Self { from: from.min(all.saturating_sub(1)) / ROWS * ROWS, all }
@@ -27,12 +27,12 @@ impl Part {
         of.get(self.from..(self.from + ROWS).min(of.len())).unwrap_or_default()
     }
 
-    /// The links to the parts before and after. `address` makes the address of the one that begins at a row.
+    /// Renders the previous and next links. `address` returns the URL of the page that starts at a given row.
     pub(super) fn links(self, address: impl Fn(usize) -> String) -> Markup {
         let end = (self.from + ROWS).min(self.all);
         html! {
             @if self.all > ROWS {
-                nav.row aria-label="Parts of the table" {
+                nav.row aria-label="Table pages" {
                     @if self.from > 0 { a href=(address(self.from - ROWS)) { "Previous" } }
                     span.muted { (number(self.from as u64 + 1)) " to " (number(end as u64)) " of " (number(self.all as u64)) }
                     @if end < self.all { a href=(address(end)) { "Next" } }

@@ -1,6 +1,7 @@
-//! How much was written in the last 15 minutes: of all topics together, and of each of the busiest ones.
+//! Write rates of the last 15 minutes, in total and for the busiest topics.
 //!
-//! Pure: time and topics are arguments. Nodes do not count what is written. What they tell of each partition grows by it.
+//! This module is pure: the time and the topics are arguments. Rates are derived from the growth of the offsets and
+//! sizes that nodes report for each partition.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -11,26 +12,26 @@ use quorate::{PartitionId, PartitionInfo, TopicId, TopicInfo};
 
 use super::snapshot::has_leader;
 
-/// How far back the history goes.
+/// The length of the history.
 pub(super) const WINDOW: Duration = Duration::from_secs(15 * 60);
-/// A chart has so many values.
+/// The number of points in a chart.
 const VALUES: usize = 90;
 const VALUE_SECONDS: f64 = (WINDOW.as_secs() / VALUES as u64) as f64;
-/// Of how many topics each sample keeps the rates.
+/// The number of topics whose rates each sample keeps.
 const BUSIEST: usize = 100;
-/// The most samples that are kept: one every two seconds.
+/// The maximum number of samples: one every two seconds.
 const SAMPLES_MAX: usize = (WINDOW.as_secs() / 2) as usize + 1;
-/// What is called the rate of now goes by about so many seconds, so that tables do not change their order all the time.
+/// The time constant of the smoothed current rate, which keeps the order of tables stable.
 const RECENT_SECONDS: f64 = 10.0;
 
-/// What is written in a second.
+/// A write rate per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Rate {
     pub(super) records: f64,
     pub(super) bytes: f64,
 }
 
-/// What was written between two looks at the cluster.
+/// The write rates between two snapshots of the cluster.
 #[derive(Debug)]
 struct Sample {
     /// In seconds since the first one.
@@ -41,7 +42,7 @@ struct Sample {
     busiest: Vec<(TopicId, Rate)>,
 }
 
-/// How much a partition holds.
+/// The end offset and size of a partition.
 #[derive(Clone, Copy, Debug)]
 struct Filled {
     end: u64,
@@ -60,7 +61,7 @@ pub(super) struct Rates {
 }
 
 impl Rates {
-    /// Takes a look at the topics. The cluster's own ones do not count.
+    /// Records a sample. Internal topics are ignored.
     pub(super) fn take(&mut self, now: Instant, topics: &[TopicInfo]) {
         let begin = *self.begin.get_or_insert(now);
         let (from, until) = (self.until, now.saturating_duration_since(begin).as_secs_f64());
@@ -71,7 +72,8 @@ impl Rates {
             let mut rate = Rate::default();
             for partition in &topic.partitions {
                 let id = PartitionId { topic: topic.id, index: partition.index };
-                // Nobody knows its end then. Once it has a leader again, what is there already was not written just now.
+                // The end offset is unknown without a leader. Keep the last one, so that existing records are not
+                // counted as new later.
                 if !has_leader(partition) {
                     filled.extend(self.filled.get(&id).map(|before| (id, *before)));
                     continue;
@@ -110,17 +112,17 @@ impl Rates {
         }
     }
 
-    /// What is written to a topic now.
+    /// Returns the current write rate of a topic.
     pub(super) fn of(&self, topic: TopicId) -> Rate {
         self.recent.get(&topic).copied().unwrap_or_default()
     }
 
-    /// What was written to all topics, oldest first. `None` where nobody looked.
+    /// Returns the total rates, oldest first; `None` where there is no sample.
     pub(super) fn of_all(&self) -> Vec<Option<Rate>> {
         self.values(|sample| sample.all)
     }
 
-    /// What was written to these topics, as far as they were among the busiest.
+    /// Returns the combined rates of these topics, counting each only while it was among the busiest.
     pub(super) fn of_some(&self, topics: &HashSet<TopicId>) -> Vec<Option<Rate>> {
         self.values(|sample| {
             let some = sample.busiest.iter().filter(|(topic, _)| topics.contains(topic));
@@ -128,7 +130,7 @@ impl Rates {
         })
     }
 
-    /// What was written to one topic, if it was among the busiest.
+    /// Returns the rates of one topic, which are zero while it was not among the busiest.
     pub(super) fn of_one(&self, topic: TopicId) -> Vec<Option<Rate>> {
         self.values(|sample| match sample.busiest.binary_search_by_key(&topic, |(topic, _)| *topic) {
             Ok(at) => sample.busiest[at].1,
@@ -136,7 +138,7 @@ impl Rates {
         })
     }
 
-    /// The mean of each part of the window. The parts begin at fixed times, so that the line of a chart moves and does not tremble.
+    /// Returns the mean of each bucket. Buckets have fixed boundaries, so that the chart scrolls without jitter.
     fn values(&self, of: impl Fn(&Sample) -> Rate) -> Vec<Option<Rate>> {
         let end = (self.until / VALUE_SECONDS).ceil().max(1.0) * VALUE_SECONDS;
         let begin = end - WINDOW.as_secs_f64();
@@ -168,7 +170,8 @@ impl Filled {
         Self { end, records: end.saturating_sub(start), bytes }
     }
 
-    /// What was written since. If old records were deleted meanwhile, the mean size of a record tells how many bytes that was.
+    /// Returns the amount written since `before`. If retention shrank the log, bytes are estimated from the mean record
+    /// size.
     fn since(self, before: Self) -> Rate {
         let records = self.end.saturating_sub(before.end) as f64;
         let bytes = match self.bytes.checked_sub(before.bytes) {

@@ -1,16 +1,16 @@
-//! What the user may do: the rest is not on the pages. Whatever a page offers, the nodes decide.
+//! The user's permissions, used to hide unavailable actions. Enforcement happens on the nodes.
 
 use quorate::{ClusterRight, ErrorCode, Grant, GroupRight, Name, NamePattern, OwnRights, TopicName, TopicRight};
 use quorate_cluster_config::TopicPattern;
 
 use crate::{asker::Asker, problem::Problem};
 
-/// What the user may do.
+/// The user's permissions.
 #[derive(Clone, Debug)]
 pub(super) struct Rights(Option<OwnRights>);
 
 impl Rights {
-    /// Asks the cluster. Nodes of older builds do not tell: then everything is offered.
+    /// Queries the cluster. Older nodes do not report permissions; in that case all actions are offered.
     pub(super) async fn of(asker: &Asker) -> Result<Self, Problem> {
         match asker.client.own_rights().await {
             Ok(rights) => Ok(Self(Some(rights))),
@@ -23,27 +23,28 @@ impl Rights {
         self.0.as_ref().is_none_or(|rights| rights.hold(wanted))
     }
 
-    /// Whether everything is allowed.
+    /// Returns true if the user has all permissions.
     pub(super) fn is_admin(&self) -> bool {
         self.hold(&Grant::Cluster(ClusterRight::Admin))
     }
 
-    /// Whether all nodes, topics and groups may be seen. No node checks that once more, so it has to be known.
+    /// Returns true if the user may see all nodes, topics and groups. Nodes do not check this again, so unknown means
+    /// false.
     pub(super) fn may_monitor(&self) -> bool {
         self.0.as_ref().is_some_and(|rights| rights.hold(&Grant::Cluster(ClusterRight::Monitor)))
     }
 
-    /// Whether the user has this right on a topic.
+    /// Returns true if the user has this permission on a topic.
     pub(super) fn on_topic(&self, right: TopicRight, topic: &TopicName) -> bool {
         self.hold(&Grant::Topics(right, TopicPattern::from(topic)))
     }
 
-    /// Whether the user has this right on a consumer group.
+    /// Returns true if the user has this permission on a consumer group.
     pub(super) fn on_group(&self, right: GroupRight, group: &Name) -> bool {
         self.hold(&Grant::Groups(right, NamePattern::Exactly(group.clone())))
     }
 
-    /// Whether there are topics that the user may create.
+    /// Returns true if the user may create at least some topics.
     pub(super) fn may_create_topics(&self) -> bool {
         self.0.as_ref().is_none_or(|rights| {
             rights.hold_any(|grant| {

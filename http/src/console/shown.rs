@@ -1,4 +1,4 @@
-//! Numbers, sizes and times as pages show them.
+//! Formatting of numbers, sizes and times.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -31,7 +31,7 @@ pub(super) fn size(bytes: u64) -> String {
         return format!("{bytes} B");
     }
     let (mut size, mut unit) = (bytes as f64 / 1_024.0, 0);
-    // What would be rounded to 1,024 belongs to the next unit.
+    // A size that would round to 1,024 uses the next unit.
     while size >= 1_023.5 && unit + 1 < UNITS.len() {
         size /= 1_024.0;
         unit += 1;

@@ -1,4 +1,4 @@
-//! The cluster as the user may see it.
+//! A snapshot of the cluster state that is visible to the user.
 
 use std::collections::BTreeMap;
 
@@ -7,27 +7,28 @@ use quorate::{ClusterInfo, Condition, NodeId, NodeState, PartitionInfo, ReplicaR
 use super::rights::Rights;
 use crate::{Machine, Shared, asker::Asker, problem::Problem};
 
-/// What a page is made of.
+/// The data from which a page is rendered.
 #[derive(Clone, Debug)]
-pub(super) struct Seen {
+pub(super) struct Snapshot {
     pub(super) rights: Rights,
     pub(super) info: ClusterInfo,
     pub(super) topics: Vec<TopicInfo>,
-    /// What nodes report about themselves: for those who may see all of them.
+    /// The conditions that nodes report. Only for users with the monitor permission.
     pub(super) conditions: Vec<Condition>,
-    /// What they run on: for the same users.
+    /// The version and free disk space of each node. Only for the same users.
     pub(super) machines: BTreeMap<NodeId, Machine>,
 }
 
-/// Looks at the cluster for a page.
+/// Takes a snapshot for a page.
 ///
-/// Who may see everything is shown what this node knows: that costs it less than the calls of a client, and pages ask every two seconds.
-pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Seen, Problem> {
+/// Users with the monitor permission get this node's local state. That is cheaper than client requests, and pages poll
+/// every two seconds.
+pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Snapshot, Problem> {
     let rights = Rights::of(asker).await?;
     if rights.may_monitor() {
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
         drop_leaders_without_majority(&sight.info, &mut sight.topics);
-        return Ok(Seen {
+        return Ok(Snapshot {
             rights,
             info: sight.info,
             topics: sight.topics,
@@ -37,7 +38,7 @@ pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Seen, Problem>
     }
     let (info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
     drop_leaders_without_majority(&info, &mut topics);
-    Ok(Seen { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
+    Ok(Snapshot { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
 }
 
 /// A leader that has lost its majority keeps its role, but commits nothing. Pages show its partition without a leader, as nodes count it.
@@ -53,12 +54,12 @@ pub(super) fn drop_leaders_without_majority(info: &ClusterInfo, topics: &mut [To
     }
 }
 
-/// Whether a leader tells where the partition ends. For a moment after a change of leaders, nobody does.
+/// Returns true if a leader reports the partition's end offset. None does for a moment after a leader change.
 pub(super) fn has_leader(partition: &PartitionInfo) -> bool {
     partition.replicas.iter().any(|replica| replica.role == ReplicaRole::Leader)
 }
 
-/// The end of a partition as last heard: without a leader, that of the replica that has the most.
+/// Returns the last reported end offset of a partition; without a leader, that of the longest replica.
 pub(super) fn end(partition: &PartitionInfo) -> u64 {
     if has_leader(partition) {
         return partition.high_watermark;

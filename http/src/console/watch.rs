@@ -1,6 +1,7 @@
-//! Looks at the cluster now and then, so that pages can tell what has happened lately.
+//! Periodic sampling of the cluster, for the recent history that pages show.
 //!
-//! Every two seconds while somebody reads pages, else every ten: so whoever comes when something is wrong sees what was before.
+//! It samples every two seconds while the console is in use and every ten seconds otherwise, so that history is
+//! available when a user opens the console during an incident.
 
 use std::{
     sync::{
@@ -14,45 +15,45 @@ use parking_lot::{Mutex, RwLock};
 use quorate::{ClusterInfo, Condition, MoveInfo, NodeId, PartitionId, Problem};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
-use super::{first_seen::Since, rates::Rates, shown::now_ms, snapshot::drop_leaders_without_majority};
+use super::{first_seen::FirstSeen, rates::Rates, shown::now_ms, snapshot::drop_leaders_without_majority};
 use crate::host::{Host, Sight};
 
-/// How often to look while somebody reads pages.
+/// The sampling interval while the console is in use.
 const OFTEN: Duration = Duration::from_secs(2);
-/// How often to look while nobody does.
+/// The sampling interval while it is idle.
 const RARELY: Duration = Duration::from_secs(10);
-/// So long after a request, somebody still reads.
+/// The console counts as in use for this long after a request.
 const READS: Duration = Duration::from_secs(30);
 
-/// Which replica moves: the partition, and the node that gets it.
+/// The key of a reassignment: the partition and the target node.
 type Move = (PartitionId, Option<NodeId>);
 
-/// What has happened lately.
+/// The recent history of the cluster.
 #[derive(Debug, Default)]
-pub(super) struct Lately {
-    /// What was written.
+pub(super) struct History {
+    /// The write rates.
     pub(super) rates: Rates,
-    troubles: Since<String>,
-    moves: Since<Move>,
+    troubles: FirstSeen<String>,
+    moves: FirstSeen<Move>,
 }
 
-/// Looks at the cluster until it is dropped.
+/// A sampler of the cluster that runs until it is dropped.
 #[derive(Debug)]
 pub struct Watch {
     host: Arc<dyn Host>,
-    lately: RwLock<Lately>,
-    /// When a page was last asked for.
+    history: RwLock<History>,
+    /// The time of the last page request.
     asked: Mutex<Option<Instant>>,
     hurry: Arc<Notify>,
     looks: AtomicBool,
 }
 
 impl Watch {
-    /// Begins to look.
+    /// Starts sampling.
     pub fn new(host: Arc<dyn Host>) -> Arc<Self> {
         let watch = Arc::new(Self {
             host,
-            lately: RwLock::default(),
+            history: RwLock::default(),
             asked: Mutex::default(),
             hurry: Arc::default(),
             looks: AtomicBool::new(false),
@@ -65,7 +66,7 @@ impl Watch {
         &self.host
     }
 
-    /// Outside of a runtime, the first page begins it.
+    /// Spawns the sampling task. Outside a runtime, the first page request does so.
     fn begin(self: &Arc<Self>) {
         if let Ok(runtime) = Handle::try_current()
             && !self.looks.swap(true, Ordering::Relaxed)
@@ -74,14 +75,14 @@ impl Watch {
         }
     }
 
-    /// For a page: what has happened lately.
-    pub(super) fn lately<T>(self: &Arc<Self>, read: impl FnOnce(&Lately) -> T) -> T {
+    /// Gives a page access to the history, and marks the console as in use.
+    pub(super) fn history<T>(self: &Arc<Self>, read: impl FnOnce(&History) -> T) -> T {
         self.begin();
         let before = self.asked.lock().replace(Instant::now());
         if before.is_none_or(|before| before.elapsed() > READS) {
             self.hurry.notify_one();
         }
-        read(&self.lately.read())
+        read(&self.history.read())
     }
 
     fn pause(&self) -> Duration {
@@ -89,13 +90,13 @@ impl Watch {
     }
 }
 
-impl Lately {
-    /// Since when there are these troubles, in the order of [`troubles`], in milliseconds since 1970.
+impl History {
+    /// Returns when each problem was first seen, in Unix milliseconds and in the order of [`troubles`].
     pub(super) fn since(&self, info: &ClusterInfo, conditions: &[Condition]) -> Vec<Option<i64>> {
         troubles(info, conditions).map(|trouble| self.troubles.of(&trouble).map(|(ms, _)| ms)).collect()
     }
 
-    /// How long a move still takes, if it goes on as fast as until now.
+    /// Estimates the remaining time of a reassignment from its average speed so far.
     pub(super) fn time_left(&self, of: &MoveInfo) -> Option<Duration> {
         let (begun_ms, done_before) = self.moves.of(&key(of))?;
         let seconds = now_ms().abs_diff(begun_ms) as f64 / 1_000.0;
@@ -109,7 +110,7 @@ fn key(of: &MoveInfo) -> Move {
     (PartitionId { topic: of.topic, index: of.partition }, of.to)
 }
 
-/// Names each trouble, however many partitions it is about: first the problems of the cluster, then what nodes report.
+/// Returns a stable key for each problem: first the cluster's problems, then the conditions that nodes report.
 fn troubles(info: &ClusterInfo, conditions: &[Condition]) -> impl Iterator<Item = String> {
     let problems = info.problems().into_iter().map(|problem| match problem {
         Problem::NoMetadataLeader => "no metadata leader".to_owned(),
@@ -128,16 +129,16 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
         let Some(watch) = watch.upgrade() else { return };
         match seen {
             Ok(Sight { info, mut topics, conditions, moves, .. }) => {
-                let (mut lately, now_ms) = (watch.lately.write(), now_ms());
-                lately.rates.take(looked, &topics);
+                let (mut history, now_ms) = (watch.history.write(), now_ms());
+                history.rates.take(looked, &topics);
                 drop_leaders_without_majority(&info, &mut topics);
-                lately.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
-                lately.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
+                history.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
+                history.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }
-            Err(error) => tracing::debug!(%error, "the console cannot look at the cluster"),
+            Err(error) => tracing::debug!(%error, "the console failed to sample the cluster state"),
         }
         let (pause, hurry) = (watch.pause().saturating_sub(looked.elapsed()), watch.hurry.clone());
-        // The interface may end while this waits.
+        // Allow the watch to be dropped during the wait.
         drop(watch);
         _ = timeout(pause, hurry.notified()).await;
     }

@@ -1,4 +1,4 @@
-//! Reads the body of a request into memory: within a limit, within the memory for HTTP, and not at the pace of the slowest client.
+//! Buffering of request bodies, subject to a size limit, the memory budget and a minimum transfer rate.
 
 use std::{
     error::Error,
@@ -27,11 +27,11 @@ use crate::{budget::ByteBudget, problem::Problem};
 /// Each byte is in memory twice: as it came, and in the batch.
 const COPIES: usize = 2;
 
-/// How much of a refused body is still received, and for how long.
+/// The limits in bytes and time for draining a rejected body.
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
 const DISCARDING_MAX: Duration = Duration::from_secs(5);
-/// The same for a body of unknown size. It may be packed, and zstd keeps up to 128 MiB of what it has unpacked.
-const UNPACKED_DISCARDED_BYTES_MAX: usize = 8 << 20;
+/// The byte limit for a body of unknown size. It may be compressed, and zstd keeps a window of up to 128 MiB.
+const DECOMPRESSED_DISCARDED_BYTES_MAX: usize = 8 << 20;
 
 /// A whole body, and the claim on the memory for it.
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ impl Received {
     }
 }
 
-/// Reads a body of at most `bytes_max` bytes, counted after unpacking. `too_large` says what to do about a larger one.
+/// Reads a body of at most `bytes_max` bytes after decompression. `too_large` creates the error for a larger one.
 pub(crate) async fn receive(
     budget: &ByteBudget,
     headers: &HeaderMap,
@@ -74,7 +74,7 @@ pub(crate) async fn receive(
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let (began, mut chunks) = (Instant::now(), body.into_data_stream());
     if announced.is_some_and(|length| length > bytes_max) {
-        // Who waits for a word before sending has not begun.
+        // A client that sent `Expect` has not started to send the body.
         if !headers.contains_key(EXPECT) {
             tokio::spawn(discard(chunks, DISCARDED_BYTES_MAX));
         }
@@ -94,10 +94,10 @@ pub(crate) async fn receive(
         let Some(chunk) = chunk else { break };
         let chunk = chunk.map_err(|error| unreadable(&error, received))?;
         if received + chunk.len() > bytes_max {
-            tokio::spawn(discard(chunks, UNPACKED_DISCARDED_BYTES_MAX));
+            tokio::spawn(discard(chunks, DECOMPRESSED_DISCARDED_BYTES_MAX));
             return Err(too_large());
         }
-        // The size of a packed or chunked body is not known before.
+        // The size of a compressed or chunked body is not known in advance.
         whole.reserve(budget, received + chunk.len(), 0).await?;
         if received == 0 {
             first = chunk;
@@ -114,24 +114,25 @@ pub(crate) async fn receive(
 }
 
 fn too_slow(received: usize) -> Problem {
-    let detail = format!("the body comes too slowly: {received} bytes so far; nothing was appended, send it again");
+    let detail =
+        format!("the body is arriving too slowly ({received} bytes so far): nothing was appended, send it again");
     Problem::new(StatusCode::REQUEST_TIMEOUT, "too-slow", detail)
 }
 
 fn unreadable(error: &(dyn Error + 'static), received: usize) -> Problem {
-    // The node ends a body that stands still, however fast it began.
+    // The node times out a stalled body, however fast it started.
     let causes = successors(Some(error), |&error| error.source());
     if causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|cause| cause.kind() == io::ErrorKind::TimedOut)
     {
         return too_slow(received);
     }
     Problem::malformed(format!(
-        "the body cannot be read: {error}; send it whole and as its Content-Encoding says, and joined gzip files one by one"
+        "the body cannot be read: {error}; check that it is complete and matches its Content-Encoding, and send concatenated gzip files separately"
     ))
 }
 
-/// Receives some more of a body that is refused. Many clients read the answer only after they have sent everything, and a connection that
-/// ends before takes the answer along.
+/// Drains part of a rejected body. Many clients read the response only after sending everything, and would miss it if
+/// the connection closed early.
 async fn discard(mut chunks: BodyDataStream, mut left: usize) {
     let discarding = async {
         while let Some(Ok(chunk)) = chunks.next().await
@@ -140,6 +141,6 @@ async fn discard(mut chunks: BodyDataStream, mut left: usize) {
             left = still;
         }
     };
-    // Whoever sends more than that is cut off.
+    // A client that sends more is disconnected.
     drop(timeout(DISCARDING_MAX, discarding).await);
 }

@@ -1,17 +1,18 @@
-//! Where a reader is, in a form that any node goes on from.
+//! A read position that any node can resume from.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use quorate::{PartitionIndex, TopicId};
 
-/// The most partitions that are read at once: a cursor stays short enough for a header of each event.
+/// The maximum number of partitions per read, which keeps the cursor short enough to be the ID of each event.
 pub(crate) const PARTITIONS_MAX: usize = 64;
 
 /// The next offset of each partition, written as `0.42-1.17~5`: 42 of partition 0 and 17 of partition 1, in the topic with the id 5.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursor {
     offsets: BTreeMap<PartitionIndex, u64>,
-    /// The offsets of a deleted topic would skip records of a later one with its name. People who write a cursor may leave it out.
+    /// The topic ID, so that offsets of a deleted topic do not skip records of a re-created one. Optional in
+    /// handwritten cursors.
     pub(super) topic: Option<TopicId>,
 }
 
@@ -28,12 +29,12 @@ impl Cursor {
         self.offsets.keys().copied()
     }
 
-    /// All offsets together, as far as 64 bits hold them.
+    /// Returns the wrapping sum of all offsets.
     pub(super) fn sum(&self) -> u64 {
         self.offsets.values().fold(0, |sum, offset| sum.wrapping_add(*offset))
     }
 
-    /// How many partitions it names.
+    /// Returns the number of partitions.
     pub(super) fn len(&self) -> usize {
         self.offsets.len()
     }

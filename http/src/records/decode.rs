@@ -1,4 +1,4 @@
-//! Records from JSON: one object a line, as they are written out, so that a dump can be posted back.
+//! Decoding of records from NDJSON, in the format that reads return, so that a dump can be posted back.
 
 use std::{borrow::Cow, fmt};
 
@@ -33,7 +33,7 @@ pub(super) fn records(body: &Bytes, now_ms: i64) -> Result<Vec<Parsed>, Problem>
     records.collect()
 }
 
-/// The position within the line stands behind the reason; the number of the line is ours.
+/// Replaces serde's position suffix with the line number in the body and the column.
 fn malformed(number: usize, error: &serde_json::Error) -> Problem {
     let text = error.to_string();
     let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason);
@@ -44,7 +44,7 @@ fn malformed(number: usize, error: &serde_json::Error) -> Problem {
     Problem::malformed(format!("line {number}, column {}: {reason}{hint}", error.column()))
 }
 
-/// What an object says, with text that lies in the body where possible.
+/// A parsed JSON object that borrows text from the body where possible.
 #[derive(Default)]
 struct Object<'a> {
     key: Option<Content<'a>>,
@@ -69,7 +69,7 @@ struct OneHeader<'a> {
 impl Object<'_> {
     fn finish(self, body: &Bytes, now_ms: i64) -> Result<Parsed, String> {
         let Some(value) = self.value else {
-            return Err("the record has no value: write \"value\":null if it shall have none".to_owned());
+            return Err("the record has no value: use \"value\":null for a null value".to_owned());
         };
         let headers = self.headers.into_iter().map(|header| {
             Ok::<_, String>(Header { key: header.key.into_owned(), value: header.value.bytes(body, "a header")? })
@@ -93,7 +93,7 @@ impl Content<'_> {
             Self::Text(Cow::Owned(text)) => Ok(Some(text.into())),
             Self::Base64(text) => match BASE64_STANDARD.decode(text.as_bytes()) {
                 Ok(bytes) => Ok(Some(bytes.into())),
-                Err(error) => Err(format!("{what} is no base64: {error}")),
+                Err(error) => Err(format!("{what} is not valid base64: {error}")),
             },
         }
     }
@@ -109,7 +109,7 @@ impl<'de> Deserialize<'de> for Text<'de> {
             type Value = Text<'de>;
 
             fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("text (JSON within a value is written as text, too)")
+                formatter.write_str("a string (JSON inside a value must be encoded as a string)")
             }
 
             fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Text<'de>, E> {
@@ -131,7 +131,7 @@ fn content<'de, M: MapAccess<'de>>(
     is_base64: bool,
 ) -> Result<(), M::Error> {
     if read.is_some() {
-        return Err(M::Error::custom("a key or value is given twice: leave one out"));
+        return Err(M::Error::custom("a key or value is given twice: remove one"));
     }
     *read = Some(match object.next_value::<Option<Text<'de>>>()? {
         None => Content::Null,
@@ -162,7 +162,7 @@ impl<'de> Deserialize<'de> for Object<'de> {
                         "headers" => read.headers = object.next_value()?,
                         "timestamp_ms" => read.timestamp_ms = object.next_value()?,
                         "partition" => read.partition = object.next_value()?,
-                        // A record gets its place when it is appended.
+                        // The offset and topic are determined by the append.
                         "offset" | "topic" => _ = object.next_value::<IgnoredAny>()?,
                         other => return Err(M::Error::custom(unknown("field", other, &FIELDS))),
                     }
@@ -240,11 +240,11 @@ mod tests {
     #[test]
     fn mistakes_are_told_with_their_line() {
         for (body, why) in [
-            ("{\"value\":\"\"}\n{\"vaule\":\"\"}", "line 2, column 8: there is no field vaule: write value"),
-            ("{\"key\":\"a\"}", "line 1: the record has no value: write \"value\":null"),
-            ("{\"value\":{\"a\":1}}", "line 1, column 9: invalid type: map, expected text"),
+            ("{\"value\":\"\"}\n{\"vaule\":\"\"}", "line 2, column 8: unknown field vaule: did you mean value?"),
+            ("{\"key\":\"a\"}", "line 1: the record has no value: use \"value\":null"),
+            ("{\"value\":{\"a\":1}}", "line 1, column 9: invalid type: map, expected a string"),
             ("{\"value\":\"a\",\"value_base64\":\"\"}", "given twice"),
-            ("{\"value_base64\":\"?\"}", "line 1: the value is no base64"),
+            ("{\"value_base64\":\"?\"}", "line 1: the value is not valid base64"),
             ("{\"value\":\"\",\"headers\":[{\"key\":\"a\"}]}", "the header a has no value"),
             ("hello", "each line must be one JSON object, such as {\"value\":\"hello\"}"),
             ("[1]", "expected a JSON object"),

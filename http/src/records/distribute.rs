@@ -1,4 +1,4 @@
-//! Appends the records of a request to the partitions that they belong to.
+//! Routing of a request's records to their partitions, and the appends to them.
 
 use std::collections::BTreeMap;
 
@@ -12,28 +12,28 @@ use serde::Serialize;
 use super::decode::Parsed;
 use crate::problem::{Effect, Partitions, Problem};
 
-/// What a request says besides its records.
+/// The options of an append request.
 #[derive(Debug, Default)]
 pub(super) struct Wishes {
     pub(super) partition: Option<PartitionIndex>,
-    /// The end that the partition must have.
+    /// The expected end offset of the partition.
     pub(super) expected_end: Option<u64>,
     pub(super) idempotency_key: Option<Vec<u8>>,
 }
 
-/// The records that went to one partition, one after the other.
+/// The consecutive records appended to one partition.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Part {
     partition: u32,
     /// The offset of the first record.
     offset: u64,
-    /// How many there are.
+    /// The number of records.
     count: u64,
-    /// Whether an earlier try had already appended them. They are there once.
+    /// True if an earlier attempt had already appended the records. They are stored only once.
     duplicate: bool,
 }
 
-/// Appends records to the partitions of a topic that they belong to. `count` is how many it has.
+/// Appends records to their partitions. `count` is the topic's number of partitions.
 pub(super) async fn distribute(
     client: &Client,
     (topic, count): (&TopicName, u32),
@@ -56,20 +56,20 @@ pub(super) async fn distribute(
     // A dump of a topic with more partitions must not be appended in part.
     if let Some(missing) = parts.keys().find(|partition| **partition >= count) {
         let detail = format!(
-            "a record names partition {missing}, and topic {topic} has only {count}: leave out the field partition, or send all records to one with ?partition=0"
+            "a record specifies partition {missing}, but the partition count of topic {topic} is {count}: omit the partition field, or send all records to one partition with ?partition=0"
         );
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail));
     }
     if wishes.expected_end.is_some() && parts.len() > 1 {
         return Err(Problem::malformed(
-            "If-Match is about one partition, and these records belong to several: name it, as in ?partition=0",
+            "If-Match applies to one partition, but these records belong to several: specify one, as in ?partition=0",
         ));
     }
     let appends: Vec<_> = parts
         .into_iter()
         .map(|(index, records)| (index, prepare(client, topic, wishes, Some(index), records)))
         .collect();
-    // One record that is too large must not let the other partitions have theirs. A single append checks itself.
+    // An oversized record must fail the request before any partition is written. A single append validates itself.
     if appends.len() > 1 {
         appends.iter().try_for_each(|(_, append)| append.check())?;
     }
@@ -81,7 +81,7 @@ pub(super) async fn distribute(
                 partitions.appended.push(index);
                 appended.push(part);
             }
-            // The worst is told: what may have been appended.
+            // An unknown outcome takes precedence over other errors.
             Err(problem) if problem.outcome == Effect::Unknown => {
                 partitions.unknown.push(index);
                 failed = Some(problem);
@@ -99,12 +99,12 @@ pub(super) async fn distribute(
     }
 }
 
-/// Some partitions have their records, and some do not.
+/// Builds the error for a request that was appended to only some of its partitions.
 fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Problem {
     let told = [
-        (&partitions.appended, "are appended"),
-        (&partitions.unknown, "may be appended"),
-        (&partitions.refused, "are not appended"),
+        (&partitions.appended, "were appended"),
+        (&partitions.unknown, "may have been appended"),
+        (&partitions.refused, "were not appended"),
     ];
     let told = told.into_iter().filter(|(indexes, _)| !indexes.is_empty()).map(|(indexes, what)| {
         let indexes: Vec<_> = indexes.iter().map(PartitionIndex::to_string).collect();
@@ -112,13 +112,13 @@ fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Proble
     });
     let there = format!("{}; {}", problem.detail, told.collect::<Vec<_>>().join("; "));
     if !has_key {
-        // Of a status that is worth another try, `curl --retry` would append them once more.
+        // With a retryable status, `curl --retry` would append duplicates.
         let detail = format!(
-            "{there}: send again only what is not appended, and next time an Idempotency-Key, with which all may be repeated"
+            "{there}: resend only the records that were not appended; with an Idempotency-Key, the whole request can be retried safely"
         );
         problem = Problem::new(StatusCode::CONFLICT, "partly-appended", detail);
     } else if problem.retryable {
-        problem.detail = format!("{there}: repeat the whole request, with the same Idempotency-Key");
+        problem.detail = format!("{there}: retry the whole request with the same Idempotency-Key");
     } else {
         problem.detail = there;
     }
@@ -171,7 +171,7 @@ async fn send(
     }
 }
 
-/// Who expected another end is told the real one.
+/// Converts an append error, adding the actual end offset after a mismatch.
 async fn refused(client: &Client, topic: &TopicName, partition: Option<PartitionIndex>, error: Error) -> Problem {
     let partition = error.partition().or(partition).unwrap_or_default();
     let is_mismatch = error.code() == Some(ErrorCode::EndOffsetMismatch);
@@ -198,7 +198,7 @@ mod tests {
             [(429, true), (409, false)]
         );
         let Problem { detail, outcome, .. } = told(false);
-        assert!(detail.contains("partition 0, 3 may be appended") && outcome == Effect::Unknown, "{detail}");
-        assert!(!partly(Problem::too_large("no"), partitions.clone(), true).detail.contains("repeat"));
+        assert!(detail.contains("partition 0, 3 may have been appended") && outcome == Effect::Unknown, "{detail}");
+        assert!(!partly(Problem::too_large("no"), partitions.clone(), true).detail.contains("retry"));
     }
 }

@@ -1,4 +1,4 @@
-//! `GET` of records: one address, four ways to read.
+//! The `GET` handler for records: a page, an NDJSON stream, server-sent events or a WebSocket.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use super::{
     page::{self, Page},
     position::{self, Position},
     read, socket,
-    stream::{Form, answer, come_again, whole},
-    subscriber::{Follower, Step},
+    stream::{Form, answer, retry_later, whole},
+    subscriber::{Step, Subscriber},
 };
 use crate::{
     Shared,
@@ -25,18 +25,18 @@ use crate::{
     query::{self, InPath, Query},
 };
 
-/// How many records an answer has if nobody says.
+/// The default number of records per response.
 const RECORDS_DEFAULT: usize = 100;
-/// How long a request may wait for records.
+/// The maximum time that a request may wait for records.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// Larger answers are not joined before they are sent.
+/// Larger responses are sent in parts instead of being concatenated.
 const JOINED_BYTES_MAX: usize = 64 << 10;
 
 const NEXT: HeaderName = HeaderName::from_static("quorate-next");
 
-/// What a request wants to read.
+/// The options of a read request.
 #[derive(Debug)]
-struct Wishes {
+struct ReadOptions {
     partition: Option<PartitionIndex>,
     from: Position,
     limit: Option<usize>,
@@ -44,59 +44,61 @@ struct Wishes {
     follow: bool,
 }
 
-impl Wishes {
+impl ReadOptions {
     fn read(uri: &Uri, headers: &HeaderMap) -> Result<Self, Problem> {
         let query = Query::read(uri, &["partition", "from", "limit", "wait", "follow"])?;
-        // A browser that has lost the connection says where it was. Its address still has the first position.
+        // A reconnecting browser sends its position in this header. Its URL still has the original position.
         let last_event = headers.get("last-event-id").and_then(|id| id.to_str().ok()).filter(|id| !id.is_empty());
         let from = match last_event {
-            Some(id) => id.parse().map(Position::After).map_err(|()| {
-                Problem::malformed("Last-Event-ID is no cursor of this interface: leave it out to begin anew")
-            })?,
+            Some(id) => id
+                .parse()
+                .map(Position::After)
+                .map_err(|()| Problem::malformed("Last-Event-ID is not a valid cursor: omit it to start over"))?,
             None => query.text("from")?.map_or(Ok(Position::First), str::parse).map_err(Problem::malformed)?,
         };
-        let limit = query.parsed("limit", format_args!("a number from 1 to {}", page::RECORDS_MAX))?;
+        let limit = query.parsed("limit", format_args!("a number between 1 and {}", page::RECORDS_MAX))?;
         if limit.is_some_and(|limit| !(1..=page::RECORDS_MAX).contains(&limit)) {
-            return Err(Problem::malformed(format!("limit must be 1 to {}", page::RECORDS_MAX)));
+            return Err(Problem::malformed(format!("limit must be between 1 and {}", page::RECORDS_MAX)));
         }
         let wait = match query.text("wait")?.map(humantime::parse_duration).transpose() {
             Ok(wait) if wait.is_none_or(|wait| wait <= WAIT_MAX) => wait.unwrap_or_default(),
             _ => {
                 return Err(Problem::malformed(format!(
-                    "wait takes a time up to {}s, such as 30s",
+                    "wait must be a duration of at most {}s, such as 30s",
                     WAIT_MAX.as_secs()
                 )));
             }
         };
-        let partition = query.parsed("partition", "the number of a partition, from 0 on")?;
+        let partition = query.parsed("partition", "a partition number, starting at 0")?;
         Ok(Self { partition, from, limit, wait, follow: query.flag("follow")? })
     }
 }
 
 /// Read records
 ///
-/// One JSON object a line. The header `Quorate-Next` has the position after them, for `?from=`, and `Link` the address of what follows.
-/// With `?follow` the lines have no end. With `Accept: text/event-stream` they are server-sent events, and over a WebSocket messages.
+/// Returns one JSON object per line. The `Quorate-Next` header contains the cursor to pass as `?from=` next, and `Link`
+/// contains the URL of the next page. With `?follow`, the response streams new records indefinitely. Records are sent
+/// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",
     tag = "records",
     params(
-        ("topic" = String, Path, description = "The topic, as in `orders`, or `shop:orders` with its stream"),
+        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a stream"),
         ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
-        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20, a time such as `@-1h` or `@2026-01-31T12:00:00Z`, or `Quorate-Next` of an earlier answer"),
-        ("limit" = Option<u32>, Query, description = "The most records, 1 to 10000. Default 100; with `follow` no limit"),
-        ("wait" = Option<String>, Query, description = "How long to wait for the first record, such as `30s`"),
-        ("follow" = Option<bool>, Query, description = "Go on with new records as they come"),
-        ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event received; counts more than `from`"),
+        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 records, a time such as `@-1h` or `@2026-01-31T12:00:00Z`, or the `Quorate-Next` cursor of an earlier response"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
+        ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
+        ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
+        ("Last-Event-ID" = Option<String>, Header, description = "The ID of the last event received. Takes precedence over `from`"),
     ),
     responses(
-        (status = 101, description = "A WebSocket: one text message a record"),
+        (status = 101, description = "A WebSocket with one text message per record"),
         (status = 200, description = "The records", content_type = "application/x-ndjson"),
-        (status = 400, description = "The request is not understood", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "There is no such topic or partition", body = Problem, content_type = "application/problem+json"),
-        (status = 410, description = "The records from there on are deleted; the problem names the first one left", body = Problem, content_type = "application/problem+json"),
-        (status = "default", description = "Another problem", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
+        (status = 410, description = "The requested records were deleted; the error gives the first available offset", body = Problem, content_type = "application/problem+json"),
+        (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
 pub(super) async fn get(
@@ -107,7 +109,7 @@ pub(super) async fn get(
 ) -> Result<Response, Problem> {
     let topic = query::topic(&topic)?;
     let (mut parts, _) = request.into_parts();
-    let wishes = Wishes::read(&parts.uri, &parts.headers)?;
+    let options = ReadOptions::read(&parts.uri, &parts.headers)?;
     let has = |name: HeaderName, wanted: &str| {
         let mut values = parts.headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
         values.any(|value| value.to_ascii_lowercase().contains(wanted))
@@ -115,37 +117,37 @@ pub(super) async fn get(
     let (is_socket, is_events) = (has(header::UPGRADE, "websocket"), has(header::ACCEPT, "text/event-stream"));
     let start = async {
         let info = asker.client.topic(&topic).await?;
-        let partitions = position::partitions(&info, wishes.partition)?;
-        let cursor = position::resolve(&asker.client, &info, &partitions, wishes.from).await?;
+        let partitions = position::partitions(&info, options.partition)?;
+        let cursor = position::resolve(&asker.client, &info, &partitions, options.from).await?;
         Ok::<_, Problem>((info, cursor))
     };
     let (info, cursor) = match start.await {
-        Err(problem) if is_events && problem.retryable => return Ok(come_again(&problem)),
+        Err(problem) if is_events && problem.retryable => return Ok(retry_later(&problem)),
         start => start?,
     };
-    let only = wishes.partition;
-    let has_end = !is_socket && !is_events && !wishes.follow;
+    let only = options.partition;
+    let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
         read::check(&asker.client, &info, &cursor).await?;
     }
     if is_socket {
         let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &shared).await;
         let upgrade = upgrade.map_err(|rejected| Problem::malformed(rejected.body_text()))?;
-        let follower = Follower::new(shared, asker, info, only, cursor);
+        let subscriber = Subscriber::new(shared, asker, info, only, cursor);
         // It only reads, and there may be thousands.
         let upgrade = upgrade.read_buffer_size(4 << 10).max_message_size(4 << 10);
-        return Ok(upgrade.on_upgrade(move |socket| socket::serve(socket, follower, wishes.limit)));
+        return Ok(upgrade.on_upgrade(move |socket| socket::serve(socket, subscriber, options.limit)));
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };
-        return Ok(answer(Follower::new(shared, asker, info, only, cursor), form, wishes.limit));
+        return Ok(answer(Subscriber::new(shared, asker, info, only, cursor), form, options.limit));
     }
-    let limit = wishes.limit.unwrap_or(RECORDS_DEFAULT);
-    let deadline = Instant::now() + wishes.wait;
+    let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
+    let deadline = Instant::now() + options.wait;
     let mut page = page::gather(&shared, &asker.client, &info, cursor, limit).await?;
-    if page.parts.is_empty() && !wishes.wait.is_zero() {
-        let mut follower = Follower::new(shared, asker, info, only, page.next.clone());
-        match timeout_at(deadline, follower.next()).await {
+    if page.parts.is_empty() && !options.wait.is_zero() {
+        let mut subscriber = Subscriber::new(shared, asker, info, only, page.next.clone());
+        match timeout_at(deadline, subscriber.next()).await {
             Ok(Ok(Step::Records(lines))) => {
                 let lines = lines.part(lines.first, limit);
                 page.next.set(lines.partition, lines.next_offset());

@@ -1,12 +1,12 @@
-//! Records: appended with `POST`, read with `GET`.
+//! The records API: append with `POST`, read with `GET`.
 //!
-//! * *Writing:* `append.rs` answers. `body.rs` reads a body into memory, `decode.rs` reads records from JSON, and `distribute.rs` appends
-//!   them to their partitions.
-//! * *Reading:* `get.rs` chooses between four ways to answer, which are `page.rs`, `stream.rs` for lines and events, and `socket.rs`.
-//!   `position.rs`, `newest.rs` and `cursor.rs` know where to begin and to go on, `encode.rs` writes records as JSON.
-//! * *Waiting:* `follower.rs` reads without an end. `tail.rs` reads new records once for all followers, `read.rs` reads old ones.
-//!   `outage.rs` waits for partitions without a leader.
-//! * `partition.rs`: the ends of a partition, and single values.
+//! * *Writing:* `append.rs` is the handler. `body.rs` buffers the body, `decode.rs` parses records from JSON, and
+//!   `distribute.rs` appends them to their partitions.
+//! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
+//!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
+//! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
+//!   reads existing ones, and `outage.rs` waits for partitions without a leader.
+//! * `partition.rs`: the offsets of a partition, and single values.
 
 mod append;
 mod body;
@@ -50,7 +50,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(partition::value))
 }
 
-/// An answer in JSON on a line of its own, as a terminal wants it.
+/// Returns a JSON response that ends with a newline, for terminals.
 fn json(value: &impl Serialize) -> Result<Response, Problem> {
     let mut text = serde_json::to_string(value).map_err(|error| Problem::internal(error.to_string()))?;
     text.push('\n');

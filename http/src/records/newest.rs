@@ -1,4 +1,4 @@
-//! The last records of a topic by their time, whatever partitions they are in.
+//! The position of the last N records of a topic by timestamp, across partitions.
 
 use axum::http::StatusCode;
 use quorate::{Client, OffsetQuery, PartitionIndex, TopicInfo};
@@ -10,9 +10,9 @@ use super::{
 };
 use crate::problem::Problem;
 
-/// How far back the end may be asked for if records of several partitions must be compared.
+/// The maximum N if records of several partitions must be compared.
 const COMPARED_MAX: u64 = 1_000;
-/// How many bytes are compared at once.
+/// The size of each read.
 const READ_BYTES: usize = 256 << 10;
 
 /// The position `count` records before the end. Of several partitions, it is before the newest records of all.
@@ -32,7 +32,7 @@ pub(super) async fn find(
     }
     if count > COMPARED_MAX {
         let detail = format!(
-            "the last {count} records of several partitions are too many to compare: ask for at most {COMPARED_MAX}, or name a partition"
+            "cannot select the last {count} records across several partitions: request at most {COMPARED_MAX}, or specify a partition"
         );
         return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid-request", detail));
     }
@@ -65,8 +65,8 @@ async fn read_times(
     Ok(times)
 }
 
-/// How many of the last records of each partition belong to the `count` newest of all. Within a partition the order is that of the
-/// offsets, whatever times the producers have given.
+/// Returns how many trailing records of each partition are among the `count` newest overall. Within a partition, offset
+/// order applies regardless of producer timestamps.
 fn newest(times: &[Vec<i64>], count: usize) -> Vec<usize> {
     let mut taken = vec![0; times.len()];
     for _ in 0..count {

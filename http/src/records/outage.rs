@@ -1,4 +1,4 @@
-//! Partitions that have no leader. Who reads several partitions goes on with the others meanwhile.
+//! Handling of partitions without a leader, so that a reader of several partitions continues with the others.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -10,23 +10,23 @@ use futures::{
 use quorate::{Client, OffsetQuery, PartitionIndex, TopicName};
 use tokio::time::{sleep, timeout};
 
-/// How long one partition may keep a reader from the others. Most changes of leaders take less.
-pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+/// The maximum time that one partition may block a reader. Most leader changes take less.
+pub(super) const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the partition once it answers, also with a refusal that does not pass: the next read tells of that.
+/// Returns the partition once it responds, even with a permanent error, which the next read reports.
 ///
-/// It asks for the end, since a read would hold memory for all that time.
+/// It polls the end offset, because a read would hold memory while waiting.
 async fn until_answered(client: Client, topic: TopicName, partition: PartitionIndex) -> PartitionIndex {
     while client.offset(&topic, partition, OffsetQuery::Last).await.is_err_and(|error| error.is_retryable()) {
-        sleep(PATIENCE).await;
+        sleep(PARTITION_TIMEOUT).await;
     }
     partition
 }
 
-/// The partitions that do not answer in time.
+/// Returns the partitions that do not respond in time.
 pub(super) async fn silent(client: &Client, topic: &TopicName, partitions: &[PartitionIndex]) -> Vec<PartitionIndex> {
     let asked = partitions.iter().map(|partition| async move {
-        timeout(PATIENCE, until_answered(client.clone(), topic.clone(), *partition))
+        timeout(PARTITION_TIMEOUT, until_answered(client.clone(), topic.clone(), *partition))
             .await
             .is_err()
             .then_some(*partition)
@@ -38,7 +38,8 @@ pub(super) async fn silent(client: &Client, topic: &TopicName, partitions: &[Par
 #[derive(Debug)]
 pub(super) struct LeftOut {
     pub(super) silent: Vec<PartitionIndex>,
-    /// How many partitions the topic had. Such a reader names its partitions, so it also leaves out all later ones.
+    /// The topic's partition count at the start. Such a reader lists its partitions explicitly, so it also omits later
+    /// ones.
     pub(super) of: u32,
 }
 
@@ -49,7 +50,7 @@ impl LeftOut {
         let mut back: FuturesUnordered<_> = self.silent.into_iter().map(answered).collect();
         let grown = async {
             while !client.topic(&topic).await.is_ok_and(|now| now.config.partitions > self.of) {
-                sleep(PATIENCE).await;
+                sleep(PARTITION_TIMEOUT).await;
             }
         };
         tokio::select! {
@@ -59,11 +60,11 @@ impl LeftOut {
     }
 }
 
-/// The partitions that a follower has put aside until they answer.
+/// The partitions that a subscriber skips until they respond.
 #[derive(Debug, Default)]
 pub(super) struct Awaited {
     partitions: BTreeSet<PartitionIndex>,
-    /// Only few followers need it at a time.
+    /// Only few subscribers need it at a time.
     answers: Option<FuturesUnordered<BoxFuture<'static, PartitionIndex>>>,
 }
 
@@ -76,12 +77,12 @@ impl Awaited {
         self.partitions.insert(partition);
         self.answers.get_or_insert_default().push(Box::pin(async move {
             // Its end may be known while it cannot be read.
-            sleep(PATIENCE).await;
+            sleep(PARTITION_TIMEOUT).await;
             until_answered(client, topic, partition).await
         }));
     }
 
-    /// The next one that answers; `None` at once if there is none to wait for.
+    /// Returns the next partition that responds, or `None` immediately if none is pending.
     pub(super) async fn next(&mut self) -> Option<PartitionIndex> {
         let partition = self.answers.as_mut()?.next().await?;
         self.partitions.remove(&partition);

@@ -1,4 +1,4 @@
-//! Reads as many records as one answer may have, from all partitions alike.
+//! Collection of one page of records, shared fairly among partitions.
 
 use std::collections::VecDeque;
 
@@ -13,19 +13,19 @@ use super::{
 };
 use crate::{Shared, problem::Problem};
 
-/// The most records of an answer.
+/// The maximum number of records per response.
 pub(super) const RECORDS_MAX: usize = 10_000;
-/// With so much text an answer ends.
+/// The maximum encoded size of a response.
 const TEXT_BYTES_MAX: usize = 8 << 20;
-/// The bounds of what is read at once.
+/// The bounds of the size of one read.
 const READ_BYTES_MIN: usize = 16 << 10;
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How much text one read becomes at most.
+/// The maximum encoded size of one read.
 const PART_BYTES_MAX: usize = 1 << 20;
 /// A guess, so that few records need only a short read.
 const RECORD_BYTES: usize = 256;
 
-/// Records, and where to go on after them.
+/// Records and the cursor after them.
 #[derive(Debug)]
 pub(super) struct Page {
     pub(super) parts: Vec<Lines>,
@@ -40,18 +40,18 @@ pub(super) async fn gather(
     mut next: Cursor,
     limit: usize,
 ) -> Result<Page, Problem> {
-    // One busy partition must not keep the others from an answer.
+    // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
     let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
     let mut partitions: VecDeque<_> = next.partitions().collect();
-    // An answer may be full before the last partition has had its turn, so each one begins with another.
+    // A response may fill up before the last partition is read, so rotate the starting partition.
     partitions.rotate_left((next.sum() % next.len().max(1) as u64) as usize);
-    // Those that have not answered in time: they come once more, behind the others.
+    // Partitions that timed out are retried once, after the others.
     let mut late = Vec::new();
     // Reads that took too long. After two, the cause is not a partition, and nothing is gained by trying each.
     let mut timeouts = 0;
     let mut expected = 0;
-    let impatient = shared.read_bytes.impatient();
+    let with_short_timeout = shared.read_bytes.with_short_timeout();
     while records > 0
         && text > 0
         && let Some(partition) = partitions.pop_front()
@@ -63,10 +63,12 @@ pub(super) async fn gather(
         let wanted = share.min(records);
         let read_bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { read_bytes, text_bytes: text.min(PART_BYTES_MAX), records: wanted };
-        let budget = if parts.is_empty() { &shared.read_bytes } else { &impatient };
+        let budget = if parts.is_empty() { &shared.read_bytes } else { &with_short_timeout };
         let reading = read(budget, client, topic, partition, from, size, &mut expected);
-        let is_patient = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
-        let Ok(found) = (if is_patient { Ok(reading.await) } else { timeout(outage::PATIENCE, reading).await }) else {
+        let has_no_timeout = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
+        let Ok(found) =
+            (if has_no_timeout { Ok(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await })
+        else {
             timeouts += 1;
             if timeouts == 1 {
                 // All at once, because many may have lost the same nodes.
@@ -83,7 +85,7 @@ pub(super) async fn gather(
         let (lines, end) = match found {
             Ok(Found::Records(lines, end)) => (lines, end),
             Ok(Found::Gap(gap)) => return Err(gap.problem()),
-            // What is there already is an answer, too. While it waits, others may wait for its memory.
+            // Return the partial page: waiting would hold memory that others may need.
             Err(problem) if problem.retryable && !parts.is_empty() => break,
             Err(problem) => return Err(problem),
         };

@@ -1,4 +1,4 @@
-//! One partition, and one record of it.
+//! Endpoints for the offsets of a partition and the value of a single record.
 
 use axum::{
     extract::State,
@@ -16,30 +16,31 @@ use crate::{
     query::{self, InPath},
 };
 
-/// The offsets that a partition has.
+/// The offset range of a partition.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Offsets {
     partition: u32,
-    /// The offset of its first record.
+    /// The offset of the first record.
     start: u64,
-    /// The offset that its next record gets.
+    /// The offset that the next record will get.
     end: u64,
 }
 
-/// Look at a partition
+/// Get the offsets of a partition
 ///
-/// Its end is also the `ETag` of the answer: `If-Match` with it appends only if nothing has come meanwhile.
+/// The end offset is also returned as the `ETag`. Pass it in `If-Match` to append only if no other records were
+/// appended in the meantime.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/partitions/{partition}",
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic"),
-        ("partition" = u32, Path, description = "The partition, from 0 on"),
+        ("partition" = u32, Path, description = "The partition number, starting at 0"),
     ),
     responses(
-        (status = 200, description = "Its offsets", body = Offsets),
-        (status = "default", description = "A problem", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "The start and end offsets", body = Offsets),
+        (status = "default", description = "An error", body = Problem, content_type = "application/problem+json"),
     )
 )]
 pub(super) async fn offsets(
@@ -55,22 +56,22 @@ pub(super) async fn offsets(
 
 /// Get the value of a record
 ///
-/// Byte for byte as it was appended, as a file to save: a browser neither shows nor runs it.
+/// Returns the raw bytes as an attachment, so that browsers neither render nor execute them.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/partitions/{partition}/records/{offset}",
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic"),
-        ("partition" = u32, Path, description = "The partition, from 0 on"),
+        ("partition" = u32, Path, description = "The partition number, starting at 0"),
         ("offset" = u64, Path, description = "The offset of the record"),
     ),
     responses(
         (status = 200, description = "The value", content_type = "application/octet-stream"),
-        (status = 204, description = "The record has no value"),
-        (status = 404, description = "There is no such topic, partition or record", body = Problem, content_type = "application/problem+json"),
-        (status = 410, description = "The record is deleted", body = Problem, content_type = "application/problem+json"),
-        (status = "default", description = "Another problem", body = Problem, content_type = "application/problem+json"),
+        (status = 204, description = "The value is null"),
+        (status = 404, description = "The topic, partition or record does not exist", body = Problem, content_type = "application/problem+json"),
+        (status = 410, description = "The record was deleted", body = Problem, content_type = "application/problem+json"),
+        (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
 pub(super) async fn value(
@@ -92,7 +93,7 @@ pub(super) async fn value(
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (header::CONTENT_DISPOSITION, file),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
-        // Another topic may have the name tomorrow.
+        // The topic may be re-created under the same name.
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
     Ok((headers, value).into_response())
@@ -102,6 +103,6 @@ pub(super) async fn value(
 fn number<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, Problem> {
     text.parse().map_err(|_| {
         let text = quorate_cluster_config::visible(text, "");
-        Problem::malformed(format!("{text} is no {what}: write a number from 0 on"))
+        Problem::malformed(format!("{text} is not a valid {what}: use a non-negative integer"))
     })
 }

@@ -1,4 +1,4 @@
-//! Where to begin to read, as people write it, and which offsets that means.
+//! Parsing of start positions, and their resolution to offsets.
 
 use std::{str::FromStr, time::SystemTime};
 
@@ -12,10 +12,10 @@ use super::{
 };
 use crate::problem::Problem;
 
-/// How many partitions are asked for their offsets at once.
+/// The number of partitions whose offsets are queried concurrently.
 const ASKED_AT_ONCE: usize = 16;
 
-/// Where to begin.
+/// A start position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Position {
     First,
@@ -25,7 +25,7 @@ pub(crate) enum Position {
     AtTime(i64),
     /// This many records before the end.
     Newest(u64),
-    /// Where an earlier answer ended.
+    /// The cursor of an earlier response.
     After(Cursor),
 }
 
@@ -34,7 +34,7 @@ impl FromStr for Position {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if let Some(time) = text.strip_prefix('@') {
-            // A `+` in a parameter is a blank.
+            // A `+` in a query parameter is decoded as a space.
             return moment::parse(&time.replace(' ', "+"), SystemTime::now()).map(Self::AtTime);
         }
         let number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten();
@@ -46,7 +46,7 @@ impl FromStr for Position {
         };
         read.ok_or_else(|| {
             format!(
-                "{} is no position: write first, last, an offset, -20 for the last 20 records, the cursor of an earlier answer, or {}",
+                "{} is not a valid position: use first, last, an offset, -20 for the last 20 records, the cursor of an earlier response, or {}",
                 visible(text, ""),
                 moment::EXAMPLES
             )
@@ -62,7 +62,7 @@ pub(super) fn partitions(topic: &TopicInfo, asked: Option<PartitionIndex>) -> Re
         Some(partition) => Err(unknown_partition(topic, partition)),
         None if count as usize <= PARTITIONS_MAX => Ok((0..count).collect()),
         None => Err(Problem::malformed(format!(
-            "topic {} has {count} partitions, and at most {PARTITIONS_MAX} are read at once: name one, as in ?partition=0",
+            "topic {} has {count} partitions, but a request can read at most {PARTITIONS_MAX}: specify one, as in ?partition=0",
             topic.name
         ))),
     }
@@ -73,7 +73,7 @@ pub(crate) fn unknown_partition(topic: &TopicInfo, partition: PartitionIndex) ->
     Problem::new(
         axum::http::StatusCode::NOT_FOUND,
         "unknown-partition",
-        format!("topic {} has no partition {partition}: it has 0 to {last}", topic.name),
+        format!("topic {} has no partition {partition}: its partitions are 0 to {last}", topic.name),
     )
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn resolve(
 ) -> Result<Cursor, Problem> {
     let mut cursor = match position {
         Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
-        Position::After(cursor) => go_on(client, topic, partitions, cursor).await?,
+        Position::After(cursor) => resume(client, topic, partitions, cursor).await?,
         Position::Newest(count) => newest::find(client, topic, partitions, count).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
         Position::Last => offsets(client, topic, partitions, OffsetQuery::Last).await?,
@@ -96,10 +96,9 @@ pub(crate) async fn resolve(
     Ok(cursor)
 }
 
-/// For who was reading a topic that is gone.
+/// Returns the error for a reader whose topic was deleted and re-created.
 pub(super) fn replaced(topic: &TopicName) -> Problem {
-    let detail =
-        format!("topic {topic} was deleted, and another one has its name now: begin anew, as with ?from=first");
+    let detail = format!("topic {topic} was deleted and re-created: start over, for example with ?from=first");
     Problem::new(axum::http::StatusCode::NOT_FOUND, "topic-deleted", detail)
 }
 
@@ -117,8 +116,8 @@ pub(super) async fn offsets(
     Ok(found.into_iter().collect())
 }
 
-/// Goes on at a cursor. Partitions that it does not name are newer than it, and are read from their first record.
-async fn go_on(
+/// Resumes from a cursor. Partitions that it does not include were added later and are read from the start.
+async fn resume(
     client: &Client,
     topic: &TopicInfo,
     partitions: &[PartitionIndex],
@@ -130,7 +129,7 @@ async fn go_on(
     if let Some(other) = cursor.partitions().find(|named| !partitions.contains(named)) {
         return Err(match other < topic.config.partitions {
             true => Problem::malformed(format!(
-                "the cursor {cursor} is also about partition {other}, which is not asked for: leave out ?partition, or the cursor"
+                "the cursor {cursor} includes partition {other}, which was not requested: omit ?partition or the cursor"
             )),
             false => unknown_partition(topic, other),
         });

@@ -1,4 +1,4 @@
-//! Reads records that are there already, within the memory for HTTP.
+//! Reads of existing records, within the HTTP memory budget.
 
 use axum::http::StatusCode;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{cursor::Cursor, encode::Lines, outage};
 use crate::{Shared, budget::ReadersBudget, problem::Problem};
 
-/// What a partition has from an offset on.
+/// The result of reading a partition from an offset.
 #[derive(Debug)]
 pub(super) enum Found {
     /// The records, none at the end of the partition; and the end, or an offset before it.
@@ -25,9 +25,9 @@ pub(super) enum Found {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(super) struct Gap {
     pub(super) partition: PartitionIndex,
-    /// The offset that was to be read next.
+    /// The offset that would have been read next.
     pub(super) from: u64,
-    /// The offset at which reading goes on.
+    /// The offset at which reading resumes.
     pub(super) to: u64,
 }
 
@@ -36,17 +36,17 @@ impl Gap {
         let Self { partition, from, to } = self;
         if from < to {
             let detail = format!(
-                "partition {partition} has no offset {from} any more: what was before {to} is deleted; go on at {to}, or read from first"
+                "offset {from} of partition {partition} is no longer available: records before {to} were deleted; resume at {to}, or use from=first"
             );
             return Problem::new(StatusCode::GONE, "offset-out-of-range", detail);
         }
         Problem::malformed(format!(
-            "partition {partition} ends at {to}, before offset {from}: read from last to get what is to come"
+            "offset {from} is out of range because partition {partition} ends at {to}: use from=last to read new records"
         ))
     }
 }
 
-/// How much is read at once, and how much text it becomes at most.
+/// The size limits of one read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
     pub(super) read_bytes: usize,
@@ -56,7 +56,8 @@ pub(super) struct Size {
 
 /// Reads some records of one partition. Waits for memory, not for records.
 ///
-/// A batch comes whole, whatever its size. `expected` is that of the last one, so that its memory is claimed before it comes again.
+/// Batches are always returned whole. `expected` is the size of the previous read, so that enough memory is reserved in
+/// advance.
 pub(super) async fn read(
     budget: &ReadersBudget,
     client: &Client,
@@ -79,14 +80,14 @@ pub(super) async fn read(
         };
         *expected = read.raw.batches.len();
         if *expected > claimed {
-            // Nothing is kept while waiting for more memory: others may wait for it.
+            // Release the data before waiting for more memory, to avoid deadlock.
             continue;
         }
         let mut damage = None;
         let records =
             records(read.raw.batches, from).map_while(|record| record.map_err(|error| damage = Some(error)).ok());
         let lines = Lines::write(&topic.name.to_string(), partition, from, size.text_bytes, records.take(size.records));
-        // What is before the damage comes first.
+        // Return the records before the corruption first.
         if let Some(error) = damage.filter(|_| lines.len() == 0) {
             return Err(damaged(partition, from, &error));
         }
@@ -97,7 +98,8 @@ pub(super) async fn read(
 
 /// The records from an offset on, decoded one by one: a batch can have far more than are wanted.
 ///
-/// One batch at a time is unpacked, and it may take a thousand times the memory that it has here. So nothing waits while this is kept.
+/// One batch is decompressed at a time and may expand a thousandfold, so callers must not wait while holding the
+/// iterator.
 pub(crate) fn records(batches: Bytes, from: u64) -> impl Iterator<Item = Result<Record, BatchError>> {
     decoded(batches, from).map(|record| record.map(|decoded| decoded.record))
 }
@@ -119,11 +121,12 @@ pub(super) fn decoded(batches: Bytes, from: u64) -> impl Iterator<Item = Result<
     records.filter(is_wanted)
 }
 
-/// Tells who may not read before an answer without an end begins. What passes is no reason to refuse it: a browser would not ask again.
+/// Checks for permanent errors, such as a missing permission, before a stream starts. Transient errors are ignored,
+/// because a browser would not reconnect after an error status.
 pub(super) async fn check(client: &Client, topic: &TopicInfo, cursor: &Cursor) -> Result<(), Problem> {
     let Some(partition) = cursor.partitions().next() else { return Ok(()) };
     let reading = client.read_raw(topic, partition, cursor.get(partition).unwrap_or_default(), 1);
-    match timeout(outage::PATIENCE, reading).await {
+    match timeout(outage::PARTITION_TIMEOUT, reading).await {
         Ok(Err(error)) if !error.is_retryable() && !matches!(error, Error::OffsetOutOfRange { .. }) => {
             Err(error.into())
         }
@@ -142,7 +145,7 @@ pub(super) async fn value(
     let claim = shared.read_bytes.claim(RECORD_BYTES_MAX).await?;
     match client.read_raw(topic, partition, offset, 1).await {
         Ok(read) => match records(read.raw.batches, offset).next() {
-            // Alone, it does not keep the others of its batch in memory.
+            // Copy the value, so that it does not keep its whole batch in memory.
             Some(Ok(record)) => Ok(record.value.map(|value| claim.hold(Bytes::copy_from_slice(&value)))),
             Some(Err(error)) => Err(damaged(partition, offset, &error)),
             None => Err(not_yet(partition, offset, read.end_offset)),
@@ -156,7 +159,7 @@ pub(super) async fn value(
 }
 
 pub(super) fn damaged(partition: PartitionIndex, offset: u64, error: &BatchError) -> Problem {
-    let detail = format!("partition {partition} is damaged at offset {offset} as received: {error}; read it again");
+    let detail = format!("received corrupt data for partition {partition} at offset {offset}: {error}; retry the read");
     Problem::new(StatusCode::BAD_GATEWAY, "corrupt-batch", detail)
 }
 

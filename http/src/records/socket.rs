@@ -1,4 +1,4 @@
-//! Records over a WebSocket: one text message each. It only reads; records are written by `POST`.
+//! Subscriptions over WebSocket, with one text message per record. The socket is read-only; writes use `POST`.
 
 use std::time::Duration;
 
@@ -11,38 +11,38 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     stream::{Notice, STALLED_MAX},
-    subscriber::{Follower, Step},
+    subscriber::{Step, Subscriber},
 };
 
-/// How often the client is asked for a sign of life.
+/// The ping interval.
 const BEAT: Duration = Duration::from_secs(15);
 
-/// Sends what the follower finds, at most `limit` records, until the client leaves, the records end or the node stops.
-pub(super) async fn serve(mut socket: WebSocket, follower: Follower, limit: Option<usize>) {
-    let end = run(&mut socket, follower, limit.unwrap_or(usize::MAX)).await;
+/// Sends at most `limit` records, until the client disconnects, the subscription ends or the node shuts down.
+pub(super) async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: Option<usize>) {
+    let end = run(&mut socket, subscriber, limit.unwrap_or(usize::MAX)).await;
     if let Some((code, reason)) = end {
         let close = Message::Close(Some(CloseFrame { code, reason: Utf8Bytes::from_static(reason) }));
-        // A client that is gone needs no farewell.
+        // Ignore the error if the client has already disconnected.
         taken(socket.send(close)).await;
     }
 }
 
 /// Returns how to close the connection, unless the client did.
-async fn run(socket: &mut WebSocket, mut follower: Follower, mut left: usize) -> Option<(u16, &'static str)> {
-    let host = follower.host();
+async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize) -> Option<(u16, &'static str)> {
+    let host = subscriber.host();
     let mut stopping = host.stopping();
     let mut is_heard = true;
     while left > 0 {
         let step = {
-            let mut next = std::pin::pin!(follower.next());
+            let mut next = std::pin::pin!(subscriber.next());
             loop {
                 tokio::select! {
                     biased;
-                    () = &mut stopping => return Some((close_code::RESTART, "the node stops: connect to another one")),
+                    () = &mut stopping => return Some((close_code::RESTART, "the node is shutting down: connect to another node")),
                     received = socket.recv() => match received {
                         None | Some(Err(_) | Ok(Message::Close(_))) => return None,
                         Some(Ok(Message::Text(_) | Message::Binary(_))) => {
-                            return Some((close_code::UNSUPPORTED, "this connection only reads: write with POST"));
+                            return Some((close_code::UNSUPPORTED, "this connection is read-only: use POST to write"));
                         }
                         Some(Ok(Message::Ping(_) | Message::Pong(_))) => is_heard = true,
                     },
@@ -77,17 +77,17 @@ async fn run(socket: &mut WebSocket, mut follower: Follower, mut left: usize) ->
             }
             Err(problem) => {
                 taken(socket.feed(Message::text(Notice::Problem(problem).json()))).await;
-                return Some((close_code::ERROR, "reading has ended: the last message says why"));
+                return Some((close_code::ERROR, "the subscription failed: see the last message"));
             }
         }
         if !taken(socket.flush()).await {
             return None;
         }
     }
-    Some((close_code::NORMAL, "that was all"))
+    Some((close_code::NORMAL, "the record limit was reached"))
 }
 
-/// Whether the client took it in time.
+/// Returns true if the send completed in time.
 async fn taken<E>(sending: impl Future<Output = Result<(), E>>) -> bool {
     matches!(timeout(STALLED_MAX, sending).await, Ok(Ok(())))
 }

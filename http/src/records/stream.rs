@@ -1,4 +1,4 @@
-//! Answers without an end: lines, or server-sent events.
+//! Streaming responses: NDJSON and server-sent events.
 
 use std::{convert::Infallible, io::Write, time::Duration};
 
@@ -19,29 +19,29 @@ use super::{
     cursor::Cursor,
     encode::Lines,
     read::Gap,
-    subscriber::{Follower, Step},
+    subscriber::{Step, Subscriber},
 };
 use crate::problem::Problem;
 
-/// How often a comment tells that the connection lives: proxies cut off those that are silent for a minute.
+/// The interval of keep-alive comments. Proxies close connections that are idle for a minute.
 const BEAT: Duration = Duration::from_secs(15);
-/// How long a client may take nothing.
+/// The maximum time that a client may stall.
 pub(super) const STALLED_MAX: Duration = Duration::from_secs(10);
-/// How much a client must take in that time.
+/// The number of bytes that a client must accept within that time.
 const PIECE_BYTES: usize = 64 << 10;
-/// Events are joined up to this size. Each follower has its own copy of them, which no budget counts.
+/// Events are joined up to this size. Each subscriber has its own copy of them, which no budget counts.
 const JOINED_BYTES_MAX: usize = 8 << 10;
 
-/// How records are written.
+/// The format of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Lines,
     /// Server-sent events, each with the cursor as its id.
     Events,
 }
 
-/// What is told besides records, as an object with one field.
+/// A message other than a record, encoded as an object with one field.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Notice<'a> {
@@ -55,10 +55,10 @@ impl Notice<'_> {
     }
 }
 
-/// Answers what the follower finds, at most `limit` records.
-pub(super) fn answer(follower: Follower, form: Form, limit: Option<usize>) -> Response {
+/// Returns a response that streams at most `limit` records.
+pub(super) fn answer(subscriber: Subscriber, form: Form, limit: Option<usize>) -> Response {
     let (client, body) = channel();
-    tokio::spawn(write(follower, form, limit.unwrap_or(usize::MAX), client));
+    tokio::spawn(write(subscriber, form, limit.unwrap_or(usize::MAX), client));
     let content_type = match form {
         Form::Lines => "application/x-ndjson",
         Form::Events => "text/event-stream",
@@ -66,20 +66,21 @@ pub(super) fn answer(follower: Follower, form: Form, limit: Option<usize>) -> Re
     let headers = [
         (header::CONTENT_TYPE, content_type),
         (header::CACHE_CONTROL, "no-store"),
-        // Asks nginx to pass on each part at once.
+        // Disables response buffering in nginx.
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
     (headers, body).into_response()
 }
 
-/// Tells an `EventSource` of a problem that may pass. It connects again after an answer that ends, but never after a status other than 200.
-pub(super) fn come_again(problem: &Problem) -> Response {
+/// Reports a transient error to an `EventSource`, which reconnects when a response ends but never after a status other
+/// than 200.
+pub(super) fn retry_later(problem: &Problem) -> Response {
     // A comment without an empty line: an event without an id makes some clients forget their last one.
     let text = format!("retry: 1000\n: {}\n", Notice::Problem(problem).json());
     ([(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")], text).into_response()
 }
 
-/// A long answer, part by part. Its memory is free again once the client has taken it, or was too slow.
+/// Returns a large body in parts. Its memory is released once the client has received it or has timed out.
 pub(super) fn whole(parts: Vec<Lines>) -> Body {
     let (client, body) = channel();
     let size: usize = parts.iter().map(|lines| lines.text().len()).sum();
@@ -100,21 +101,21 @@ fn channel() -> (mpsc::Sender<Bytes>, Body) {
     (client, Body::from_stream(body))
 }
 
-/// Writes until the client is gone or takes nothing, the records end, or the node stops.
-async fn write(mut follower: Follower, form: Form, mut left: usize, client: mpsc::Sender<Bytes>) {
-    let host = follower.host();
+/// Writes until the client disconnects or stalls, the subscription ends, or the node shuts down.
+async fn write(mut subscriber: Subscriber, form: Form, mut left: usize, client: mpsc::Sender<Bytes>) {
+    let host = subscriber.host();
     let mut stopping = host.stopping();
     if form == Form::Events {
-        // Who is cut off before the first event goes on from here, too.
-        let begin = format!("retry: 1000\nid: {}\n\n", follower.cursor());
+        // Send the cursor first, so that a client that is disconnected before the first event can also resume.
+        let begin = format!("retry: 1000\nid: {}\n\n", subscriber.cursor());
         if !send(&client, begin.into()).await {
             return;
         }
     }
     while left > 0 {
-        let before = follower.cursor().clone();
+        let before = subscriber.cursor().clone();
         let step = {
-            let mut next = std::pin::pin!(follower.next());
+            let mut next = std::pin::pin!(subscriber.next());
             loop {
                 tokio::select! {
                     biased;
@@ -148,7 +149,7 @@ async fn write(mut follower: Follower, form: Form, mut left: usize, client: mpsc
             (Ok(Step::Gap(gap)), Form::Lines) => format!("{}\n", Notice::Gap(gap).json()).into(),
             (Ok(Step::Gap(gap)), Form::Events) => {
                 let data = serde_json::to_string(&gap).unwrap_or_default();
-                format!("event: gap\nid: {}\ndata: {data}\n\n", follower.cursor()).into()
+                format!("event: gap\nid: {}\ndata: {data}\n\n", subscriber.cursor()).into()
             }
             (Err(problem), form) => {
                 left = 0;
@@ -165,7 +166,7 @@ async fn write(mut follower: Follower, form: Form, mut left: usize, client: mpsc
     }
 }
 
-/// Whether the client took the part, piece by piece in time.
+/// Returns true if the client accepted every piece in time.
 async fn send(client: &mpsc::Sender<Bytes>, mut part: Bytes) -> bool {
     while !part.is_empty() {
         let piece = part.split_to(part.len().min(PIECE_BYTES));
@@ -176,7 +177,7 @@ async fn send(client: &mpsc::Sender<Bytes>, mut part: Bytes) -> bool {
     true
 }
 
-/// One event a record, piece by piece. Its id is where to go on after it. Large records are not copied.
+/// Encodes one event per record, in pieces. Each ID is the cursor after the record. Large records are not copied.
 fn events(mut cursor: Cursor, lines: &Lines) -> impl Iterator<Item = Bytes> {
     let mut records = lines.iter();
     let pieces = std::iter::from_fn(move || {

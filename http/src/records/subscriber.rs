@@ -1,4 +1,4 @@
-//! Reads a topic without an end: first what is there, then what comes.
+//! A subscription to a topic: it reads existing records first, then new ones as they arrive.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -24,46 +24,47 @@ use crate::{
     problem::Problem,
 };
 
-/// How much is read at once of what is there already.
+/// The read size while catching up.
 const READ: Size = Size { read_bytes: 64 << 10, text_bytes: 256 << 10, records: usize::MAX };
-/// The pause after a failure that may pass, such as a partition without a leader.
+/// The backoff after a transient error, such as a partition without a leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What comes next.
+/// The next item of a subscription.
 #[derive(Debug)]
 pub(super) enum Step {
     Records(Lines),
-    /// Records are missing, and reading goes on after them.
+    /// Records are missing, and reading resumes after them.
     Gap(Gap),
 }
 
 /// A reader of a topic, or of one partition.
 #[derive(Debug)]
-pub(super) struct Follower {
+pub(super) struct Subscriber {
     shared: Shared,
-    /// Who follows. It keeps no client: thousands of addresses would each keep their connections to the nodes.
+    /// The subscriber's login. No client is kept, because thousands of addresses would each hold connections to the
+    /// nodes.
     login: Option<(LoginName, Option<[u8; 32]>)>,
     visitor: Visitor,
     topic: TopicInfo,
     key: Key,
     /// The partition that is read, if it is one only.
     only: Option<PartitionIndex>,
-    /// What has been handed out.
+    /// The position after the records delivered so far.
     cursor: Cursor,
     /// The partitions that may have records between the cursor and the feed.
     behind: VecDeque<PartitionIndex>,
-    /// Those of them that did not answer.
+    /// The partitions among those that did not respond.
     awaited: Awaited,
-    /// The partition that has just answered again: it is read however long that takes.
+    /// The partition that has just become available again. It is read without a timeout.
     back: Option<PartitionIndex>,
     /// The size of the last batches that were read.
     read_bytes: usize,
     feed: Option<Feed>,
-    /// When it got that.
+    /// The time at which the feed was joined.
     joined: Instant,
 }
 
-impl Follower {
+impl Subscriber {
     pub(super) fn new(
         shared: Shared,
         asker: Asker,
@@ -72,7 +73,7 @@ impl Follower {
         cursor: Cursor,
     ) -> Self {
         let key = Key::new(&asker, topic.id, only);
-        // Thousands of followers need no lists of replicas.
+        // Thousands of subscribers need no lists of replicas.
         topic.partitions = Vec::new();
         let mark = asker.login.as_ref().and_then(|login| shared.host.login_mark(login));
         Self {
@@ -92,17 +93,17 @@ impl Follower {
         }
     }
 
-    /// The node, which tells when it stops.
+    /// Returns the host, which signals shutdown.
     pub(super) fn host(&self) -> Arc<dyn Host> {
         self.shared.host.clone()
     }
 
-    /// Where to go on after what was handed out.
+    /// Returns the position after the records delivered so far.
     pub(super) fn cursor(&self) -> &Cursor {
         &self.cursor
     }
 
-    /// The next records. Waits for them, and for what passes, such as a change of leaders. An error is the end.
+    /// Waits for the next records, retrying transient errors such as leader changes. An error ends the subscription.
     pub(super) async fn next(&mut self) -> Result<Step, Problem> {
         loop {
             // The backlog of the others may never end.
@@ -125,16 +126,16 @@ impl Follower {
                             }
                         }
                         Err(RecvError::Lagged(_)) => self.behind = self.cursor.partitions().collect(),
-                        // Whatever has ended it, the next reads tell, or it has passed.
+                        // If the cause persists, the next reads report it.
                         Err(RecvError::Closed) => {
                             self.feed = None;
-                            // At once, if the feed has lasted: who has lost his login is to hear so.
+                            // No delay if the feed was long-lived, so that a revoked login is reported promptly.
                             tokio::time::sleep_until(self.joined + RETRY_PAUSE).await;
                         }
                     }
                     continue;
                 }
-                // Large futures, which only few followers need at a time.
+                // Large futures, which only few subscribers need at a time.
                 Some(_) => match Box::pin(self.catch_up()).await {
                     Ok(Some(step)) => return Ok(step),
                     Ok(None) => continue,
@@ -148,18 +149,18 @@ impl Follower {
             if !problem.retryable {
                 return Err(problem);
             }
-            tracing::debug!(topic = %self.topic.name, detail = problem.detail, "a follower waits");
+            tracing::debug!(topic = %self.topic.name, detail = problem.detail, "a subscription is retrying after an error");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Reads next a partition that has answered again.
+    /// Schedules a partition that is available again to be read next.
     fn take_back(&mut self, partition: PartitionIndex) {
         self.behind.push_front(partition);
         self.back = Some(partition);
     }
 
-    /// A client in the name of who follows, as long as the secret that was shown still counts.
+    /// Returns a client for the subscriber, provided that the presented secret is still valid.
     fn client(&self) -> Result<Client, Problem> {
         if let Some((login, mark)) = &self.login
             // A certificate that names its user does not depend on the user's password.
@@ -167,13 +168,13 @@ impl Follower {
             && self.shared.host.login_mark(login) != *mark
         {
             return Err(Problem::not_logged_in(format!(
-                "the login {login} was revoked or has another secret: log in anew"
+                "the login {login} was revoked or its secret has changed: log in again"
             )));
         }
         Ok(self.shared.clients.of(self.login.as_ref().map(|(login, _)| login), &self.visitor))
     }
 
-    /// Gets a feed. What was appended before it is read afterwards, so nothing falls between.
+    /// Joins a feed. Earlier records are read afterward, so that none is missed.
     async fn join(&mut self) -> Result<(), Problem> {
         let client = self.client()?;
         let Self { shared, topic, key, .. } = self;
@@ -195,7 +196,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Reads what one partition has after the cursor, and puts it behind the others if there is more.
+    /// Reads one partition from the cursor, and requeues it if there is more.
     async fn catch_up(&mut self) -> Result<Option<Step>, Problem> {
         let Some(&partition) = self.behind.front() else { return Ok(None) };
         if self.awaited.has(partition) {
@@ -203,12 +204,13 @@ impl Follower {
             return Ok(None);
         }
         let (client, next) = (self.client()?, self.cursor.get(partition).unwrap_or_default());
-        let is_patient = self.back.take() == Some(partition) || self.only.is_some();
+        let has_no_timeout = self.back.take() == Some(partition) || self.only.is_some();
         let Self { shared, topic, read_bytes, .. } = self;
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
         let reading = read(&shared.read_bytes, &client, topic, partition, next, size, read_bytes);
-        let found = if is_patient { Some(reading.await) } else { timeout(outage::PATIENCE, reading).await.ok() };
+        let found =
+            if has_no_timeout { Some(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await.ok() };
         self.behind.pop_front();
         let Some(found) = found.filter(|found| !found.as_ref().is_err_and(|problem| problem.retryable)) else {
             self.awaited.add(client, topic.name.clone(), partition);
@@ -230,7 +232,7 @@ impl Follower {
         }
     }
 
-    /// What is new in a part of the feed.
+    /// Returns the records in a part of the feed that have not been delivered yet.
     fn take(&mut self, lines: &Arc<Lines>) -> Option<Step> {
         let partition = lines.partition;
         let next = match self.cursor.get(partition) {

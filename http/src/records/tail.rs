@@ -1,7 +1,7 @@
-//! New records, read once for all who wait for them.
+//! Shared readers that fetch new records once and broadcast them to all subscribers.
 //!
-//! Thousands of followers of a topic cost the nodes one reader: it turns each record into text once and hands it to all. A follower that
-//! falls behind reads by itself until it has caught up.
+//! Thousands of subscribers to a topic cost the cluster one consumer, and each record is encoded only once. A
+//! subscriber that falls behind reads independently until it has caught up.
 
 use std::{
     collections::HashMap,
@@ -28,25 +28,26 @@ use super::{
 };
 use crate::{asker::Asker, budget::ReadersBudget, problem::Problem};
 
-/// How many parts a follower may be behind before it reads by itself. They stay in memory until all have taken them.
+/// The number of parts that a subscriber may lag before it reads independently. Parts stay in memory until all
+/// subscribers have received them.
 const PARTS_BEHIND_MAX: usize = 32;
 /// The bytes of each fetch, and so of a part.
 const PART_BYTES: usize = 64 << 10;
-/// The most text that one fetch becomes here.
+/// The maximum encoded size of one fetch.
 const TEXT_BYTES_MAX: usize = 2 << 20;
-/// How long a reader stays without a follower.
-const UNHEARD_MAX: Duration = Duration::from_secs(5);
-/// The pause after a failure that may pass.
+/// The idle timeout of a reader without subscribers.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+/// The backoff after a transient error.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// New records as they come.
+/// A stream of new records.
 pub(super) type Feed = broadcast::Receiver<Arc<Lines>>;
 
-/// Who reads what. Only followers with the same rights share a reader, wherever they are.
+/// The key of a shared reader. Only subscribers with the same permissions share one, regardless of their address.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     login: Option<LoginName>,
-    /// Certificates with the same name may end at different times.
+    /// Certificates with the same name may expire at different times.
     certified_at: Option<IpAddr>,
     is_encrypted: bool,
     topic: TopicId,
@@ -61,15 +62,15 @@ impl Key {
     }
 }
 
-/// A reader, once it is set up. It ends when nobody listens.
+/// A lazily started reader. It stops when it has no subscribers.
 type Reader = Arc<OnceCell<WeakSender<Arc<Lines>>>>;
 
-/// The readers there are.
+/// The active readers.
 #[derive(Debug, Default)]
 pub(crate) struct Tails(Mutex<HashMap<Key, Reader>>);
 
 impl Tails {
-    /// Joins those who wait for new records. The feed has every record appended after this call, or it ends.
+    /// Subscribes to new records. The feed delivers every record appended after this call, or it closes.
     pub(super) async fn join(
         &self,
         bytes: &ReadersBudget,
@@ -84,11 +85,11 @@ impl Tails {
                 return Ok(sender.subscribe());
             }
         }
-        // A reader that ends at once may not read. The follower's own reads tell why.
+        // A reader that stops immediately probably lacks permission. The subscriber's own reads report the cause.
         Ok(broadcast::channel(1).1)
     }
 
-    /// The reader for this key. Those that have ended are forgotten, and those that nobody sets up any more.
+    /// Returns the reader for this key, after removing stopped and abandoned readers.
     fn reader(&self, key: &Key) -> Reader {
         let mut readers = self.0.lock();
         readers.retain(|_, reader| match reader.get() {
@@ -108,12 +109,12 @@ async fn start(
     let (consumer, left_out) = consumer(client, topic, partition).await?;
     let sender = broadcast::Sender::new(PARTS_BEHIND_MAX);
     let weak = sender.downgrade();
-    let handing_out = hand_out(consumer, topic.to_string(), bytes.clone(), sender);
+    let handing_out = broadcast_records(consumer, topic.to_string(), bytes.clone(), sender);
     let missed = OptionFuture::from(left_out.map(|left_out| left_out.until_missed(client.clone(), topic.clone())));
     tokio::spawn(async move {
         tokio::select! {
             () = handing_out => {}
-            // The followers begin another reader, and read what they have missed.
+            // The subscribers start a new reader and catch up on what they missed.
             Some(()) = missed => {}
         }
     });
@@ -130,7 +131,7 @@ async fn consumer(
     if let Some(partition) = only {
         return Ok((builder().partitions(vec![partition]).build().await?, None));
     }
-    if let Ok(consumer) = timeout(outage::PATIENCE, builder().build()).await {
+    if let Ok(consumer) = timeout(outage::PARTITION_TIMEOUT, builder().build()).await {
         return Ok((consumer?, None));
     }
     let of = client.topic(topic).await?.config.partitions;
@@ -144,29 +145,29 @@ async fn consumer(
     }
 }
 
-/// Reads until nobody has listened for a while, or until an error that does not pass. Its followers then meet the error themselves.
-async fn hand_out(
+/// Reads until the idle timeout or a permanent error. The subscribers then get that error from their own reads.
+async fn broadcast_records(
     mut consumer: Consumer,
     topic: String,
     bytes: ReadersBudget,
-    followers: broadcast::Sender<Arc<Lines>>,
+    subscribers: broadcast::Sender<Arc<Lines>>,
 ) {
     let mut heard = Instant::now();
     loop {
-        if followers.receiver_count() > 0 {
+        if subscribers.receiver_count() > 0 {
             heard = Instant::now();
-        } else if heard.elapsed() >= UNHEARD_MAX {
+        } else if heard.elapsed() >= IDLE_MAX {
             return;
         }
-        let polled = match consumer.poll_raw(UNHEARD_MAX).await {
+        let polled = match consumer.poll_raw(IDLE_MAX).await {
             Ok(polled) => polled,
             Err(error) if error.is_retryable() => {
-                tracing::debug!(topic, %error, "new records cannot be read for the moment");
+                tracing::debug!(topic, %error, "reading new records failed; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
                 continue;
             }
             Err(error) => {
-                tracing::debug!(topic, %error, "new records cannot be read");
+                tracing::debug!(topic, %error, "reading new records failed");
                 return;
             }
         };
@@ -174,18 +175,18 @@ async fn hand_out(
             for lines in parts(&topic, raw) {
                 let lines = match bytes.claim(lines.text().len()).await {
                     Ok(claim) => lines.held(claim),
-                    // The followers read it themselves, each when there is memory.
+                    // Each subscriber reads these records once memory is available.
                     Err(_) => Lines::missing(lines.partition, lines.next_offset()),
                 };
-                // Nobody may listen by now.
-                drop(followers.send(Arc::new(lines)));
+                // There may be no subscribers left.
+                drop(subscribers.send(Arc::new(lines)));
             }
         }
     }
 }
 
-/// The records as text. Well packed ones can be a thousand times as large as what was fetched: from where they become too much, they are
-/// missing, and the followers read them themselves, within the memory for that.
+/// Encodes the records. Compressed batches can expand a thousandfold, so records beyond the size limit are marked as
+/// missing, and subscribers read them within the memory budget.
 fn parts(topic: &str, raw: RawBatches) -> Vec<Lines> {
     let RawBatches { partition, batches, next_offset } = raw;
     let mut records = decoded(batches, 0).map_while(Result::ok).peekable();

@@ -1,4 +1,4 @@
-//! Topics, groups, nodes and the cluster.
+//! Tests of the admin API: topics, groups, nodes and the cluster.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use crate::support::{Answer, Api};
 
-/// Far more than anything here takes.
+/// A generous timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Asks until the answer is as it should be.
+/// Polls until the response is as expected.
 async fn until(api: &Api, path: &str, is_good: impl Fn(&Value) -> bool) -> Value {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -24,7 +24,7 @@ async fn until(api: &Api, path: &str, is_good: impl Fn(&Value) -> bool) -> Value
     }
 }
 
-/// Checks that a refusal has this status and says these words.
+/// Asserts that an error has this status and contains this text.
 #[track_caller]
 fn assert_refused(answer: &Answer, status: u16, words: &str) {
     let problem = answer.json();
@@ -101,7 +101,7 @@ async fn topics_are_changed_trimmed_listed_and_deleted() {
     let trim = |before: &'static str| api.call("POST", "/v1/topics/a/partitions/0/trim", &[], before);
     assert_eq!(trim(r#"{"before": 2}"#).await.json()["log_start_offset"], 2);
     assert_eq!(trim(r#"{"before": "@-1d"}"#).await.json()["log_start_offset"], 2, "all came later");
-    assert_refused(&trim(r#"{"before": 9}"#).await, 400, "use one up to 5");
+    assert_refused(&trim(r#"{"before": 9}"#).await, 400, "use an offset up to 5");
     assert_refused(&trim(r#"{"before": "@2999-01-01T00:00:00Z"}"#).await, 400, "in the future");
 
     assert_eq!(api.call("DELETE", "/v1/topics/a", &[], "").await.json(), json!({"deleted": "a"}));
@@ -156,7 +156,7 @@ async fn nodes_are_drained_and_what_harms_is_refused() {
     assert!(api.get("/v1/nodes?keys").await.json()[0].get("key").is_some());
 
     assert_refused(&api.call("DELETE", "/v1/nodes/2", &[], "").await, 409, "");
-    assert_refused(&api.call("DELETE", "/v1/nodes/2?dead&cancel", &[], "").await, 400, "do not go together");
+    assert_refused(&api.call("DELETE", "/v1/nodes/2?dead&cancel", &[], "").await, 400, "mutually exclusive");
     assert_refused(&api.call("POST", "/v1/nodes/9/drain", &[], "").await, 404, "9");
     assert_refused(&api.call("POST", "/v1/nodes", &[], "").await, 400, "peer_address");
     assert_eq!(api.call("POST", "/v1/rebalance", &[], "").await.status, 200);
@@ -187,14 +187,18 @@ async fn a_session_is_as_good_as_a_login() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_understood_is_refused_by_name() {
     let api = Api::start(1).await;
-    assert_refused(&api.get("/v1/topics?aftr=a").await, 400, "write after");
-    assert_refused(&api.get("/v1/topics?limit=0").await, 400, "from 1 to 1000");
+    assert_refused(&api.get("/v1/topics?aftr=a").await, 400, "did you mean after?");
+    assert_refused(&api.get("/v1/topics?limit=0").await, 400, "between 1 and 1000");
     assert_refused(&api.get("/v1/cluster?verbose").await, 400, "verbose");
-    assert_refused(&api.call("PUT", "/v1/topics/orders", &[], r#"{"partition": 2}"#).await, 400, "write partitions");
-    assert_refused(&api.call("PUT", "/v1/topics/orders", &[], "partitions=2").await, 400, "no JSON object");
+    assert_refused(
+        &api.call("PUT", "/v1/topics/orders", &[], r#"{"partition": 2}"#).await,
+        400,
+        "did you mean partitions?",
+    );
+    assert_refused(&api.call("PUT", "/v1/topics/orders", &[], "partitions=2").await, 400, "not a JSON object");
     assert_refused(&api.call("PUT", "/v1/topics/a%20b", &[], "").await, 400, "");
     assert_refused(&api.get("/v1/nonsense").await, 404, "/v1/openapi.json");
     let wrong = api.call("POST", "/v1/topics", &[], "").await;
-    assert_refused(&wrong, 405, "other methods");
+    assert_refused(&wrong, 405, "does not support this method");
     assert_eq!(wrong.header("allow"), "GET,HEAD");
 }

@@ -1,4 +1,4 @@
-//! Bodies as people and programs send them, and the memory for bodies and answers.
+//! Tests of request body encodings and of the HTTP memory budget.
 
 use std::{
     io::{self, Write},
@@ -50,7 +50,7 @@ async fn a_body_that_cannot_be_appended_whole_is_not_appended_in_part() {
     let dump = "{\"partition\":0,\"value\":\"a\"}\n{\"partition\":1,\"value\":\"b\"}";
     let stalled = stream::iter([Ok("a\n"), Err(io::Error::from(io::ErrorKind::TimedOut))]);
     for (headers, body, status, why) in [
-        (vec![GZIP], Body::from([gzip("a\n"), gzip("b\n")].concat()), 400, "one by one"),
+        (vec![GZIP], Body::from([gzip("a\n"), gzip("b\n")].concat()), 400, "gzip files separately"),
         (vec![], gzip("a\n").into(), 400, "gunzip"),
         (vec![("content-encoding", "br")], "a".into(), 415, "gzip or zstd"),
         (vec![NDJSON], dump.into(), 404, "?partition=0"),

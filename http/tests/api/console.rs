@@ -1,4 +1,4 @@
-//! The pages of the console, without a browser.
+//! Tests of the console's pages, without a browser.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::support::{Answer, Api};
 
-/// Pages that everybody has.
+/// Pages that every user can open.
 const PAGES: [&str; 10] = [
     "/console",
     "/console/topics",
@@ -31,7 +31,7 @@ async fn create_orders(client: &Client, partitions: u32, replication_factor: u32
     client.create_topic(&orders(), config).await.unwrap();
 }
 
-/// What a browser sends for a form.
+/// Submits a form as a browser does.
 async fn post(api: &Api, path: &str, fields: &str) -> Answer {
     let headers = [("content-type", "application/x-www-form-urlencoded"), ("origin", "http://localhost:7301")];
     api.call("POST", path, &headers, fields.to_owned()).await
@@ -45,7 +45,7 @@ async fn confirm(api: &Api, path: &str, name: &str) -> Answer {
     post(api, path, &format!("confirm_name={name}&confirm_seen={seen}")).await
 }
 
-/// Loads a page until it says this.
+/// Reloads a page until it contains this text.
 async fn until(api: &Api, path: &str, part: &str) -> String {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -80,12 +80,12 @@ async fn all_pages_are_there_and_nothing_in_them_can_run() {
         }
     }
     let hostile = api.get("/console/topics?q=%22%3E%3Cimg%20src=x%20onerror=alert(1)%3E").await;
-    assert!(hostile.text().contains("No topic has this in its name") && !hostile.text().contains("<img"));
+    assert!(hostile.text().contains("No topic name matches") && !hostile.text().contains("<img"));
     until(&api, "/console", "All is well").await;
     api.cluster.kill(2).unwrap();
     let page = until(&api, "/console", "Node 2 ").await;
     assert!(page.contains("is down, but") && page.contains("quorate node remove 2 --dead"), "{page}");
-    until(&api, "/console", "Seen since").await;
+    until(&api, "/console", "First seen").await;
     until(&api, "/console/topics", "2 replicas missing").await;
     api.cluster.restart(2).await.unwrap();
     until(&api, "/console", "All is well").await;
@@ -97,7 +97,7 @@ async fn a_topic_is_created_and_changed_by_forms() {
     let wrong = post(&api, "/console/new-topic", "name=a%3Cb%3E&partitions=1&retention_time=7d").await;
     assert!(wrong.text().contains("role=\"alert\"") && wrong.text().contains("a&lt;b&gt;"), "{}", wrong.text());
     let wrong = post(&api, "/console/new-topic", "name=orders&partitions=1&retention_time=7").await;
-    assert!(wrong.text().contains("Records are kept for: invalid value"), "{}", wrong.text());
+    assert!(wrong.text().contains("Retention time: invalid value"), "{}", wrong.text());
     assert!(wrong.text().contains("value=\"orders\""), "what was written is lost");
     for too_large in ["x".repeat((256 << 10) + 1), "x&".repeat(10_000)] {
         assert_eq!(post(&api, "/console/new-topic", &too_large).await.status, StatusCode::PAYLOAD_TOO_LARGE);
@@ -112,7 +112,11 @@ async fn a_topic_is_created_and_changed_by_forms() {
     let more = post(&api, settings, "partitions=3&retention_time=30d").await;
     assert_eq!(more.status, StatusCode::SEE_OTHER, "{}", more.text());
     let less = post(&api, settings, "retention_time=1h").await;
-    assert!(less.text().contains("To go on, type") && !less.text().contains("Nothing was done"), "{}", less.text());
+    assert!(
+        less.text().contains("To confirm, type") && !less.text().contains("No changes were made"),
+        "{}",
+        less.text()
+    );
     let config = api.client.topic(&orders()).await.unwrap().config;
     assert_eq!((config.partitions, config.retention_time), (3, Some(Duration::from_secs(30 * 86_400))));
 }
@@ -126,9 +130,9 @@ async fn what_cannot_be_taken_back_wants_the_name() {
         producer.send(Record::new(format!("{number}"), 0).into()).await.unwrap().await.unwrap();
     }
     let trim = "/console/topics/shop:orders/partitions/0/trim";
-    assert!(api.get(&format!("{trim}?before=11")).await.text().contains("Write an offset from 0 to 10"));
+    assert!(api.get(&format!("{trim}?before=11")).await.text().contains("Enter an offset between 0 and 10"));
     let page = api.get(&format!("{trim}?before=4")).await;
-    assert!(page.text().contains("4 records") && page.text().contains("To go on, type"), "{}", page.text());
+    assert!(page.text().contains("4 records") && page.text().contains("To confirm, type"), "{}", page.text());
     let (_, seen) = page.text().split_once(r#"name="confirm_seen" value=""#).unwrap();
     let seen = seen.split('"').next().unwrap();
     let trimmed = post(&api, trim, &format!("before=4&confirm_name=shop/orders&confirm_seen={seen}")).await;
@@ -146,7 +150,7 @@ async fn what_cannot_be_taken_back_wants_the_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_is_offered_only_what_he_may_do() {
+async fn users_are_offered_only_permitted_actions() {
     let mut api = Api::start(1).await;
     create_orders(&api.client, 1, 1).await;
     let (nodes, settings) = ("/console/nodes", "/console/topics/shop:orders/settings");

@@ -1,4 +1,4 @@
-//! The console's pages of records and groups, and its login, without a browser.
+//! Tests of the console's record, group and login pages, without a browser.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -44,7 +44,7 @@ fn shown(page: &Answer) -> Vec<(u32, u64)> {
     rows.map(|row| place(row).unwrap()).collect()
 }
 
-/// Where a link with these words leads.
+/// Returns the target of the link with this text.
 fn link(page: &Answer, words: &str) -> Option<String> {
     let (before, _) = page.text().split_once(&format!(">{words}</a>"))?;
     let (_, address) = before.rsplit_once("href=\"")?;
@@ -75,7 +75,7 @@ async fn records_are_listed_newest_first_and_each_of_them_once() {
     }
     assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (173, 173));
 
-    // The way forth has the same records in the other order.
+    // A forward scan returns the same records in reverse order.
     let mut page = api.get(&format!("{ORDERS}?q=2023-11-14")).await;
     let mut forth = shown(&page);
     while let Some(newer) = link(&page, "Newer") {
@@ -98,7 +98,7 @@ async fn the_search_line_finds_what_people_have_at_hand() {
     assert_eq!(by_offset, BTreeSet::from([(0, 20), (1, 20), (2, 20)]));
     let missing = found("1%40999").await;
     assert!(
-        missing.status.is_client_error() && missing.text().contains("partition 1 holds offsets 0 to"),
+        missing.status.is_client_error() && missing.text().contains("partition 1 contains offsets 0 to"),
         "{}",
         missing.text()
     );
@@ -116,7 +116,7 @@ async fn the_search_line_finds_what_people_have_at_hand() {
     let by_text = found("paid").await;
     assert_eq!(shown(&by_text).len(), 4);
     assert!(by_text.text().contains("<mark>Paid</mark>"), "{}", by_text.text());
-    assert!(by_text.text().contains("173 records looked at, that is all"), "{}", by_text.text());
+    assert!(by_text.text().contains("173 records scanned (complete)"), "{}", by_text.text());
     assert!(found("nowhere").await.text().contains("strong>0 found"));
     assert!(found("%40yesterday").await.text().contains("is no point in time"));
 }
@@ -127,7 +127,7 @@ async fn a_search_goes_from_small_records_to_large_ones() {
     let api = with(1, large.chain((200..260).map(|time| Record::new("small", time)))).await;
     let mut page = api.get(&format!("{ORDERS}?q=number")).await;
     let mut found = shown(&page);
-    while let Some(next) = link(&page, "Go on") {
+    while let Some(next) = link(&page, "Continue") {
         page = api.get(&next).await;
         found.extend(shown(&page));
     }
@@ -186,7 +186,11 @@ async fn a_record_is_written_by_a_form() {
     let write = format!("{ORDERS}/write");
     assert!(api.get(ORDERS).await.text().contains(&write));
     let wrong = post(&api, &write, "value=kept&partition=2").await;
-    assert!(wrong.text().contains("write a number from 0 to 1") && wrong.text().contains("kept"), "{}", wrong.text());
+    assert!(
+        wrong.text().contains("enter a number between 0 and 1") && wrong.text().contains("kept"),
+        "{}",
+        wrong.text()
+    );
     let written = post(&api, &write, "value=one%0D%0Atwo&key=k&headers=trace%3A+ab12&partition=1").await;
     assert_eq!(
         (written.status, written.header("location")),
@@ -219,7 +223,7 @@ async fn a_group_goes_on_exactly_where_its_page_says() {
         format!("topic={topic}&offsets={offsets}&confirm_seen={seen}&confirm_name={name}")
     };
     assert!(post(&api, reset, &fields(&asked, "biling")).await.status.is_client_error());
-    // Somebody else was faster: the page comes again, with the new offsets before.
+    // After a concurrent reset, the page is shown again with the new current offsets.
     api.client.reset_group(&billing, &[(id(0), Some(3))]).await.unwrap();
     let again = post(&api, reset, &fields(&asked, "billing")).await;
     assert_eq!(again.status, StatusCode::CONFLICT, "{}", again.text());
@@ -253,7 +257,7 @@ async fn a_group_that_falls_behind_stands_first_and_grows() {
         producer.send(Record::new("more", 0).into()).await.unwrap().await.unwrap();
         let page = api.get("/console/groups").await;
         let text = page.text();
-        if text.contains("grows") && text.find("group-behind") < text.find("group-ahead") {
+        if text.contains("growing") && text.find("group-behind") < text.find("group-ahead") {
             break;
         }
         assert!(tokio::time::Instant::now() < deadline, "{text}");

@@ -1,4 +1,4 @@
-//! The HTTP interface against a cluster of real nodes inside of the test.
+//! Tests of the HTTP interface against an in-process cluster.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 

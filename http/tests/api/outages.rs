@@ -1,4 +1,4 @@
-//! Readers and writers of several partitions: while one has no leader, while one has much more than the others, and after their topic is gone.
+//! Tests of multi-partition reads and writes with a leaderless partition, skewed partitions, and a deleted topic.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! Records, written and read.
+//! Tests of appending and reading records.
 
 use std::{
     io::{Read, Write},
@@ -20,7 +20,7 @@ use tokio::{net::TcpListener, time::timeout};
 
 use crate::support::{Answer, Api};
 
-/// How long a test waits for what must come.
+/// The timeout for expected events.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) const NDJSON: (&str, &str) = ("content-type", "application/x-ndjson");
@@ -62,7 +62,7 @@ impl Api {
     }
 }
 
-/// An answer without an end, read piece by piece.
+/// A streaming response, read incrementally.
 pub(crate) struct Reading {
     body: BodyDataStream,
     text: String,
@@ -73,7 +73,7 @@ impl Reading {
         Self { body: response.into_body().into_data_stream(), text: String::new() }
     }
 
-    /// The text up to the next `end`; `None` if the answer has ended.
+    /// The text up to the next `end`; `None` if the response has ended.
     async fn next(&mut self, end: &str) -> Option<String> {
         loop {
             if let Some((next, rest)) = self.text.split_once(end) {
@@ -206,15 +206,15 @@ async fn what_is_wrong_is_told_with_what_to_do() {
     let path = "/v1/topics/orders/records";
     let malformed = |path: &str| (path.to_owned(), 400);
     for ((path, status), why) in [
-        (malformed(&format!("{path}?form=last")), "write from"),
-        (malformed(&format!("{path}?from=newest")), "write first, last, an offset"),
+        (malformed(&format!("{path}?form=last")), "did you mean from?"),
+        (malformed(&format!("{path}?from=newest")), "use first, last, an offset"),
         (malformed(&format!("{path}?from=5")), "partition 0 ends at 0"),
-        (malformed(&format!("{path}?limit=0")), "1 to 10000"),
+        (malformed(&format!("{path}?limit=0")), "between 1 and 10000"),
         (malformed(&format!("{path}?wait=30")), "such as 30s"),
         (malformed("/v1/topics/or%20ders/records"), "the topic is not valid"),
         (("/v1/topics/ordres/records".to_owned(), 404), "does not exist"),
-        ((format!("{path}?partition=2"), 404), "it has 0 to 1"),
-        (("/v1/topics/orders/partitions/x".to_owned(), 400), "x is no partition"),
+        ((format!("{path}?partition=2"), 404), "its partitions are 0 to 1"),
+        (("/v1/topics/orders/partitions/x".to_owned(), 400), "x is not a valid partition"),
     ] {
         let answer = api.get(&path).await;
         let detail = answer.json()["detail"].as_str().unwrap().to_owned();
@@ -225,7 +225,7 @@ async fn what_is_wrong_is_told_with_what_to_do() {
     for (headers, body, status, why) in [
         (vec![NDJSON], "{\"vaule\":\"a\"}", 400, "line 1, column"),
         (vec![NDJSON], "", 400, "no record"),
-        (vec![NDJSON, ("if-match", "\"0\"")], both, 400, "name it, as in ?partition=0"),
+        (vec![NDJSON, ("if-match", "\"0\"")], both, 400, "specify one, as in ?partition=0"),
         (vec![("if-match", "W/\"0\"")], "a", 400, "If-Match: \"42\""),
         (vec![("content-encoding", "gzip")], "no gzip", 400, "Content-Encoding"),
     ] {
@@ -240,7 +240,7 @@ async fn what_is_wrong_is_told_with_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_much_is_refused_however_well_it_is_packed() {
+async fn oversized_bodies_are_rejected_however_well_they_compress() {
     let api = start(1, 1).await;
     let path = "/v1/topics/orders/records";
     let large = api.post(path, &[], vec![0; (1 << 20) + 1]).await;
@@ -257,13 +257,13 @@ async fn too_much_is_refused_however_well_it_is_packed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn followers_get_every_record_once_wherever_they_go_on() {
+async fn subscribers_get_every_record_once_wherever_they_resume() {
     let api = start(1, 1).await;
     api.append("0").await;
     let path = "/v1/topics/orders/records";
     let events = [("accept", "text/event-stream")];
     let mut reading = api.stream(path, &events).await;
-    // Who is cut off before the first event can go on, too.
+    // A client that is disconnected before the first event can also resume.
     assert_eq!(reading.event().await, ("0.0".to_owned(), String::new()));
     assert_eq!(reading.event().await.0, "0.1");
     let mut lines = api.stream(&format!("{path}?follow&from=last"), &[]).await;
@@ -272,7 +272,7 @@ async fn followers_get_every_record_once_wherever_they_go_on() {
     assert!(id == "0.2" && data.contains("\"value\":\"1\""), "{id} {data}");
     assert_eq!(lines.line().await["value"], "1");
 
-    // Nobody reads meanwhile. The address still has the first position.
+    // These are written while no client is connected. The URL still has the original position.
     drop(reading);
     api.append("2").await;
     let mut reading = api.stream(&format!("{path}?from=first"), &[events[0], ("last-event-id", &id)]).await;
@@ -299,7 +299,7 @@ async fn followers_see_new_partitions_deleted_records_and_the_end_of_the_topic()
     let path = "/v1/topics/orders/records";
     api.client.trim(&name("orders"), 0, 2).await.unwrap();
     let gone = api.get(&format!("{path}?from=1")).await;
-    assert!(gone.status == 410 && gone.text().contains("go on at 2"), "{}", gone.text());
+    assert!(gone.status == 410 && gone.text().contains("resume at 2"), "{}", gone.text());
     let mut reading = api.stream(&format!("{path}?follow&from=0"), &[]).await;
     assert_eq!(reading.line().await, json!({"gap": {"partition": 0, "from": 0, "to": 2}}));
     assert_eq!(reading.line().await["offset"], 2);

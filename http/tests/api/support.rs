@@ -1,4 +1,4 @@
-//! A cluster with the interface in front of it, and requests without sockets.
+//! Test support: a cluster behind the HTTP router, and requests without sockets.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -13,10 +13,10 @@ use quorate_testing::Cluster;
 use serde_json::Value;
 use tower::ServiceExt;
 
-/// The most bytes of an answer that a test reads.
+/// The maximum response size that a test reads.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// A node whose users are all the same: everybody may do everything.
+/// A host on which all users have all permissions.
 #[derive(Debug)]
 struct Open(Client);
 
@@ -55,7 +55,7 @@ pub(crate) struct Api {
     pub(crate) router: Router,
 }
 
-/// An answer, read to its end.
+/// A complete response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
@@ -88,12 +88,12 @@ impl Api {
         Self { cluster, client, router }
     }
 
-    /// From now on, everybody who asks is the user of this client.
+    /// Executes all further requests as this client's user.
     pub(crate) fn serve(&mut self, client: Client) {
         self.router = quorate_http::router(Arc::new(Open(client)), Settings::default());
     }
 
-    /// Sends a request and returns the answer before its body, for answers that go on.
+    /// Sends a request and returns the response without reading its body, for streams.
     pub(crate) async fn begin(&self, mut request: Request<Body>) -> axum::response::Response {
         let from = SocketAddr::from(([127, 0, 0, 1], 50_000));
         request.extensions_mut().insert(Visitor { from, is_encrypted: false, certified: None });

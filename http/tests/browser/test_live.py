@@ -26,7 +26,7 @@ class Live(Case):
         # The focus pauses its part of the page, which must not be the verdict.
         self.browser.run("document.querySelector('h2 a').focus()")
         for command, parts in [
-            ("kill", ["Node 2 at", "is down, but all", "take records", "Seen since", "it catches up by itself"]),
+            ("kill", ["Node 2 at", "is down, but all", "take records", "First seen", "it catches up by itself"]),
             ("restart", ["All is well"]),
         ]:
             with self.subTest(command):
@@ -41,9 +41,9 @@ class Live(Case):
     def test_the_page_of_a_dead_node_says_that_it_is_old(self):
         self.open("/console", node=3)
         self.cluster.local("kill", 3)
-        self.browser.says("The node gives no answer")
+        self.browser.says("The node is not responding")
         self.cluster.local("restart", 3)
-        until(lambda: "gives no answer" not in self.browser.text(), "the warning ends")
+        until(lambda: "is not responding" not in self.browser.text(), "the warning ends")
 
     def test_a_stopped_group_stands_first_and_starts_where_it_is_reset(self):
         browser, cluster = self.browser, self.cluster
@@ -56,7 +56,7 @@ class Live(Case):
 
             def grows():
                 cluster.ask("/v1/topics/bills/records", b"more")
-                return {"stopped", "grows"} <= set(browser.text("tbody tr").split())
+                return {"stopped", "growing"} <= set(browser.text("tbody tr").split())
 
             until(grows, browser.text)
             self.open("/console/groups/running")
@@ -73,11 +73,11 @@ class Live(Case):
         self.cluster.create("doomed")
         self.open("/console/topics/doomed/settings")
         self.browser.press("Delete this topic with all of its records…")
-        self.browser.says("To go on, type doomed", "dialog")
+        self.browser.says("To confirm, type doomed", "dialog")
         self.browser.keys(ESCAPE)
         until(lambda: not self.browser.text("dialog"), "Escape closes the dialog")
         self.browser.press("Delete this topic with all of its records…")
-        self.browser.says("To go on", "dialog")
+        self.browser.says("To confirm", "dialog")
         self.browser.go("Delete topic doomed", confirm_name="doomed")
         self.assertNotIn("doomed", self.cluster.run("topic", "list"))
 

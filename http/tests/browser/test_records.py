@@ -49,7 +49,7 @@ class TenMillion(Case):
 
     def test_a_key_is_looked_for_in_its_partition_only(self):
         self.open("/console/topics/large?q=key:wanted")
-        self.browser.says("that is all, and 1 found", seconds=120)
+        self.browser.says("scanned (complete), 1 found", seconds=120)
         self.tell(self.browser.text("#progress"))
         self.assertIn("the oldest needle", self.browser.text("#records"))
         self.assertLess(self.looked_at(), 4 * MILLION)
@@ -57,7 +57,7 @@ class TenMillion(Case):
     def test_a_word_is_found_with_progress_and_stop_stops_the_reading(self):
         browser, fetched_bytes = self.browser, self.cluster.fetched_bytes
         self.open("/console/topics/large?q=needle")
-        browser.says("of 10,000,003 records looked at")
+        browser.says("of 10,000,003 records scanned")
         first = self.looked_at()
         until(lambda: self.looked_at() > first, "progress")
         browser.press("Stop")
@@ -67,8 +67,8 @@ class TenMillion(Case):
         time.sleep(2)
         self.assertEqual(fetched_bytes(), stopped_at)
         self.tell(browser.text("#progress"))
-        browser.press("Go on")
-        browser.says("10,000,003 records looked at, that is all, and 2 found", seconds=180)
+        browser.press("Continue")
+        browser.says("10,000,003 records scanned (complete), 2 found", seconds=180)
         self.assertGreater(fetched_bytes(), stopped_at)
         self.assertEqual(re.findall(r"(\w+) needle", browser.text("#records")), ["newest", "oldest"])
 
@@ -114,7 +114,7 @@ class Records(Case):
         self.follow("fast")
         self.cluster.produce("fast", [f"record {number}" for number in range(5_000)])
         self.browser.says("record 4999", "#records tr")
-        self.browser.says("of them left out", "#progress")
+        self.browser.says("of them skipped", "#progress")
         self.assertLessEqual(self.browser.run("return document.getElementById('records').rows.length"), 200)
         self.browser.press("Stop following")
         self.browser.says("Stopped following", "#progress", seconds=5)
@@ -131,5 +131,5 @@ class Records(Case):
         self.cluster.local("restart", 2)
         self.assertIn("could not be searched", said)
         until(lambda: "All is well" in self.cluster.ask("/console"), "node 2 is back")
-        self.browser.go("Go on")
-        self.browser.says("3 records looked at, that is all, and 3 found")
+        self.browser.go("Continue")
+        self.browser.says("3 records scanned (complete), 3 found")

@@ -1,4 +1,4 @@
-//! How far readers are behind in each topic, for the list of topics.
+//! The maximum consumer lag per topic, for the topic list.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -7,10 +7,10 @@ use tokio::time::timeout;
 
 use crate::{Shared, asker::Asker};
 
-/// The topics matter more: their list does not wait longer than this.
+/// The maximum time that the topic list waits for lag.
 const SOON: Duration = Duration::from_secs(1);
 
-/// The greatest lag that a group has in each topic. Topics that no group reads are missing, and all of them if the groups do not answer soon.
+/// Returns the maximum group lag of each topic that has a group. The result is empty on a timeout.
 pub(in crate::console) async fn greatest_lags(shared: &Shared, asker: &Asker) -> HashMap<TopicId, u64> {
     let mut greatest = HashMap::new();
     let Ok(Ok(groups)) = timeout(SOON, shared.lags.of(shared, asker)).await else { return greatest };

@@ -1,4 +1,4 @@
-//! One group: who reads what, and how far each partition is behind.
+//! The page of a consumer group: its members, assignments and lag per partition.
 
 use std::{
     cmp::Reverse,
@@ -28,9 +28,9 @@ use crate::{
     problem::Problem,
 };
 
-/// How long the leaders may take to tell how far the group is behind.
+/// The timeout for querying lag from the partition leaders.
 const LAG_TIME: Duration = Duration::from_secs(3);
-/// Ids of members are long; so many of their signs tell them apart.
+/// The number of characters shown of a member ID.
 const ID_SIGNS: usize = 8;
 
 /// A partition that the group reads, or has read.
@@ -64,7 +64,7 @@ async fn content(asker: &Asker, group: &str, fields: &Fields) -> Result<(Name, M
         div #group data-live {
             dl.facts {
                 dt { "State" } dd { (state_of(group.state)) }
-                dt { "Behind" }
+                dt { "Lag" }
                 dd {
                     strong { (count(behind, "record")) }
                     @if unknown > 0 { ", and unknown in " (count(unknown as u64, "partition")) }
@@ -74,7 +74,7 @@ async fn content(asker: &Asker, group: &str, fields: &Fields) -> Result<(Name, M
             (members(&group))
             section {
                 h2 { "Partitions" }
-                @if rows.is_empty() { p.note { "The group has committed no offset yet." } }
+                @if rows.is_empty() { p.note { "The group has not committed any offsets yet." } }
                 @else { (partitions(part.rows(&rows), &names)) }
                 (part.links(|from| format!("{}?from={from}", address(&name))))
             }
@@ -84,7 +84,7 @@ async fn content(asker: &Asker, group: &str, fields: &Fields) -> Result<(Name, M
     Ok((name, content))
 }
 
-/// All partitions of a group, those that are the furthest behind first.
+/// Returns the partitions of a group, highest lag first.
 fn rows<'a>(group: &'a GroupInfo, lags: &BTreeMap<PartitionId, Lag>) -> Vec<Row<'a>> {
     let committed: BTreeMap<PartitionId, CommittedOffset> = group.committed.iter().copied().collect();
     let mut readers: BTreeMap<PartitionId, (&MemberInfo, bool)> = BTreeMap::new();
@@ -109,7 +109,7 @@ fn members(group: &GroupInfo) -> Markup {
     html! {
         section {
             h2 { "Members" }
-            @if group.members.is_empty() { p.note { "The group has no members now. Its offsets stay." } }
+            @if group.members.is_empty() { p.note { "The group has no active members. Its committed offsets are retained." } }
             @else {
                 div.scroll tabindex="0" {
                     table {
@@ -132,7 +132,7 @@ fn members(group: &GroupInfo) -> Markup {
                                     td.n { (member.assigned.len() + member.revoking.len()) }
                                     td.n {
                                         (member.epoch)
-                                        @if member.epoch < group.epoch { " " span.muted { "(behind the group)" } }
+                                        @if member.epoch < group.epoch { " " span.muted { "(behind the group epoch)" } }
                                     }
                                 }
                             }
@@ -152,7 +152,7 @@ fn partitions(rows: &[Row<'_>], names: &BTreeMap<TopicId, TopicName>) -> Markup 
                 thead {
                     tr {
                         th scope="col" { "Partition" }
-                        th.n scope="col" { "Records behind" }
+                        th.n scope="col" { "Lag (records)" }
                         th scope="col" { "Oldest unread" }
                         th.n scope="col" { "Next offset" }
                         th scope="col" { "Committed" }
@@ -182,7 +182,7 @@ fn partition(row: &Row<'_>, topic: Option<&TopicName>) -> Markup {
             td.when { @match row.committed { Some(committed) => (when(committed.committed_at_ms)), None => "never" } }
             td {
                 @match row.member { Some(member) => (short(member)), None => "–" }
-                @if row.is_given_up { " " span.muted { "(gives it up)" } }
+                @if row.is_given_up { " " span.muted { "(revoking)" } }
             }
         }
     }
@@ -217,8 +217,8 @@ async fn delete_group(asker: &Asker, group: &str, fields: &Fields) -> Result<Res
         action: format!("Delete group {}", group.name),
         consequences: html! {
             p {
-                "The group forgets where it is in " (count(group.committed.len() as u64, "partition"))
-                ". Members that come back begin where their settings say. No record is lost."
+                "This deletes the group's committed offsets for " (count(group.committed.len() as u64, "partition"))
+                ". Members that rejoin start from their configured start position. No records are deleted."
             }
         },
         name: group.name.to_string(),
@@ -234,7 +234,7 @@ async fn delete_group(asker: &Asker, group: &str, fields: &Fields) -> Result<Res
     Ok(layout::go_to("/console/groups"))
 }
 
-/// What a confirmation is worked out from: a group that has moved on is another one.
+/// Returns the state that a confirmation is based on. It changes with the group's epoch and offsets.
 pub(super) fn seen(group: &GroupInfo) -> String {
     let offsets =
         group.committed.iter().map(|(id, committed)| format!("{}.{}.{}", id.topic, id.index, committed.offset));

@@ -1,7 +1,7 @@
-//! How far the groups are behind that a user may see, for lists of them.
+//! A per-user cache of consumer group lag, for group lists.
 //!
-//! Looking at all groups takes a call for each. So the pages of a user share one look, and nobody looks while nobody asks. The ends of
-//! partitions are those that the nodes have last heard of; the page of a group asks the leaders.
+//! A refresh costs one request per group, so a user's pages share the result and it is refreshed only on demand. It
+//! uses the end offsets that nodes last reported; the page of a single group queries the leaders instead.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -27,24 +27,24 @@ use crate::{
     problem::Problem,
 };
 
-/// How old a look may be.
+/// The minimum time for which a result is cached.
 const FRESH: Duration = Duration::from_secs(2);
-/// Looking takes at most this part of the time: a cluster with very many groups is looked at less often.
+/// Refreshing takes at most one part in this many of the time, so clusters with many groups are refreshed less often.
 const SHARE: u32 = 20;
-/// The longest pause.
+/// The maximum time for which a result is cached.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long a look may take.
+/// The timeout of a refresh.
 const LOOK_TIME: Duration = Duration::from_secs(5);
-/// How far back the trend goes.
+/// The time window of the trend.
 const TREND_TIME: Duration = Duration::from_secs(60);
-/// How many groups are asked for at once.
+/// The number of groups that are queried concurrently.
 const AT_ONCE: usize = 16;
-/// Of how many groups the lag is found out.
+/// The maximum number of groups whose lag is computed.
 const GROUPS_MAX: usize = 5_000;
-/// For how many users the last look is kept.
+/// The number of users whose results are cached.
 const USERS_MAX: NonZeroUsize = NonZeroUsize::new(64).expect("it is not 0");
 
-/// A group, and how far it is behind if that is known.
+/// A group and its lag, if known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Group {
     pub(super) summary: GroupSummary,
@@ -53,17 +53,18 @@ pub(super) struct Group {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Behind {
-    /// The records that it has not read.
+    /// The number of unread records.
     pub(super) records: u64,
-    /// The same by topic.
+    /// The lag per topic.
     pub(super) topics: BTreeMap<TopicId, u64>,
     pub(super) trend: Option<Trend>,
 }
 
-/// Who looks. Without a login, those on this machine may see more than others.
+/// The cache key: the login, and whether the client is local. Unauthenticated local clients may see more than remote
+/// ones.
 type Key = (Option<LoginName>, bool);
 
-/// The last look of each user.
+/// The latest result for each user.
 #[derive(Debug)]
 pub(crate) struct Lags(Mutex<LruCache<Key, Arc<tokio::sync::Mutex<Last>>>>);
 
@@ -84,7 +85,7 @@ impl Default for Lags {
 impl Lags {
     /// All groups that the user may see.
     pub(super) async fn of(&self, shared: &Shared, asker: &Asker) -> Result<Arc<Vec<Group>>, Problem> {
-        // Who may see nothing any more is refused, whatever was seen before.
+        // Reject a user who has lost access, even if a result is cached.
         Rights::of(asker).await?;
         let key = (asker.login.clone(), asker.visitor.from.ip().to_canonical().is_loopback());
         let last = self.0.lock().get_or_insert(key, Arc::default).clone();
@@ -94,10 +95,11 @@ impl Lags {
             return Ok(last.groups.clone());
         }
         let (shared, asker) = (shared.clone(), asker.clone());
-        // Most pages do not wait for long. The look goes on without them, so that the next page has it.
+        // Most pages time out early. The refresh continues in the background, so that the next page load has the
+        // result.
         let looking = tokio::spawn(async move {
             let looked = timeout(LOOK_TIME, look(&shared, &asker)).await;
-            last.take(begun, looked.map_err(|_| Problem::not_ready("the groups do not answer in time"))??);
+            last.take(begun, looked.map_err(|_| Problem::not_ready("timed out while querying the consumer groups"))??);
             last.fresh_until = Some(Instant::now() + (begun.elapsed() * SHARE).clamp(FRESH, PAUSE_MAX));
             Ok::<_, Problem>(last.groups.clone())
         });
@@ -129,7 +131,7 @@ async fn look(shared: &Shared, asker: &Asker) -> Result<Vec<Group>, Problem> {
         seen.topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let bounds: HashMap<PartitionId, (u64, u64)> = partitions
         .map(|(topic, partition)| {
-            // Whatever is deleted is not behind.
+            // Deleted records do not count as lag.
             let start = partition.replicas.iter().map(|replica| replica.log_start_offset).max().unwrap_or(0);
             (PartitionId { topic, index: partition.index }, (start, end(partition)))
         })
@@ -142,7 +144,7 @@ async fn look(shared: &Shared, asker: &Asker) -> Result<Vec<Group>, Problem> {
     Ok(groups.buffered(AT_ONCE).collect().await)
 }
 
-/// Compares what a group has committed with the starts and ends of the partitions.
+/// Computes a group's lag from its committed offsets and the start and end offsets of the partitions.
 fn behind(group: &GroupInfo, bounds: &HashMap<PartitionId, (u64, u64)>) -> Behind {
     let mut behind = Behind::default();
     for (partition, committed) in &group.committed {
@@ -194,7 +196,7 @@ mod tests {
             last.take(begin + Duration::from_secs(second), vec![Group { summary, behind }]);
             last.groups[0].behind.as_ref().unwrap().trend
         };
-        assert_eq!((see(0, 100), see(2, 200)), (None, Some(Trend::Grows)));
-        assert_eq!((see(70, 90), see(72, 80)), (None, Some(Trend::Falls)));
+        assert_eq!((see(0, 100), see(2, 200)), (None, Some(Trend::Growing)));
+        assert_eq!((see(70, 90), see(72, 80)), (None, Some(Trend::Shrinking)));
     }
 }

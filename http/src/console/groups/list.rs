@@ -1,4 +1,4 @@
-//! All groups, those that are the furthest behind first.
+//! The list of consumer groups, highest lag first.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -29,7 +29,7 @@ use crate::{
     problem::Problem,
 };
 
-/// How long another page waits for the groups.
+/// The maximum time that other pages wait for the groups.
 const SOON: Duration = Duration::from_secs(1);
 
 pub(super) async fn show(State(shared): State<Shared>, asker: Asker, fields: Fields) -> Response {
@@ -45,7 +45,7 @@ async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Mark
         div #groups data-live {
             @if rows.is_empty() {
                 p.note {
-                    "No consumer group has committed an offset yet, or none that you may see. Programs that read a topic together are a group: "
+                    "No consumer group that you can see has committed an offset yet. Consumers that share the partitions of a topic form a group: "
                     code { "quorate consume TOPIC --group NAME" } "."
                 }
             } @else {
@@ -56,15 +56,15 @@ async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Mark
     })
 }
 
-/// Those that are the furthest behind first. One whose lag is not known could be the worst.
+/// Returns the groups, highest lag first. Unknown lag sorts first, because it could be the highest.
 async fn rows(shared: &Shared, asker: &Asker) -> Result<Vec<Group>, Problem> {
     let mut groups = shared.lags.of(shared, asker).await?.to_vec();
     groups.sort_by_key(|group| Reverse(group.behind.as_ref().map_or(u64::MAX, |behind| behind.records)));
     Ok(groups)
 }
 
-/// The groups that are the furthest behind, as a part of another page. Nothing if none is behind, or if the groups do not answer soon:
-/// the rest of that page matters more.
+/// Renders the groups with the highest lag as a section of another page. Renders nothing if no group lags or the query
+/// times out.
 pub(in crate::console) async fn furthest(shared: &Shared, asker: &Asker, most: usize) -> Markup {
     let Ok(Ok(mut rows)) = timeout(SOON, rows(shared, asker)).await else { return html! {} };
     rows.retain(|row| row.behind.as_ref().is_some_and(|behind| behind.records > 0));
@@ -72,7 +72,7 @@ pub(in crate::console) async fn furthest(shared: &Shared, asker: &Asker, most: u
     html! {
         @if !rows.is_empty() {
             section {
-                h2 { a href="/console/groups" { "Groups that are behind" } }
+                h2 { a href="/console/groups" { "Lagging consumer groups" } }
                 (table(&rows))
             }
         }
@@ -96,7 +96,7 @@ async fn topic_content(shared: &Shared, asker: &Asker, topic: &str) -> Result<(T
     rows.sort_by_key(|row| Reverse(row.behind.as_ref().map(|behind| behind.records)));
     let content = html! {
         div #groups data-live {
-            @if rows.is_empty() { p.note { "No consumer group reads this topic, or none that you may see." } }
+            @if rows.is_empty() { p.note { "No consumer group that you can see reads this topic." } }
             @else { (table(&rows)) }
         }
     };
@@ -111,7 +111,7 @@ fn table(rows: &[Group]) -> Markup {
                 thead {
                     tr {
                         th scope="col" { "Group" }
-                        th.n scope="col" { "Records behind" }
+                        th.n scope="col" { "Lag (records)" }
                         th scope="col" { "Trend" }
                         th scope="col" { "State" }
                         th.n scope="col" { "Members" }
@@ -145,10 +145,10 @@ fn direction(behind: Option<&Behind>) -> Markup {
     html! {
         @match behind.and_then(|behind| behind.trend) {
             _ if behind.is_some_and(|behind| behind.records == 0) => span.state.good { "up to date" },
-            Some(Trend::Grows) => span.state.warn { "grows" },
-            Some(Trend::Falls) => span.state.good { "falls" },
-            Some(Trend::Stands) => span.state.off { "stands" },
-            None => span.muted { "not known yet" },
+            Some(Trend::Growing) => span.state.warn { "growing" },
+            Some(Trend::Shrinking) => span.state.good { "shrinking" },
+            Some(Trend::Steady) => span.state.off { "steady" },
+            None => span.muted { "not yet known" },
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Consumer groups: all of them with their lags, and one with its members and partitions.
+//! Console pages for consumer groups: the list with lag, and each group with its members and partitions.
 //!
-//! * `lags.rs` and `trend.rs`: how far all groups are behind, and whether that grows.
-//! * `reset.rs`: another position for a group, shown partition by partition before it counts.
+//! * `lags.rs` and `trend.rs`: the lag of all groups, and its trend.
+//! * `reset.rs`: offset reset, with a per-partition preview.
 
 mod by_topic;
 mod group;
@@ -28,12 +28,12 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/groups/{group}/reset", get(reset::show).post(reset::show))
 }
 
-/// Where the pages of a group begin.
+/// Returns the base path of a group's pages.
 fn address(group: &Name) -> String {
     format!("/console/groups/{group}")
 }
 
-/// The group that a path names.
+/// Parses a group name from a path.
 fn named(in_path: &str) -> Result<Name, Problem> {
     Name::parse(in_path).map_err(|error| Problem::malformed(error.to_string()))
 }

@@ -1,23 +1,23 @@
-//! How far a search has come, as a part of an address: so the node keeps nothing between two pages.
+//! The progress of a search, encoded in the URL so that the node keeps no state between pages.
 //!
 //! ```text
-//! 0.42-3.17             in partition 0 go on at offset 42, in partition 3 at offset 17; the others are done
-//! 0.42-3.17~1200.3      and 1,200 records were looked at, of which 3 were found
+//! 0.42-3.17             in partition 0 resume at offset 42, in partition 3 at offset 17; the others are done
+//! 0.42-3.17~1200.3      and 1,200 records were scanned, of which 3 matched
 //! ```
 
 use std::{fmt, str::FromStr};
 
 use quorate_cluster_config::limits::PARTITIONS_PER_TOPIC_MAX;
 
-/// Where to go on.
+/// The position at which a search resumes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::console) struct Cursor {
-    /// Partitions and offsets, in the order in which they come next. The direction of the walk tells whether the offset belongs to what
-    /// is left: looking back it does not.
+    /// Partitions and offsets, in scan order. The offset is inclusive when scanning forward and exclusive when scanning
+    /// backward.
     pub(in crate::console) places: Vec<(u32, u64)>,
-    /// The records that were looked at until now.
+    /// The number of records scanned so far.
     pub(in crate::console) looked: u64,
-    /// The records that were found until now.
+    /// The number of matches so far.
     pub(in crate::console) found: u64,
 }
 

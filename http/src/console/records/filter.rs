@@ -1,24 +1,24 @@
-//! Whether a record is one of those that are looked for, and where in it.
+//! Record filters for searches, and the location of a match.
 
 use std::ops::Range;
 
 use quorate::Record;
 
-/// Which records are looked for.
+/// A record filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum Filter {
     /// All of them.
     All,
     /// Those with this key, exactly.
     Key(Vec<u8>),
-    /// Those with this text in their key, value or headers. Large letters of ASCII are taken as small ones.
+    /// Those with this text in their key, value or headers, ignoring ASCII case.
     Text(Vec<u8>),
 }
 
-/// Where the text was found.
+/// The location of a match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Hit {
-    /// Nowhere in particular: the record as a whole is wanted.
+    /// The record matches as a whole.
     Whole,
     Key(Range<usize>),
     Value(Range<usize>),
@@ -26,7 +26,7 @@ pub(super) enum Hit {
     Header(usize),
 }
 
-impl Wanted {
+impl Filter {
     pub(super) fn find(&self, record: &Record) -> Option<Hit> {
         match self {
             Self::All => Some(Hit::Whole),
@@ -49,7 +49,8 @@ impl Wanted {
     }
 }
 
-/// Longer texts are not compared anew at each byte: in values that repeat their beginning, that would take a thousand times as long.
+/// The longest term for the naive search. On repetitive values, longer terms would make it up to a thousand times
+/// slower.
 const SHORT_BYTES: usize = 32;
 
 fn find(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
@@ -64,12 +65,12 @@ fn find(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
     bytes.windows(text.len()).position(is_here).map(|at| at..at + text.len())
 }
 
-/// The algorithm of Knuth, Morris and Pratt: it never goes back in `bytes`.
+/// Knuth-Morris-Pratt search, which never backtracks in `bytes`.
 fn find_long(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
     if bytes.len() < text.len() {
         return None;
     }
-    // For each part at the beginning of the text, how much of the beginning is also its end.
+    // For each prefix of the text, the length of its longest border.
     let (mut borders, mut matched) = (vec![0], 0);
     for byte in text.iter().skip(1) {
         matched = matched_with(text, &borders, matched, *byte);
@@ -85,7 +86,7 @@ fn find_long(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
     None
 }
 
-/// How much of the text is matched with one more byte.
+/// Returns the matched length after one more byte.
 fn matched_with(text: &[u8], borders: &[usize], mut matched: usize, byte: u8) -> usize {
     while matched > 0 && !text[matched].eq_ignore_ascii_case(&byte) {
         matched = borders[matched - 1];
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_text_is_found_wherever_it_is() {
-        let find = |text: &str| Wanted::Text(text.as_bytes().to_vec()).find(&record());
+        let find = |text: &str| Filter::Text(text.as_bytes().to_vec()).find(&record());
         assert_eq!(find("paid"), Some(Hit::Value(10..14)));
         assert_eq!(find("ORDER"), Some(Hit::Key(0..5)));
         assert_eq!(find("AB12"), Some(Hit::Header(0)));
@@ -127,8 +128,8 @@ mod tests {
 
     #[test]
     fn a_key_counts_as_a_whole() {
-        let find = |key: &str| Wanted::Key(key.as_bytes().to_vec()).find(&record());
+        let find = |key: &str| Filter::Key(key.as_bytes().to_vec()).find(&record());
         assert_eq!((find("order-17"), find("order-1"), find("Order-17")), (Some(Hit::Whole), None, None));
-        assert_eq!(Wanted::Key(Vec::new()).find(&Record::new("no key", 0)), None);
+        assert_eq!(Filter::Key(Vec::new()).find(&Record::new("no key", 0)), None);
     }
 }

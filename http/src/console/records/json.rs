@@ -1,9 +1,9 @@
-//! JSON with line breaks, for people. Keys keep their order, and numbers stay as they were written.
+//! JSON pretty-printing that preserves key order and number notation.
 
 use serde::de::IgnoredAny;
 
-/// The text with one member a line, up to about so many bytes; whether that is all of it. `None` if it is no JSON object or array: other
-/// values need no line breaks.
+/// Returns the text with one member per line, truncated to about `bytes_max`, and whether it is complete. Returns
+/// `None` unless the text is a JSON object or array.
 pub(super) fn indented(text: &str, bytes_max: usize) -> Option<(String, bool)> {
     let is_nested = text.trim_start().starts_with(['{', '[']);
     if !is_nested || serde_json::from_str::<IgnoredAny>(text).is_err() {
@@ -21,7 +21,7 @@ pub(super) fn indented(text: &str, bytes_max: usize) -> Option<(String, bool)> {
             is_escaped = character == '\\' && !is_escaped;
             continue;
         }
-        // Blanks between the tokens give way to those of the lines.
+        // Whitespace between tokens is replaced by indentation.
         if character.is_ascii_whitespace() {
             continue;
         }

@@ -1,51 +1,52 @@
-//! The order in which records of several partitions are shown: by time, and never twice. Pure: what is read is an argument.
+//! A merge of several partitions' records by timestamp, without duplicates. This module is pure: the caller does the
+//! reading.
 //!
-//! Each partition is a lane. A record can be shown once no other lane could still have a nearer one. What the lanes have looked at and
-//! not shown is forgotten with the page; its cursor leads back to it.
+//! Each partition is a lane. A record is emitted once no other lane could have one that sorts before it. Records that
+//! were scanned but not shown are dropped with the page, and the cursor leads back to them.
 
 use std::{collections::VecDeque, ops::Range};
 
 use super::row::Row;
 
-/// In a cursor, the place of a partition that has not told its end yet. The next page asks it again.
+/// The cursor offset of a partition that has not reported its end offset. The next page queries it again.
 pub(super) const END_UNKNOWN: u64 = u64::MAX;
 
-/// Which way the records are walked.
+/// The scan direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walk {
     /// From the newest to the oldest.
     Back,
     /// From the oldest to the newest.
-    Forth,
+    Forward,
 }
 
-/// What is looked at in one partition.
+/// The scan state of one partition.
 #[derive(Debug)]
 pub(super) struct Lane {
     pub(super) partition: u32,
-    /// What was not looked at yet.
+    /// The offsets not yet scanned.
     pub(super) left: Range<u64>,
-    /// What was found and not shown yet, in the order of the walk.
+    /// Matches not yet shown, in scan order.
     rows: VecDeque<Row>,
-    /// The time of the last record that was looked at.
+    /// The timestamp of the last scanned record.
     reached_ms: Option<i64>,
-    /// Why the partition cannot be read now.
+    /// The reason why the partition is currently unreadable.
     pub(super) trouble: Option<String>,
-    /// Whether the partition has told where it ends. If not, it may hold any number of records.
+    /// True if the end offset is known. Otherwise the partition may hold any number of records.
     has_end: bool,
-    /// How many records to look at next.
+    /// The number of records to scan next.
     pub(super) step: u64,
 }
 
-/// What comes next.
+/// The next step of the merge.
 #[derive(Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "each is taken apart at once")]
 pub(super) enum Next {
     /// This record is shown.
     Row(Row),
-    /// First, the lane with this number has to be looked at further.
+    /// The lane with this index must be scanned further first.
     Look(usize),
-    /// All was looked at and shown.
+    /// All records have been scanned and shown.
     Nothing,
 }
 
@@ -54,22 +55,22 @@ impl Lane {
         Self { partition, left, rows: VecDeque::new(), reached_ms: None, trouble: None, has_end: true, step }
     }
 
-    /// A partition that does not tell where it ends.
+    /// Creates a lane for a partition whose end offset is unavailable.
     pub(super) fn silent(partition: u32, from: u64, why: String) -> Self {
         Self { trouble: Some(why), has_end: false, ..Self::new(partition, from..from, 0) }
     }
 
-    /// The offsets to look at next.
+    /// Returns the offsets to scan next.
     pub(super) fn block(&self, walk: Walk) -> Range<u64> {
         let Range { start, end } = self.left;
         match walk {
             Walk::Back => end.saturating_sub(self.step).max(start)..end,
-            Walk::Forth => start..start.saturating_add(self.step).min(end),
+            Walk::Forward => start..start.saturating_add(self.step).min(end),
         }
     }
 
-    /// Takes what was found in a part of what is left, in the order of the offsets. `edge_ms` is the time of its record that is the
-    /// farthest on the way.
+    /// Adds the matches of a scanned range, given in offset order. `edge_ms` is the timestamp of the range's last
+    /// record in scan order.
     pub(super) fn take(
         &mut self,
         walk: Walk,
@@ -85,7 +86,7 @@ impl Lane {
                 self.rows.extend(found);
                 self.rows.make_contiguous()[from..].reverse();
             }
-            Walk::Forth => {
+            Walk::Forward => {
                 self.left.start = looked_at.end.min(self.left.end);
                 self.rows.extend(found);
             }
@@ -96,7 +97,7 @@ impl Lane {
         self.left.is_empty()
     }
 
-    /// How many records the next pages have to look at.
+    /// Returns the number of records left for later pages to scan.
     pub(super) fn record_count(&self, walk: Walk) -> u64 {
         let (_, offset) = self.place(walk);
         if walk == Walk::Back { offset.saturating_sub(self.left.start) } else { self.left.end.saturating_sub(offset) }
@@ -106,18 +107,18 @@ impl Lane {
         self.rows.is_empty() && (self.is_looked_at() || self.trouble.is_some())
     }
 
-    /// Where the next page begins.
+    /// Returns the position at which the next page starts.
     fn place(&self, walk: Walk) -> (u32, u64) {
         let offset = match (walk, self.rows.front()) {
             (Walk::Back, Some(row)) => row.offset + 1,
             (Walk::Back, None) => self.left.end,
-            (Walk::Forth, Some(row)) => row.offset,
-            (Walk::Forth, None) => self.left.start,
+            (Walk::Forward, Some(row)) => row.offset,
+            (Walk::Forward, None) => self.left.start,
         };
         (self.partition, offset)
     }
 
-    /// The smallest is the next one. A lane that nobody has looked at could have the very next record.
+    /// Returns the sort key; the smallest comes next. A lane that has not been scanned could have the very next record.
     fn rank(&self, walk: Walk) -> (i64, bool) {
         let needs_look = self.rows.is_empty();
         let time = self.rows.front().map(|row| row.timestamp_ms).or(self.reached_ms);
@@ -126,7 +127,7 @@ impl Lane {
     }
 }
 
-/// What comes next of all lanes.
+/// Returns the next step across all lanes.
 pub(super) fn next(lanes: &mut [Lane], walk: Walk) -> Next {
     let open = lanes.iter_mut().enumerate().filter(|(_, lane)| !lane.is_done());
     match open.min_by_key(|(_, lane)| lane.rank(walk)) {
@@ -135,21 +136,21 @@ pub(super) fn next(lanes: &mut [Lane], walk: Walk) -> Next {
     }
 }
 
-/// The next record of those that were found, although others could still have a nearer one: for when the time is up.
+/// Returns the next buffered match, even if another lane could have an earlier one. Used once the page's time is up.
 pub(super) fn next_found(lanes: &mut [Lane], walk: Walk) -> Option<Row> {
     let found = lanes.iter_mut().filter(|lane| !lane.rows.is_empty());
     found.min_by_key(|lane| lane.rank(walk)).and_then(|lane| lane.rows.pop_front())
 }
 
-/// Where the next page begins in each partition: first where nobody has looked yet, so that each has its turn. Empty if nothing is left.
+/// Returns the next page's start in each partition, unscanned partitions first for fairness. Empty if nothing is left.
 ///
-/// On the way to the newest records, a partition that has ended may go on later.
+/// A forward scan keeps exhausted partitions, because they may receive new records.
 pub(super) fn places(lanes: &[Lane], walk: Walk) -> Vec<(u32, u64)> {
     let is_left = |lane: &&Lane| !lane.rows.is_empty() || !lane.is_looked_at() || !lane.has_end;
     if !lanes.iter().any(|lane| is_left(&lane)) {
         return Vec::new();
     }
-    let mut lanes: Vec<&Lane> = lanes.iter().filter(|lane| walk == Walk::Forth || is_left(lane)).collect();
+    let mut lanes: Vec<&Lane> = lanes.iter().filter(|lane| walk == Walk::Forward || is_left(lane)).collect();
     lanes.sort_by_key(|lane| lane.reached_ms.is_some());
     let place = |lane: &Lane| match walk {
         Walk::Back if !lane.has_end => (lane.partition, END_UNKNOWN),
@@ -204,13 +205,14 @@ mod tests {
         let oldest_first: Vec<_> = newest_first.iter().copied().rev().collect();
         for step in [1, 2, 100] {
             assert_eq!(walked(Walk::Back, step, 100, None), (newest_first.clone(), Vec::new()), "{step}");
-            assert_eq!(walked(Walk::Forth, step, 100, None), (oldest_first.clone(), Vec::new()), "{step}");
+            assert_eq!(walked(Walk::Forward, step, 100, None), (oldest_first.clone(), Vec::new()), "{step}");
         }
     }
 
     #[test]
     fn pages_show_each_record_once() {
-        for (walk, step) in [(Walk::Back, 1), (Walk::Back, 2), (Walk::Back, 9), (Walk::Forth, 2), (Walk::Forth, 9)] {
+        for (walk, step) in [(Walk::Back, 1), (Walk::Back, 2), (Walk::Back, 9), (Walk::Forward, 2), (Walk::Forward, 9)]
+        {
             let (mut all, mut places) = walked(walk, step, 2, None);
             for _ in 0..3 {
                 let (shown, next) = walked(walk, step, 2, Some(&places));

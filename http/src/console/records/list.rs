@@ -1,4 +1,4 @@
-//! The records of a topic in a table: the newest ones, or those that the search line asks for.
+//! The Records tab of a topic: the newest records, or the results of a search.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -34,9 +34,9 @@ use crate::{
     problem::Problem,
 };
 
-/// How long a search waits for its turn.
+/// The maximum time that a search waits for a slot.
 const TURN_TIME: Duration = Duration::from_secs(10);
-/// How many partitions without an answer are named.
+/// The maximum number of unavailable partitions that are listed.
 const NAMED_MAX: usize = 10;
 
 pub(super) async fn show(
@@ -75,7 +75,7 @@ async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields
     let is_search = matches!(search, Search::Key(_) | Search::Text(_));
     let _turn = match is_search {
         true => Some(shared.searches.turn(TURN_TIME).await.ok_or_else(|| {
-            Problem::overloaded("other searches keep this node busy: load the page again, or search at another node")
+            Problem::overloaded("this node is busy with other searches: reload the page, or search on another node")
         })?),
         false => None,
     };
@@ -83,17 +83,17 @@ async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
     let plan = Plan::new(&asker.client, topic, &search, in_all, begin).await?;
-    let older = if plan.walk == Walk::Forth { plan.older(topic) } else { None };
+    let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
-    let scan = Scan { client: &asker.client, topic, walk, wanted: &wanted, pace: &shared.searches };
+    let scan = Scan { client: &asker.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
     let found = scan.page(lanes, &before).await;
     let address = |name: &str, cursor: &Cursor| {
         paths::search(&topic.name, line, &format!("{}&{name}={cursor}", if in_all { "&all" } else { "" }))
     };
     let is_one_place = matches!(search, Search::Offset { partition: None, .. }) && topic.config.partitions > 1;
-    let is_last = found.until.places.is_empty() || is_one_place && walk == Walk::Forth;
+    let is_last = found.until.places.is_empty() || is_one_place && walk == Walk::Forward;
     let next = (!is_last).then_some(&found.until);
-    // A page that is not full was ended by the clock.
+    // A page that is not full ran out of time.
     let goes_on = is_search && found.rows.len() < PAGE && found.troubles.is_empty();
     Ok(html! {
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
@@ -105,7 +105,7 @@ async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields
                 @if walk == Walk::Back {
                     @if let Some(next) = next {
                         a.button.quiet #more href=(address("older", next)) data-goes-on[goes_on] {
-                            @if is_search { "Go on" } @else { "Older" }
+                            @if is_search { "Continue" } @else { "Older" }
                         }
                     }
                 } @else {
@@ -120,8 +120,9 @@ async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields
 fn begin(fields: &Fields) -> Result<Begin, Problem> {
     let read = |name: &str| {
         let cursor = fields.raw(name).map(str::parse::<Cursor>).transpose();
-        cursor
-            .map_err(|()| Problem::malformed(format!("the {name} in the address of this page is damaged: search anew")))
+        cursor.map_err(|()| {
+            Problem::malformed(format!("the {name} parameter in this page's URL is invalid: start a new search"))
+        })
     };
     Ok(match (read("older")?, read("newer")?) {
         (Some(cursor), _) => Begin::Older(cursor),
@@ -130,34 +131,34 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
     })
 }
 
-/// What the table shows, and how much was looked at for it.
+/// Describes the results and the progress of the search.
 fn said(search: &Search, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
     let Cursor { looked, found: found_until_now, .. } = found.until;
     html! {
         @match (search, walk) {
             (Search::Key(_) | Search::Text(_), Walk::Back) if found.left == 0 && found.troubles.is_empty() => {
-                (count(looked, "record")) " looked at, that is all, and " strong { (number(found_until_now)) " found" } "."
+                (count(looked, "record")) " scanned (complete), " strong { (number(found_until_now)) " found" } "."
             },
             (Search::Key(_) | Search::Text(_), Walk::Back) if !found.troubles.is_empty() => {
-                (count(looked, "record")) " looked at, " strong { (number(found_until_now)) " found" } " until now. "
+                (count(looked, "record")) " scanned, " strong { (number(found_until_now)) " found" } " so far. "
                 (count(found.troubles.len() as u64, "partition")) " could not be searched."
             },
             (Search::Key(_) | Search::Text(_), Walk::Back) => {
-                (number(looked)) " of " (count(looked + found.left, "record")) " looked at, "
-                strong { (number(found_until_now)) " found" } " until now."
+                (number(looked)) " of " (count(looked + found.left, "record")) " scanned, "
+                strong { (number(found_until_now)) " found" } " so far."
             },
             _ if found.rows.is_empty() && !found.troubles.is_empty() => {},
-            (Search::Newest, _) if found.rows.is_empty() => "There is no record yet.",
-            (Search::Time { .. }, _) if found.rows.is_empty() => "There is no record from then on.",
-            _ if found.rows.is_empty() => "There is no such record.",
+            (Search::Newest, _) if found.rows.is_empty() => "No records yet.",
+            (Search::Time { .. }, _) if found.rows.is_empty() => "No records at or after this time.",
+            _ if found.rows.is_empty() => "No matching record.",
             (Search::Newest, Walk::Back) if is_first_page => "The newest records.",
-            (_, Walk::Back) => "Older records, the newest of them first.",
-            (_, Walk::Forth) => "The oldest of them first.",
+            (_, Walk::Back) => "Older records, newest first.",
+            (_, Walk::Forward) => "Oldest records first.",
         }
     }
 }
 
-/// Where records with a key are, and where else they could be.
+/// Explains which partition is searched for a key, and offers to search all of them.
 fn of_key(topic: &TopicInfo, line: &str, key: &str, in_all: bool) -> Markup {
     let partition = quorate::partition_of_key(key.as_bytes(), topic.config.partitions);
     html! {
@@ -165,13 +166,13 @@ fn of_key(topic: &TopicInfo, line: &str, key: &str, in_all: bool) -> Markup {
             p.note {
                 "Producers send this key to partition " (partition) ", so only that one is searched. "
                 a href=(paths::search(&topic.name, line, "&all")) { "Search all " (number(topic.config.partitions.into())) }
-                " if the topic had fewer partitions once, or if a program chooses them in another way."
+                " if partitions were added to the topic, or if a producer uses a different partitioner."
             }
         }
     }
 }
 
-/// Partitions that cannot be read now, by the reason.
+/// Lists the unreadable partitions, grouped by reason.
 fn troubles(troubles: &[(PartitionIndex, String)]) -> Markup {
     let mut by_reason: BTreeMap<&str, Vec<PartitionIndex>> = BTreeMap::new();
     for (partition, why) in troubles {
@@ -180,7 +181,7 @@ fn troubles(troubles: &[(PartitionIndex, String)]) -> Markup {
     html! {
         @for (why, partitions) in by_reason {
             p.problem role="alert" {
-                "Without " (if partitions.len() == 1 { "partition" } else { "partitions" }) " "
+                "Results exclude " (if partitions.len() == 1 { "partition" } else { "partitions" }) " "
                 @for (at, partition) in partitions.iter().take(NAMED_MAX).enumerate() { @if at > 0 { ", " } (partition) }
                 @if partitions.len() > NAMED_MAX { " and " (partitions.len() - NAMED_MAX) " more" }
                 ": " (text(why))
@@ -193,7 +194,7 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
     html! {
         form.row method="get" action=(address(&topic.name)) role="search" {
             input type="search" name="q" value=(fields.get("q")) aria-label="Find records" aria-describedby="search-help"
-                placeholder="42, 3@42, @-10m, key:order-17 or a text" autocomplete="off" spellcheck="false";
+                placeholder="42, 3@42, @-10m, key:order-17 or text" autocomplete="off" spellcheck="false";
             button.quiet { "Find" }
             @if topic.partitions.len() <= crate::records::PARTITIONS_MAX {
                 button.quiet #follow type="button" hidden data-follow=(format!("{}/records", paths::api(&topic.name))) { "Follow" }
@@ -201,15 +202,15 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
             @if may_write { a.button href=(format!("{}/write", address(&topic.name))) { "Write a record" } }
         }
         details.more #search-help {
-            summary { "What can be found" }
+            summary { "Search syntax" }
             dl.facts {
-                dt { code { "42" } } dd { "the record with this offset, and those after it" }
+                dt { code { "42" } } dd { "the record at this offset, and the following records" }
                 dt { code { "3@42" } } dd { "the same in partition 3" }
-                dt { code { "@-10m" } } dd { "what was written in the last ten minutes, the oldest first" }
-                dt { code { "2026-01-31 12:00" } } dd { "what was written from then on; times are UTC" }
-                dt { code { "key:order-17" } } dd { "records with this key, the newest first" }
-                dt { code { "paid" } } dd { "records with this text in their value, key or headers, the newest first" }
-                dt { code { "\"42\"" } } dd { "in quotation marks, everything is a text" }
+                dt { code { "@-10m" } } dd { "records written in the last ten minutes, oldest first" }
+                dt { code { "2026-01-31 12:00" } } dd { "records written at or after this time (UTC)" }
+                dt { code { "key:order-17" } } dd { "records with this key, newest first" }
+                dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest first" }
+                dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }
             }
         }
     }

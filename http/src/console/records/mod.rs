@@ -1,9 +1,10 @@
-//! The records of a topic: the newest ones, those that a search finds, one of them, and a new one.
+//! Console pages for records: listing, search, record details, and the form that writes a record.
 //!
-//! * `line.rs` reads the search line, `plan.rs` decides what is looked at, `scan.rs` reads it within the time of a page, and `lane.rs`
-//!   puts the records of several partitions into one order.
-//! * `cursor.rs` is how far a search has come. It stands in the address of the next page, so the node keeps nothing in between.
-//! * `row.rs` and `glimpse.rs` show a record on a line, `record.rs` and `value.rs` show all of it. `write.rs` appends one.
+//! * `search.rs` parses the search box, `plan.rs` selects the ranges to scan, `scan.rs` reads them within a page's time
+//!   limit, and `lane.rs` merges the records of several partitions.
+//! * `cursor.rs` holds the progress of a search. It is part of the next page's URL, so the node keeps no state.
+//! * `row.rs` and `preview.rs` render a record as a table row, `record.rs` and `value.rs` render it in full, and
+//!   `write.rs` appends one.
 
 mod cursor;
 mod filter;
@@ -25,7 +26,7 @@ use axum::{Router, extract::DefaultBodyLimit, routing::get};
 
 use crate::Shared;
 
-pub(crate) use throttle::Pace;
+pub(crate) use throttle::Throttle;
 pub(super) use {
     cursor::Cursor,
     plan::offsets,

@@ -1,4 +1,4 @@
-//! The addresses of records and of searches for them.
+//! URL paths of records and searches.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate::TopicName;
@@ -10,12 +10,12 @@ pub(in crate::console) fn record(topic: &TopicName, partition: u32, offset: u64)
     format!("{}/records/{partition}/{offset}", address(topic))
 }
 
-/// Where the value of a record can be downloaded as it is.
+/// Returns the download path of a record's raw value.
 pub(super) fn value(topic: &TopicName, partition: u32, offset: u64) -> String {
     format!("{}/partitions/{partition}/records/{offset}", api(topic))
 }
 
-/// The topic in the interface for programs.
+/// Returns the topic's path in the HTTP API.
 pub(super) fn api(topic: &TopicName) -> String {
     address(topic).replacen("/console/", "/v1/", 1)
 }

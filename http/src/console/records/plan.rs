@@ -1,4 +1,4 @@
-//! What a page looks at: which partitions, from where, and which way.
+//! The scan plan of a page: partitions, offset ranges and direction.
 
 use std::{ops::Range, time::Duration};
 
@@ -7,34 +7,34 @@ use quorate::{Client, Error, OffsetQuery, PartitionIndex, PartitionInfo, Replica
 
 use super::{
     cursor::Cursor,
-    filter::Wanted,
+    filter::Filter,
     lane::{END_UNKNOWN, Lane, Walk},
     scan::PAGE,
     search::Search,
 };
 use crate::problem::Problem;
 
-/// How many partitions are asked for their offsets at once.
+/// The number of partitions whose offsets are queried concurrently.
 const ASKED_AT_ONCE: usize = 32;
-/// How long a partition may take to tell its offsets. Without a leader it takes for ever.
+/// The timeout of an offset query, which would otherwise wait indefinitely for a leader.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
-/// Where a page goes on.
+/// The starting point of a page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Begin {
-    /// Where the search itself says.
+    /// The start that the search implies.
     Search,
     Older(Cursor),
     Newer(Cursor),
 }
 
-/// What a page looks at.
+/// The ranges that a page scans.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) walk: Walk,
-    pub(super) wanted: Wanted,
+    pub(super) wanted: Filter,
     pub(super) lanes: Vec<Lane>,
-    /// What earlier pages have done.
+    /// The progress of earlier pages.
     pub(super) before: Cursor,
 }
 
@@ -52,9 +52,9 @@ impl Plan {
             _ => (0..topic.config.partitions).collect(),
         };
         let wanted = match search {
-            Search::Key(key) => Wanted::Key(key.clone().into_bytes()),
-            Search::Text(text) => Wanted::Text(text.clone().into_bytes()),
-            Search::Newest | Search::Offset { .. } | Search::Time { .. } => Wanted::All,
+            Search::Key(key) => Filter::Key(key.clone().into_bytes()),
+            Search::Text(text) => Filter::Text(text.clone().into_bytes()),
+            Search::Newest | Search::Offset { .. } | Search::Time { .. } => Filter::All,
         };
         let ends = |partitions| offsets(client, topic, partitions, OffsetQuery::Last);
         let (walk, lanes, before) = match (begin, search) {
@@ -74,10 +74,10 @@ impl Plan {
             (Begin::Newer(cursor), _) => {
                 let starts = cursor.places.iter().map(|&(partition, offset)| (partition, Ok(offset))).collect();
                 let partitions = cursor.places.iter().map(|&(partition, _)| partition).collect();
-                (Walk::Forth, between(topic, starts, ends(partitions).await), cursor)
+                (Walk::Forward, between(topic, starts, ends(partitions).await), cursor)
             }
             (Begin::Search, Search::Offset { partition: None, offset }) if topic.config.partitions > 1 => {
-                (Walk::Forth, having(topic, *offset, ends(partitions).await), Cursor::default())
+                (Walk::Forward, having(topic, *offset, ends(partitions).await), Cursor::default())
             }
             (Begin::Search, Search::Offset { offset, .. }) => {
                 let ends = ends(partitions).await;
@@ -85,12 +85,12 @@ impl Plan {
                     require_offset(topic, *partition, *offset, end.as_ref().copied().unwrap_or(u64::MAX))?;
                 }
                 let starts = ends.iter().map(|(partition, _)| (*partition, Ok(*offset))).collect();
-                (Walk::Forth, between(topic, starts, ends), Cursor::default())
+                (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
             (Begin::Search, Search::Time { ms }) => {
                 let at_time = offsets(client, topic, partitions.clone(), OffsetQuery::AtTime { ms: *ms });
                 let (starts, ends) = tokio::join!(at_time, ends(partitions));
-                (Walk::Forth, between(topic, starts, ends), Cursor::default())
+                (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
             (Begin::Search, Search::Newest | Search::Key(_) | Search::Text(_)) => {
                 let starts = partitions.iter().map(|&partition| (partition, Ok(start(topic, partition).unwrap_or(0))));
@@ -100,7 +100,7 @@ impl Plan {
         Ok(Self { walk, wanted, lanes, before })
     }
 
-    /// Where the records before those of this page are; `None` if there are none.
+    /// Returns the cursor for the records before this page, or `None` if there are none.
     pub(super) fn older(&self, topic: &TopicInfo) -> Option<Cursor> {
         let begins = self.lanes.iter().map(|lane| (lane.partition, lane.left.start));
         let places: Vec<_> =
@@ -109,7 +109,7 @@ impl Plan {
     }
 }
 
-/// Offsets of partitions, or why a partition tells none.
+/// An offset or an error message for each partition.
 type Offsets = Vec<(PartitionIndex, Result<u64, String>)>;
 
 fn lane(partition: PartitionIndex, range: Range<u64>) -> Lane {
@@ -146,7 +146,11 @@ fn known(topic: &TopicInfo, partition: PartitionIndex) -> Result<PartitionIndex,
     if partition < count {
         return Ok(partition);
     }
-    Err(Problem::malformed(format!("there is no partition {partition}: topic {} has 0 to {}", topic.name, count - 1)))
+    Err(Problem::malformed(format!(
+        "partition {partition} does not exist: topic {} has partitions 0 to {}",
+        topic.name,
+        count - 1
+    )))
 }
 
 fn require_offset(topic: &TopicInfo, partition: PartitionIndex, offset: u64, end: u64) -> Result<(), Problem> {
@@ -154,14 +158,14 @@ fn require_offset(topic: &TopicInfo, partition: PartitionIndex, offset: u64, end
     if (start..end).contains(&offset) {
         return Ok(());
     }
-    let is_deleted = if offset < start { ": it is deleted" } else { "" };
-    let holds = if start < end { format!("offsets {start} to {}", end - 1) } else { "no record".to_owned() };
+    let is_deleted = if offset < start { ": it was deleted" } else { "" };
+    let holds = if start < end { format!("offsets {start} to {}", end - 1) } else { "no records".to_owned() };
     Err(Problem::malformed(format!(
-        "there is no record {partition}@{offset}{is_deleted}; partition {partition} holds {holds}"
+        "record {partition}@{offset} does not exist{is_deleted}; partition {partition} contains {holds}"
     )))
 }
 
-/// The first offset of a partition, as last heard.
+/// Returns the last reported start offset of a partition.
 fn start(topic: &TopicInfo, partition: PartitionIndex) -> Option<u64> {
     topic.partitions.get(partition as usize).map(first_offset)
 }
@@ -171,7 +175,7 @@ fn first_offset(partition: &PartitionInfo) -> u64 {
     leader.map_or(0, |replica| replica.log_start_offset)
 }
 
-/// Asks the leaders, all at once.
+/// Queries the partition leaders concurrently.
 pub(in crate::console) async fn offsets(
     client: &Client,
     topic: &TopicInfo,
@@ -188,10 +192,10 @@ pub(in crate::console) async fn offsets(
         .await
 }
 
-/// An answer, or why there is none.
+/// Applies the timeout to a request and converts errors to messages.
 async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
     match tokio::time::timeout(ANSWER_TIME, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no leader answers within {ANSWER_TIME:?}")),
+        Err(_) => Err(format!("no leader responded within {ANSWER_TIME:?}")),
     }
 }

@@ -1,4 +1,4 @@
-//! The first bytes of a key or a value, or those around what was looked for, as one line of a table.
+//! A one-line preview of a key or value: its first bytes, or the bytes around a match.
 
 use std::ops::Range;
 
@@ -6,16 +6,16 @@ use maud::{Markup, html};
 
 use crate::console::control_chars::drawn;
 
-/// How many bytes of a text a line shows.
+/// The number of bytes shown of text.
 const TEXT_BYTES: usize = 240;
-/// How many of them stand before what was looked for.
+/// The number of those bytes that precede a match.
 const BEFORE_BYTES: usize = 60;
-/// How many bytes a line shows of what is no text.
+/// The number of bytes shown of binary data.
 const HEX_BYTES: usize = 24;
 
 /// A part of a key or a value. The rest is not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Glimpse {
+pub(super) struct Preview {
     shown: Shown,
     is_cut_before: bool,
     is_cut_after: bool,
@@ -23,13 +23,13 @@ pub(super) struct Glimpse {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Shown {
-    /// The text, and what in it was looked for.
+    /// The text and the range of the match.
     Text(String, Range<usize>),
     Bytes(Vec<u8>),
 }
 
-impl Glimpse {
-    /// `hit` is what was looked for; empty if it was nothing in particular.
+impl Preview {
+    /// Creates a preview. `hit` is the range of the match, or empty if there is none.
     pub(super) fn of(bytes: &[u8], hit: Range<usize>) -> Self {
         let start = if hit.end > TEXT_BYTES { hit.start.saturating_sub(BEFORE_BYTES) } else { 0 };
         let end = bytes.len().min(start + TEXT_BYTES);
@@ -69,7 +69,7 @@ impl Glimpse {
     }
 }
 
-/// The text, without parts of characters at its ends if it was cut there, and how many bytes were left out at the beginning.
+/// Returns the number of leading bytes skipped, and the text without partial characters at its truncated ends.
 fn text(bytes: &[u8], (is_cut_before, is_cut_after): (bool, bool)) -> Option<(usize, &str)> {
     const CHARACTER_BYTES_MAX: usize = 4;
     let is_rest = |byte: &u8| byte & 0b1100_0000 == 0b1000_0000;
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     fn shown(bytes: &[u8], hit: Range<usize>) -> String {
-        Glimpse::of(bytes, hit).html().into_string()
+        Preview::of(bytes, hit).html().into_string()
     }
 
     #[test]

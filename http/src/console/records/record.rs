@@ -1,4 +1,4 @@
-//! One record, as a whole.
+//! The detail page of a record.
 
 use axum::{
     extract::{Path, State},
@@ -10,7 +10,7 @@ use quorate::{Header, PartitionIndex, Record, TopicName, limits::BATCH_BYTES_MAX
 
 use super::{
     paths,
-    preview::Glimpse,
+    preview::Preview,
     value::{self, FORMS, Form, WHOLE_BYTES_MAX},
 };
 use crate::{
@@ -26,7 +26,8 @@ use crate::{
     records::records,
 };
 
-/// A record and where it is. It keeps its whole batch in memory, unpacked: the page is made at once, and then it is dropped.
+/// A record and its position. It keeps its whole decompressed batch in memory, so it is rendered immediately and
+/// dropped.
 #[derive(Debug)]
 struct Found {
     topic: TopicName,
@@ -70,7 +71,9 @@ async fn find(
         None => Err(Problem::new(
             StatusCode::NOT_FOUND,
             "unknown-record",
-            format!("there is no record {partition}@{offset} yet: partition {partition} of topic {topic} ends there"),
+            format!(
+                "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of topic {topic}"
+            ),
         )),
     }
 }
@@ -81,10 +84,10 @@ fn content(found: &Found, asker: &Asker, headers: &HeaderMap, fields: &Fields) -
         section {
             div.title {
                 h2 { "Record " (partition) "@" (offset) }
-                nav.row aria-label="Neighbours" {
+                nav.row aria-label="Adjacent records" {
                     @if let Some(before) = offset.checked_sub(1) { a href=(paths::record(topic, *partition, before)) rel="prev" { "Previous" } }
                     a href=(paths::record(topic, *partition, offset + 1)) rel="next" { "Next" }
-                    a href=(paths::search(topic, &format!("{partition}@{offset}"), "")) { "In the list" }
+                    a href=(paths::search(topic, &format!("{partition}@{offset}"), "")) { "Show in list" }
                 }
             }
             dl.facts {
@@ -108,7 +111,7 @@ fn content(found: &Found, asker: &Asker, headers: &HeaderMap, fields: &Fields) -
 fn part(bytes: Option<&[u8]>) -> Markup {
     match bytes {
         Some([]) => html! { span.muted { "empty" } },
-        Some(bytes) => Glimpse::of(bytes, 0..0).html(),
+        Some(bytes) => Preview::of(bytes, 0..0).html(),
         None => html! { span.muted { "null" } },
     }
 }
@@ -141,23 +144,23 @@ fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
                     a.button.quiet href=(paths::value(topic, partition, offset)) download { "Download" }
                 }
             }
-            nav.tabs aria-label="Form of the value" {
+            nav.tabs aria-label="Value format" {
                 @for (of, name, words) in FORMS {
                     @if of != Form::Json || natural == Form::Json {
                         a href=(format!("{here}?as={name}")) aria-current=[(of == form).then_some("true")] { (words) }
                     }
                 }
             }
-            @if value.is_empty() { p.note { "The value is empty: it has no bytes." } }
+            @if value.is_empty() { p.note { "The value is empty (0 bytes)." } }
             @else { pre.value.hex[form == Form::Hex] tabindex="0" { (shown) } }
             @if !is_all {
                 p.note {
-                    "This is the beginning. "
+                    "The value is truncated. "
                     @if value.len() <= WHOLE_BYTES_MAX && !is_whole {
                         @let name = FORMS.iter().find(|(of, ..)| *of == form).map_or("text", |(_, name, _)| name);
                         a href=(format!("{here}?as={name}&all")) { "Show all " (size(value.len() as u64)) }
                     } @else {
-                        "The value is too large to show: download it."
+                        "It is too large to show in full. Download it instead."
                     }
                 }
             }
@@ -174,7 +177,7 @@ fn by_curl(topic: &TopicName, partition: PartitionIndex, offset: u64, asker: &As
     let user = asker.login.as_ref().map_or_else(String::new, |login| format!("--user '{login}' "));
     html! {
         details.more {
-            summary { "As curl" }
+            summary { "curl command" }
             div.row {
                 pre #curl { "curl " (user) "'" (scheme) "://" (host) (paths::value(topic, partition, offset)) "'" }
                 button.quiet type="button" hidden data-copy="#curl" { "Copy" }

@@ -1,23 +1,23 @@
-//! A record as a line of a table.
+//! A record as a table row.
 
 use maud::{Markup, html};
 use quorate::{Record, TopicName};
 
-use super::{filter::Hit, paths, preview::Glimpse};
+use super::{filter::Hit, paths, preview::Preview};
 use crate::console::shown::{count, size, when};
 
-/// What a line shows. The rest of the record is not kept.
+/// The displayed parts of a record. The rest is not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) partition: u32,
     pub(super) offset: u64,
     pub(super) timestamp_ms: i64,
-    key: Option<Glimpse>,
-    value: Option<Glimpse>,
+    key: Option<Preview>,
+    value: Option<Preview>,
     value_bytes: usize,
     header_count: usize,
-    /// The header that was looked for.
-    header: Option<(Glimpse, Option<Glimpse>)>,
+    /// The header that matched the search.
+    header: Option<(Preview, Option<Preview>)>,
 }
 
 impl Row {
@@ -32,13 +32,13 @@ impl Row {
             partition,
             offset,
             timestamp_ms: record.timestamp_ms,
-            key: record.key.as_ref().map(|key| Glimpse::of(key, in_key)),
-            value: record.value.as_ref().map(|value| Glimpse::of(value, in_value)),
+            key: record.key.as_ref().map(|key| Preview::of(key, in_key)),
+            value: record.value.as_ref().map(|value| Preview::of(value, in_value)),
             value_bytes: record.value.as_ref().map_or(0, |value| value.len()),
             header_count: record.headers.len(),
             header: header.map(|header| {
-                let value = header.value.as_ref().map(|value| Glimpse::of(value, 0..0));
-                (Glimpse::of(header.key.as_bytes(), 0..0), value)
+                let value = header.value.as_ref().map(|value| Preview::of(value, 0..0));
+                (Preview::of(header.key.as_bytes(), 0..0), value)
             }),
         }
     }
@@ -67,9 +67,9 @@ impl Row {
 }
 
 /// A key or a value may be missing, which is not the same as empty.
-fn or_nothing(glimpse: Option<&Glimpse>) -> Markup {
-    match glimpse {
-        Some(glimpse) => glimpse.html(),
+fn or_nothing(preview: Option<&Preview>) -> Markup {
+    match preview {
+        Some(preview) => preview.html(),
         None => html! { span.muted { "null" } },
     }
 }

@@ -1,6 +1,6 @@
-//! Reads partitions until a page is full or its time is up.
+//! The scan of partitions until a page is full or its time limit expires.
 //!
-//! Nothing goes on without a request: whoever wants more asks for the next page, and nothing is read once nobody waits.
+//! There is no background work: the client requests each page, and reading stops when it disconnects.
 
 use std::{
     ops::Range,
@@ -12,43 +12,43 @@ use quorate::{Client, Error, Record, TopicInfo};
 
 use super::{
     cursor::Cursor,
-    filter::Wanted,
+    filter::Filter,
     lane::{self, Lane, Next, Walk},
     row::Row,
-    throttle::Pace,
+    throttle::Throttle,
 };
 use crate::records::records;
 
-/// How many records a page shows.
+/// The number of records per page.
 pub(super) const PAGE: usize = 50;
-/// How long a page reads. Each partition that is begun is read for a moment more.
+/// The time limit of a page. Reads that have already started may run slightly longer.
 const TIME: Duration = Duration::from_millis(1_500);
-/// How long one read may take: a partition without a leader must not hold up the others for long.
+/// The timeout of one read, so that a partition without a leader does not block the others for long.
 const READ_TIME: Duration = Duration::from_secs(3);
-/// How many partitions are read at once while each has its first turn.
+/// The number of partitions read concurrently in the first round.
 const AT_ONCE: usize = 4;
-/// About how much one read returns.
+/// The approximate size of one read.
 const READ_BYTES: usize = 1 << 20;
-/// The same where all records are shown.
+/// The size of one read when no filter applies.
 const FEW_BYTES: usize = 64 << 10;
-/// How much of one read is looked at in one go. Well packed records can be a thousand times as large as what was read.
-const UNPACKED_BYTES: u64 = 32 << 20;
-/// A record without anything takes some time, too.
+/// The maximum decompressed bytes scanned per read. Compressed records can expand a thousandfold.
+const DECOMPRESSED_BYTES: u64 = 32 << 20;
+/// The cost charged for an empty record.
 const RECORD_BYTES_MIN: u64 = 8;
-/// A block of more than so many bytes is given up for a smaller one, so that the clock is asked in between.
+/// A block larger than this is abandoned for a smaller one, so that the time limit is checked in between.
 const BLOCK_BYTES_MAX: u64 = 4 * READ_BYTES as u64;
-/// The most memory that a page reads into.
+/// The maximum read memory of a page.
 pub(super) const MEMORY_BYTES: usize = AT_ONCE * READ_BYTES;
-/// The most records that are looked at before it is the turn of another partition.
+/// The maximum number of records scanned before switching to another partition.
 const STEP_MAX: u64 = 100_000;
 
-/// What a page shows.
+/// The results of a page.
 #[derive(Debug)]
 pub(super) struct Found {
     pub(super) rows: Vec<Row>,
-    /// How far the search has come with this page. Its places are empty if nothing is left.
+    /// The progress of the search after this page. It has no positions if nothing is left.
     pub(super) until: Cursor,
-    /// How many records are left to look at.
+    /// The number of records left to scan.
     pub(super) left: u64,
     /// Partitions that cannot be read now, and why.
     pub(super) troubles: Vec<(u32, String)>,
@@ -60,12 +60,12 @@ pub(super) struct Scan<'a> {
     pub(super) client: &'a Client,
     pub(super) topic: &'a TopicInfo,
     pub(super) walk: Walk,
-    pub(super) wanted: &'a Wanted,
-    pub(super) pace: &'a Pace,
+    pub(super) wanted: &'a Filter,
+    pub(super) throttle: &'a Throttle,
 }
 
 impl Scan<'_> {
-    /// The next page. `before` tells what earlier pages have looked at and found.
+    /// Returns the next page. `before` is the progress of earlier pages.
     pub(super) async fn page(&self, mut lanes: Vec<Lane>, before: &Cursor) -> Found {
         let until = Instant::now() + TIME;
         let left = |lanes: &[Lane]| lanes.iter().map(|lane| lane.record_count(self.walk)).sum::<u64>();
@@ -93,8 +93,8 @@ impl Scan<'_> {
             }
         }
         let left = left(&lanes);
-        // Where all records are shown, nobody counts them.
-        let counts = u64::from(*self.wanted != Wanted::All);
+        // Records are not counted when no filter applies.
+        let counts = u64::from(*self.wanted != Filter::All);
         let until = Cursor {
             places: lane::places(&lanes, self.walk),
             looked: counts * (before.looked + left_before.saturating_sub(left)),
@@ -104,14 +104,14 @@ impl Scan<'_> {
         Found { rows, until, left, troubles }
     }
 
-    /// Looks at the next records of a lane.
+    /// Scans the next block of a lane.
     async fn look(&self, lane: &mut Lane) {
         let block = lane.block(self.walk);
         match self.read(lane.partition, block.clone()).await {
             Ok(looked) if looked.is_too_much => lane.step = (looked.record_count / 4).max(PAGE as u64),
             Ok(looked) => {
-                if *self.wanted != Wanted::All {
-                    // Compressed records are smaller on the way than here: then one read has returned more of them.
+                if *self.wanted != Filter::All {
+                    // With compression, one read returns more records than their decompressed size suggests.
                     let records = (looked.record_count * READ_BYTES as u64 / looked.bytes.max(1)).max(looked.at_once);
                     lane.step = (records / 10 * 9).clamp(PAGE as u64, STEP_MAX);
                 }
@@ -123,20 +123,20 @@ impl Scan<'_> {
 
     async fn read(&self, partition: u32, block: Range<u64>) -> Result<Looked, String> {
         let mut looked = Looked { at: block.start..block.start, ..Looked::default() };
-        // A page of records is little, and what stands behind it would be read for nothing.
-        let bytes = if *self.wanted == Wanted::All { FEW_BYTES } else { READ_BYTES };
+        // Without a filter, a page needs few bytes, and reading more would be wasted.
+        let bytes = if *self.wanted == Filter::All { FEW_BYTES } else { READ_BYTES };
         while looked.at.end < block.end {
             let from = looked.at.end;
             let read = self.client.read_raw(self.topic, partition, from, bytes);
             let read = match tokio::time::timeout(READ_TIME, read).await {
                 Ok(Ok(read)) => read.raw,
-                // Old records are deleted while somebody looks at them.
+                // Retention deleted these records during the scan.
                 Ok(Err(Error::OffsetOutOfRange { offset, log_start_offset, .. })) if offset < log_start_offset => {
                     looked.at.end = log_start_offset.min(block.end);
                     continue;
                 }
                 Ok(Err(error)) => return Err(error.to_string()),
-                Err(_) => return Err(format!("no leader answers within {READ_TIME:?}")),
+                Err(_) => return Err(format!("no leader responded within {READ_TIME:?}")),
             };
             if read.batches.is_empty() {
                 looked.at.end = block.end;
@@ -146,7 +146,7 @@ impl Scan<'_> {
             for (offset, record) in (from..next_offset).zip(records(read.batches, from)) {
                 let record = record.map_err(|error| format!("record {partition}@{offset} cannot be read: {error}"))?;
                 looked.add(partition, offset, &record, self.wanted, self.walk);
-                is_cut = looked.is_full(self.walk) || looked.bytes - bytes_before > UNPACKED_BYTES;
+                is_cut = looked.is_full(self.walk) || looked.bytes - bytes_before > DECOMPRESSED_BYTES;
                 if is_cut {
                     break;
                 }
@@ -155,13 +155,13 @@ impl Scan<'_> {
                 looked.at.end = looked.at.end.max(next_offset);
                 looked.at_once = looked.at_once.max(read.next_offset.saturating_sub(from));
             }
-            self.pace.pay(looked.bytes - bytes_before).await;
+            self.throttle.pay(looked.bytes - bytes_before).await;
             if looked.is_full(self.walk) {
                 return Ok(looked);
             }
-            // How large records are is known only from those that were read before. A page of them is always looked at.
+            // Record sizes are known only from earlier reads. At least one page of records is always scanned.
             if looked.bytes > BLOCK_BYTES_MAX && looked.record_count > PAGE as u64 && looked.at.end < block.end {
-                // On the way back, what was looked at is the far end of the block.
+                // In a backward scan, the scanned part is the far end of the block.
                 looked.is_too_much = self.walk == Walk::Back;
                 return Ok(looked);
             }
@@ -170,42 +170,43 @@ impl Scan<'_> {
     }
 }
 
-/// What was looked at in one go.
+/// The result of scanning one block.
 #[derive(Debug, Default)]
 struct Looked {
     at: Range<u64>,
-    /// What was found, in the order of the offsets.
+    /// The matches, in offset order.
     rows: Vec<Row>,
-    /// The time of the record that is the farthest on the way.
+    /// The timestamp of the last record in scan order.
     edge_ms: Option<i64>,
     record_count: u64,
     bytes: u64,
     /// The most records that one read has returned.
     at_once: u64,
-    /// Whether the block has far more bytes than were expected, so that it was given up.
+    /// True if the block was abandoned because it was much larger than expected.
     is_too_much: bool,
 }
 
 impl Looked {
-    /// Whether a page is found. On the way back, the last ones of the block count.
+    /// Returns true if a full page was found. A backward scan needs the last matches of the block, so it never stops
+    /// early.
     fn is_full(&self, walk: Walk) -> bool {
-        walk == Walk::Forth && self.rows.len() == PAGE
+        walk == Walk::Forward && self.rows.len() == PAGE
     }
 
-    fn add(&mut self, partition: u32, offset: u64, record: &Record, wanted: &Wanted, walk: Walk) {
+    fn add(&mut self, partition: u32, offset: u64, record: &Record, wanted: &Filter, walk: Walk) {
         let headers =
             record.headers.iter().map(|header| header.key.len() + header.value.as_ref().map_or(0, |value| value.len()));
         let parts = [&record.key, &record.value].into_iter().flatten().map(|part| part.len());
         self.record_count += 1;
         self.bytes += RECORD_BYTES_MIN + headers.chain(parts).sum::<usize>() as u64;
-        if walk == Walk::Forth || self.edge_ms.is_none() {
+        if walk == Walk::Forward || self.edge_ms.is_none() {
             self.edge_ms = Some(record.timestamp_ms);
         }
         self.at.end = offset + 1;
         if let Some(hit) = wanted.find(record) {
             self.rows.push(Row::of(partition, offset, record, hit));
         }
-        // More than a page is never shown. On the way back, the first ones come last: they are looked at once more.
+        // Keep at most one page. In a backward scan, the dropped matches are scanned again later.
         if self.rows.len() > PAGE {
             let first = self.rows.remove(0);
             self.at.start = first.offset + 1;

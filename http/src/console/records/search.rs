@@ -1,13 +1,13 @@
-//! The search line: what people have at hand, told apart by its form.
+//! The parser of the search box. The syntax of the input determines the kind of search.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cluster_config::moment;
 
-/// The most bytes that are looked for.
+/// The maximum length of a search term in bytes.
 const NEEDLE_BYTES_MAX: usize = 1_024;
 
-/// What to look for.
+/// A parsed search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::console) enum Search {
     /// The newest records.
@@ -22,7 +22,7 @@ pub(in crate::console) enum Search {
     Text(String),
 }
 
-/// Reads the search line. In quotation marks, everything is a text.
+/// Parses the input of the search box. Quoted input is always a text search.
 pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, String> {
     let line = line.trim();
     let quoted = line.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
@@ -44,7 +44,7 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
     if let Some((partition, offset)) = line.split_once('@')
         && let (Ok(partition), Ok(offset)) = (digits(partition), digits(offset))
     {
-        let partition = u32::try_from(partition).map_err(|_| format!("there is no partition {partition}"))?;
+        let partition = u32::try_from(partition).map_err(|_| format!("partition {partition} does not exist"))?;
         return Ok(Search::Offset { partition: Some(partition), offset });
     }
     match utc(line, now_ms) {
@@ -64,8 +64,8 @@ fn digits(text: &str) -> Result<u64, ()> {
 fn needle(text: &str) -> Result<String, String> {
     match text.len() {
         1..=NEEDLE_BYTES_MAX => Ok(text.to_owned()),
-        0 => Err("there is nothing to look for after key:".to_owned()),
-        _ => Err(format!("look for {NEEDLE_BYTES_MAX} bytes at most: a part of the text will do")),
+        0 => Err("the key is missing: enter it after key:".to_owned()),
+        _ => Err(format!("the search term exceeds {NEEDLE_BYTES_MAX} bytes: search for a part of it")),
     }
 }
 
@@ -77,7 +77,7 @@ fn time_at(time: &str, now_ms: i64) -> Result<i64, String> {
     moment::parse(time, now)
 }
 
-/// A time as the pages show it, `2026-01-31 12:00:05.123 UTC`, or a part of it from its beginning.
+/// Parses a time in the console's format, `2026-01-31 12:00:05.123 UTC`, or a prefix of it.
 fn utc(text: &str, now_ms: i64) -> Option<i64> {
     const ZERO: &str = "0000-01-01T00:00:00";
     let text = text.trim_end_matches("UTC").trim_end_matches(['Z', ' ']);
@@ -94,7 +94,7 @@ fn utc(text: &str, now_ms: i64) -> Option<i64> {
     let missing = ZERO.get(text.len()..).unwrap_or_default();
     let whole = format!("{}{missing}Z", text.replacen(' ', "T", 1));
     let now = UNIX_EPOCH + Duration::from_millis(now_ms.max(0).unsigned_abs());
-    // A time with an offset from UTC is whole as it is.
+    // A time with a UTC offset is already complete.
     moment::parse(&whole, now).or_else(|_| moment::parse(text, now)).ok()
 }
 

@@ -1,36 +1,36 @@
-//! How fast searches read: consumers come first.
+//! Rate and concurrency limits for searches, so that consumers take priority.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// What all searches of a node read together in a second.
+/// The combined read rate of all searches on a node.
 const BYTES_PER_SECOND: u64 = 32 << 20;
-/// How many searches run at once on a node. The next one waits for its turn.
+/// The maximum number of concurrent searches on a node. Further searches wait.
 const SEARCHES_MAX: usize = 2;
 
-/// The searches of a node.
+/// The limits shared by all searches on a node.
 #[derive(Debug)]
-pub(crate) struct Pace {
-    /// When what was read until now is paid for.
+pub(crate) struct Throttle {
+    /// The time at which the bytes read so far are within the rate limit.
     free_at: Mutex<Instant>,
     turns: Semaphore,
 }
 
-impl Default for Pace {
+impl Default for Throttle {
     fn default() -> Self {
         Self { free_at: Mutex::new(Instant::now()), turns: Semaphore::new(SEARCHES_MAX) }
     }
 }
 
-impl Pace {
-    /// Waits for the turn of a search, but not longer than this.
+impl Throttle {
+    /// Waits at most `wait_max` for a search slot.
     pub(super) async fn turn(&self, wait_max: Duration) -> Option<SemaphorePermit<'_>> {
         tokio::time::timeout(wait_max, self.turns.acquire()).await.ok()?.ok()
     }
 
-    /// Waits until so many bytes, which were read, are paid for.
+    /// Accounts for bytes that were read, and sleeps as long as the rate limit requires.
     pub(super) async fn pay(&self, bytes: u64) {
         tokio::time::sleep(self.debt(bytes, Instant::now())).await;
     }
@@ -48,10 +48,10 @@ mod tests {
 
     #[test]
     fn all_searches_share_one_pace() {
-        let (pace, second) = (Pace::default(), Duration::from_secs(1));
+        let (throttle, second) = (Throttle::default(), Duration::from_secs(1));
         let now = Instant::now() + second;
-        assert_eq!(pace.debt(BYTES_PER_SECOND, now), second);
-        assert_eq!(pace.debt(BYTES_PER_SECOND, now), 2 * second);
-        assert_eq!(pace.debt(BYTES_PER_SECOND, now + 9 * second), second, "what was not used is gone");
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now), second);
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now), 2 * second);
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now + 9 * second), second, "what was not used is gone");
     }
 }

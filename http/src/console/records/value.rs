@@ -1,4 +1,4 @@
-//! A value as text, as JSON with line breaks, or as bytes in hex.
+//! Rendering of a record value as text, indented JSON or hex.
 
 use maud::{Markup, html};
 use quorate_cluster_config::is_control;
@@ -6,18 +6,18 @@ use quorate_cluster_config::is_control;
 use super::json;
 use crate::console::control_chars::signs;
 
-/// How much of a value is shown without being asked for.
+/// The number of bytes shown by default.
 pub(super) const FIRST_BYTES: usize = 4 << 10;
-/// The largest value that is shown as a whole. A browser would choke on larger ones.
+/// The largest value that is shown in full. Larger ones would overload the browser.
 pub(super) const WHOLE_BYTES_MAX: usize = 256 << 10;
-/// Line breaks and blanks make JSON longer: so much of it is shown at most.
+/// The maximum factor by which indentation may expand JSON.
 const JSON_GROWTH: usize = 8;
-/// A text has at most one control character in so many bytes.
+/// Text has at most one control character per this many bytes.
 const CONTROL_SHARE: usize = 4;
-/// How many bytes stand on a line in hex.
+/// The number of bytes per line of hex.
 const HEX_LINE: usize = 16;
 
-/// How a value is shown.
+/// The display format of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     Text,
@@ -39,13 +39,13 @@ impl Form {
     }
 }
 
-/// Whether this is text for people. Bytes that stand for numbers are mostly small, so they are text by chance.
+/// Returns true for human-readable text. Binary numbers mostly consist of small bytes, which happen to be valid UTF-8.
 fn is_readable(text: &str) -> bool {
     let controls = text.chars().filter(|&character| is_control(character) && !character.is_whitespace()).count();
     controls <= text.len() / CONTROL_SHARE
 }
 
-/// The value, or its beginning, and whether this is all of it. `None` if it has no such form.
+/// Renders the value or its beginning, and returns whether it is complete. Returns `None` if the format does not apply.
 pub(super) fn show(value: &[u8], form: Form, is_whole: bool) -> Option<(Markup, bool)> {
     let bytes_max = if is_whole { WHOLE_BYTES_MAX } else { FIRST_BYTES };
     let first = &value[..value.len().min(bytes_max)];

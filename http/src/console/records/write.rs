@@ -1,4 +1,4 @@
-//! A form for a new record.
+//! The form that writes a record.
 
 use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
@@ -17,7 +17,7 @@ use crate::{
     problem::Problem,
 };
 
-/// The largest form: a record of 1 MiB whose every byte is written with three signs, and something for the rest.
+/// The maximum form size: a fully percent-encoded 1 MiB record, plus the other fields.
 pub(in crate::console) const FORM_BYTES_MAX: usize = 4 << 20;
 
 pub(super) async fn show(asker: Asker, Path(topic): Path<String>, fields: Fields) -> Response {
@@ -42,7 +42,8 @@ async fn append(asker: &Asker, topic: &TopicInfo, fields: &Fields) -> Result<Str
     let mut append = asker.client.append(&topic.name).records([record(fields)?]);
     if !fields.get("partition").is_empty() {
         let partition = fields.get("partition").parse().ok().filter(|partition| *partition < topic.config.partitions);
-        let wanted = || format!("Partition: write a number from 0 to {}, or nothing", topic.config.partitions - 1);
+        let wanted =
+            || format!("Partition: enter a number between 0 and {}, or leave it empty", topic.config.partitions - 1);
         append = append.partition(partition.ok_or_else(wanted)?);
     }
     let appended = append.await.map_err(|error| error.to_string())?;
@@ -57,7 +58,7 @@ fn record(fields: &Fields) -> Result<Record, String> {
         record = record.with_key(key.to_owned());
     }
     for line in fields.raw("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
-        let (name, value) = line.split_once(':').ok_or("Headers: write one a line, as in trace: ab12")?;
+        let (name, value) = line.split_once(':').ok_or("Headers: enter one per line, such as trace: ab12")?;
         record.headers.push(Header { key: name.trim().to_owned(), value: Some(value.trim().to_owned().into()) });
     }
     Ok(record)
@@ -77,18 +78,18 @@ fn form(topic: &TopicInfo, fields: &Fields, problem: Option<&str>) -> Markup {
                 label {
                     span { "Key" }
                     input name="key" value=(fields.raw("key").unwrap_or_default()) autocomplete="off" autocapitalize="off" spellcheck="false";
-                    small { "Records with the same key keep their order. May be left empty." }
+                    small { "Optional. Records with the same key keep their order." }
                 }
                 label {
                     span { "Headers" }
                     textarea.short name="headers" rows="2" spellcheck="false" { "\n" (fields.raw("headers").unwrap_or_default()) }
-                    small { "One a line, as in " code { "trace: ab12" } "." }
+                    small { "One per line, such as " code { "trace: ab12" } "." }
                 }
                 @if topic.config.partitions > 1 {
                     label {
                         span { "Partition" }
                         input name="partition" inputmode="numeric" value=(fields.get("partition")) autocomplete="off";
-                        small { "0 to " (topic.config.partitions - 1) ". If left empty, the key decides." }
+                        small { "0 to " (topic.config.partitions - 1) ". If empty, the partition is chosen by key." }
                     }
                 }
                 p.actions { button { "Write" } " " a href=(address(&topic.name)) { "Cancel" } }

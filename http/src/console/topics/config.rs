@@ -1,4 +1,4 @@
-//! The settings of a topic in a form, in the notation of the command line: `7d`, `10GiB`, `unlimited`.
+//! Topic settings as form fields, in command-line notation: `7d`, `10GiB`, `unlimited`.
 
 use maud::{Markup, html};
 use quorate::TopicConfig;
@@ -6,30 +6,34 @@ use serde_json::{Map, Value};
 
 use crate::console::{fields::Fields, shown::lasting};
 
-/// The name of a field, its words, and a hint.
+/// The name, label and hint of each field.
 const FIELDS: [(&str, &str, &str); 4] = [
-    ("partitions", "Partitions", "Each is written and read in order. There can be more later, never fewer."),
-    ("replication_factor", "Replicas", "How many nodes hold each partition: 3 survive the loss of one, 5 of two."),
-    ("retention_time", "Records are kept for", "Such as 7d, 36h or unlimited."),
+    (
+        "partitions",
+        "Partitions",
+        "Records are ordered within a partition. The number can be increased later, but not decreased.",
+    ),
+    ("replication_factor", "Replication factor", "3 replicas tolerate the loss of one node, 5 the loss of two."),
+    ("retention_time", "Retention time", "For example 7d, 36h or unlimited."),
     (
         "retention_bytes",
-        "Each partition keeps at most",
-        "Such as 10GiB, 500MB or unlimited, on each node that holds it.",
+        "Retention size",
+        "Each partition keeps at least this much, on every replica. For example 10GiB, 500MB or unlimited.",
     ),
 ];
 
-/// The settings that a form has sent. Those that it has not stay as they were.
+/// Returns the submitted settings. Missing fields keep their previous values.
 pub(super) fn read(fields: &Fields, before: &TopicConfig) -> Result<TopicConfig, String> {
     let mut settings = written(before);
     for (name, words, _) in FIELDS {
         let Some(text) = fields.raw(name).map(str::trim) else { continue };
-        // Who has not touched a field does not take back what somebody else has changed meanwhile.
+        // An untouched field must not revert a concurrent change.
         if fields.raw(&was(name)).map(str::trim) == Some(text) {
             continue;
         }
         let value = match settings.get(name) {
             Some(Value::Number(_)) => {
-                let number: u32 = text.parse().map_err(|_| format!("{words}: write a number such as 3"))?;
+                let number: u32 = text.parse().map_err(|_| format!("{words}: enter a number such as 3"))?;
                 Value::from(number)
             }
             _ => Value::from(text),
@@ -43,7 +47,7 @@ pub(super) fn read(fields: &Fields, before: &TopicConfig) -> Result<TopicConfig,
     Ok(config)
 }
 
-/// The fields, with what was sent or else what is.
+/// Renders the fields with the submitted values, or else the current ones.
 pub(super) fn inputs(fields: &Fields, config: &TopicConfig) -> Markup {
     let settings = written(config);
     html! {
@@ -59,7 +63,7 @@ pub(super) fn inputs(fields: &Fields, config: &TopicConfig) -> Markup {
     }
 }
 
-/// What the fields had when the page was made, for [`read`].
+/// Renders the original values as hidden fields, for [`read`].
 pub(super) fn as_they_were(fields: &Fields, config: &TopicConfig) -> Markup {
     let settings = written(config);
     html! {
@@ -85,9 +89,9 @@ fn written(config: &TopicConfig) -> Map<String, Value> {
     }
 }
 
-/// How long records are kept, in short. 36 hours are not rounded to a day.
+/// Formats the retention time. 36 hours are not rounded to a day.
 pub(super) fn kept(config: &TopicConfig) -> String {
-    let Some(time) = config.retention_time else { return "ever".to_owned() };
+    let Some(time) = config.retention_time else { return "unlimited".to_owned() };
     match time.as_secs() / 3_600 {
         hours if hours > 24 && !hours.is_multiple_of(24) => format!("{} {} h", lasting(time), hours % 24),
         _ => lasting(time),
@@ -136,10 +140,10 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (name, text, part) in [
-            ("partitions", "many", "Partitions: write a number"),
-            ("partitions", "0", "partitions is 0, but must lie within"),
-            ("retention_time", "7", "Records are kept for: invalid value"),
-            ("retention_bytes", "much", "Each partition keeps at most: invalid value"),
+            ("partitions", "many", "Partitions: enter a number"),
+            ("partitions", "0", "partitions is 0, but must be between"),
+            ("retention_time", "7", "Retention time: invalid value"),
+            ("retention_bytes", "much", "Retention size: invalid value"),
         ] {
             let error = sent(&[(name, text)]).unwrap_err();
             assert!(error.contains(part), "{error}");

@@ -1,4 +1,4 @@
-//! A new topic.
+//! The form that creates a topic.
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -29,7 +29,7 @@ pub(in crate::console) async fn show(asker: Asker, fields: Fields) -> Response {
     layout::page_or_problem(&asker, Section::Topics, page)
 }
 
-/// On fewer than three nodes, three replicas have no place.
+/// Returns the default settings, with one replica on clusters of fewer than three nodes.
 async fn defaults(asker: &Asker) -> Result<TopicConfig, Problem> {
     let info = asker.client.cluster_info().await?;
     let nodes = info.nodes.iter().filter(|node| node.leaving.is_none()).count();
@@ -53,7 +53,7 @@ fn form(fields: &Fields, defaults: &TopicConfig, problem: Option<&str>) -> Marku
                 span { "Name" }
                 input name="name" value=(fields.raw("name").unwrap_or_default()) required autofocus
                     autocomplete="off" autocapitalize="off" spellcheck="false";
-                small { "Such as orders, or shop/orders to keep the topics of a team together." }
+                small { "For example orders, or shop/orders to group a team's topics in a stream." }
             }
             (config::inputs(fields, defaults))
             p.actions { button { "Create" } a href="/console/topics" { "Cancel" } }

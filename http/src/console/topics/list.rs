@@ -1,4 +1,4 @@
-//! All topics: those in trouble first, then by what is written to them.
+//! The topic list: unhealthy topics first, then by write rate.
 
 use std::cmp::Reverse;
 
@@ -19,18 +19,18 @@ use crate::{
         pager::Part,
         rates::{Rate, Rates},
         shown::{number, rate, size},
-        snapshot::{Seen, end, see},
+        snapshot::{Snapshot, end, see},
         text::text,
     },
     problem::Problem,
 };
 
-/// So many values of the history make one point of a small line.
+/// The number of history values per sparkline point.
 const VALUES_PER_POINT: usize = 3;
 
-/// The orders that a table can have, with the heads of their columns.
+/// The sort keys and their column headings.
 const ORDERS: [(&str, &str); 5] =
-    [("name", "Topic"), ("rate", "Records/s"), ("records", "Records"), ("size", "Size"), ("lag", "Greatest lag")];
+    [("name", "Topic"), ("rate", "Records/s"), ("records", "Records"), ("size", "Size"), ("lag", "Max lag")];
 
 struct Row<'a> {
     topic: &'a TopicInfo,
@@ -38,7 +38,7 @@ struct Row<'a> {
     rate: Rate,
     records: u64,
     bytes: u64,
-    /// How many records the last of its readers has not read; `None` without readers.
+    /// The maximum lag of the topic's groups; `None` if it has none.
     lag: Option<u64>,
 }
 
@@ -49,14 +49,14 @@ pub(in crate::console) async fn show(State(shared): State<Shared>, asker: Asker,
 }
 
 async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Markup, Problem> {
-    let (Seen { rights, topics, .. }, lags) = (see(shared, asker).await?, greatest_lags(shared, asker).await);
+    let (Snapshot { rights, topics, .. }, lags) = (see(shared, asker).await?, greatest_lags(shared, asker).await);
     let (wanted, order) = (fields.get("q").to_lowercase(), fields.get("sort"));
     let shows_own = fields.raw("own").is_some();
     let topics = topics.iter().filter(|topic| shows_own || !topic.name.is_system());
     let all: Vec<&TopicInfo> = topics.collect();
     let found = all.iter().filter(|topic| topic.name.to_string().to_lowercase().contains(&wanted));
-    let mut rows: Vec<Row<'_>> = shared.watch.lately(|lately| {
-        found.map(|topic| Row::new(topic, lately.rates.of(topic.id), lags.get(&topic.id).copied())).collect()
+    let mut rows: Vec<Row<'_>> = shared.watch.history(|history| {
+        found.map(|topic| Row::new(topic, history.rates.of(topic.id), lags.get(&topic.id).copied())).collect()
     });
     sort(&mut rows, order);
     let part = Part::of(fields, rows.len());
@@ -66,7 +66,7 @@ async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Mark
     };
     Ok(html! {
         form.row method="get" role="search" {
-            input type="search" name="q" value=(fields.get("q")) placeholder="Part of a name" aria-label="Part of a name";
+            input type="search" name="q" value=(fields.get("q")) placeholder="Filter by name" aria-label="Filter by name";
             @if shows_own { input type="hidden" name="own"; }
             button.quiet { "Find" }
             @if rights.may_create_topics() { a.button href="/console/new-topic" { "Create a topic" } }
@@ -74,15 +74,15 @@ async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Mark
         div #topics data-live {
             @if rows.is_empty() {
                 p.note {
-                    @if all.is_empty() { "There is no topic yet, or none that you may see." }
-                    @else { "No topic has this in its name." }
+                    @if all.is_empty() { "There are no topics that you can see." }
+                    @else { "No topic name matches this filter." }
                 }
             } @else {
                 (table(shared, part.rows(&rows), order, |sort| link(sort, 0)))
                 (part.links(|from| link(order, from)))
             }
         }
-        @if !shows_own { p.muted { a href="/console/topics?own" { "Also show the cluster's own topics" } } }
+        @if !shows_own { p.muted { a href="/console/topics?own" { "Show internal topics" } } }
     })
 }
 
@@ -106,7 +106,7 @@ fn sort(rows: &mut [Row<'_>], order: &str) {
 }
 
 fn table(shared: &Shared, rows: &[Row<'_>], order: &str, link: impl Fn(&str) -> String) -> Markup {
-    let lines: Vec<Markup> = shared.watch.lately(|lately| rows.iter().map(|row| row.line(&lately.rates)).collect());
+    let lines: Vec<Markup> = shared.watch.history(|history| rows.iter().map(|row| row.line(&history.rates)).collect());
     let head = |column: usize| {
         let (sort, name) = ORDERS[column];
         let direction = if sort == "name" { "ascending" } else { "descending" };
@@ -123,11 +123,11 @@ fn table(shared: &Shared, rows: &[Row<'_>], order: &str, link: impl Fn(&str) -> 
                         (head(0))
                         th scope="col" { "State" }
                         (head(1))
-                        th scope="col" { "15 minutes" }
+                        th scope="col" { "Last 15 min" }
                         (head(2)) (head(3)) (head(4))
                         th.n scope="col" { "Partitions" }
                         th.n scope="col" { "Replicas" }
-                        th scope="col" { "Kept for" }
+                        th scope="col" { "Retention" }
                     }
                 }
                 tbody { @for (row, line) in rows.iter().zip(lines) { (row.show(line)) } }
@@ -152,7 +152,7 @@ impl<'a> Row<'a> {
         Self { topic, trouble: Trouble::of(topic), rate, records, bytes, lag }
     }
 
-    /// What was written in the last minutes.
+    /// Renders the recent write rate as a sparkline.
     fn line(&self, rates: &Rates) -> Markup {
         let values: Vec<_> = rates.of_one(self.topic.id).iter().map(|rate| rate.map(|rate| rate.records)).collect();
         let points: Vec<_> = values.chunks(VALUES_PER_POINT).map(mean).collect();

@@ -1,4 +1,4 @@
-//! Topics: the list of all, and the pages of one.
+//! Console pages for topics: the list, and the tabs of each topic.
 
 mod config;
 mod create;
@@ -29,7 +29,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/topics/{topic}/delete", get(settings::delete).post(settings::delete))
 }
 
-/// The parts of what there is about a topic.
+/// The tabs of a topic's page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tab {
     Records,
@@ -58,12 +58,12 @@ pub(super) fn page(asker: &Asker, topic: &TopicName, tab: Tab, content: Markup) 
     layout::page(asker, Section::Topics, &topic.to_string(), tabs)
 }
 
-/// Where the pages of a topic begin. `shop/orders` is written `shop:orders`, since no name has a colon.
+/// Returns the base path of a topic's pages. `shop/orders` becomes `shop:orders`; names cannot contain a colon.
 pub(super) fn address(topic: &TopicName) -> String {
     format!("/console/topics/{}", topic.to_string().replace('/', ":"))
 }
 
-/// The topic that a path names.
+/// Parses a topic name from a path.
 pub(super) fn named(in_path: &str) -> Result<TopicName, Problem> {
     TopicName::parse(&in_path.replace(':', "/")).map_err(|error| Problem::malformed(error.to_string()))
 }

@@ -1,4 +1,4 @@
-//! The partitions of a topic: who leads them, where their replicas are and how these do.
+//! The Partitions tab of a topic: leaders, replica placement and health, and trimming.
 
 use axum::{
     extract::{Path, State},
@@ -37,12 +37,12 @@ pub(in crate::console) async fn show(
 async fn partitions(shared: &Shared, asker: &Asker, topic: &str, fields: &Fields) -> Result<Response, Problem> {
     let topic = asker.client.topic(&named(topic)?).await?;
     let may_trim = Rights::of(asker).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
-    let rates = shared.watch.lately(|lately| lately.rates.of_one(topic.id));
+    let rates = shared.watch.history(|history| history.rates.of_one(topic.id));
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
     let content = html! {
         div #partitions data-live {
-            (chart("Records written a second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
+            (chart("Records written per second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
             (table(&topic, part.rows(&topic.partitions), may_trim))
             (part.links(|from| format!("{}/partitions?from={from}", address(&topic.name))))
             (recoveries(&topic))
@@ -120,8 +120,8 @@ fn recoveries(topic: &TopicInfo) -> Markup {
                 ul {
                     @for recovery in &topic.recoveries {
                         li {
-                            (when(recovery.decided_at_ms)) ": partition " (recovery.partition) " went on from node " (recovery.node)
-                            " alone, which ended at offset " (number(recovery.log_end_offset)) "."
+                            (when(recovery.decided_at_ms)) ": partition " (recovery.partition) " was recovered from node " (recovery.node)
+                            ", whose log ended at offset " (number(recovery.log_end_offset)) "."
                         }
                     }
                 }
@@ -155,16 +155,16 @@ async fn trim_partition(
     let Some(before) = before else {
         let content = html! {
             @if fields.raw("before").is_some() {
-                p.problem role="alert" { "Write an offset from " (number(first)) " to " (number(end)) "." }
+                p.problem role="alert" { "Enter an offset between " (number(first)) " and " (number(end)) "." }
             }
             form.fields method="get" action=(fields.path) {
-                p { "The partition has the offsets from " (number(first)) " up to " (number(end)) "." }
+                p { "The partition starts at offset " (number(first)) " and ends at offset " (number(end)) "." }
                 label {
                     span { "First record to keep" }
                     input name="before" required inputmode="numeric" autocomplete="off" value=(fields.get("before"));
                     small { "An offset. All records before it are deleted." }
                 }
-                p.actions { button { "Go on" } a href=(back) { "Cancel" } }
+                p.actions { button { "Continue" } a href=(back) { "Cancel" } }
             }
         };
         return Ok(layout::page(asker, Section::Topics, &title, content));
@@ -172,7 +172,7 @@ async fn trim_partition(
     let danger = Danger {
         action: title,
         consequences: html! {
-            p { (count(before - first, "record")) " before offset " (number(before)) " are deleted, and never come back." }
+            p { (count(before - first, "record")) " before offset " (number(before)) " will be permanently deleted." }
         },
         name: topic.to_string(),
         loses_records: false,

@@ -1,4 +1,4 @@
-//! The settings of a topic, and its end.
+//! The Settings tab of a topic, and topic deletion.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn settings(asker: &Asker, topic: &str, fields: &Fields) -> Result<Respons
         Err(why) => return show(Some(&why)),
     };
     if let Some(danger) = danger(asker, &topic, &wanted, fields).await? {
-        // The form of the settings has asked for nothing yet.
+        // Submitting the settings form is not yet a confirmation.
         let mut confirmed = fields.clone();
         confirmed.is_posted = fields.raw("confirm_name").is_some();
         if let Some(page) = danger.ask(asker, Section::Topics, &confirmed) {
@@ -58,7 +58,7 @@ async fn settings(asker: &Asker, topic: &str, fields: &Fields) -> Result<Respons
     Ok(layout::go_to(&format!("{}/settings", address(&topic.name))))
 }
 
-/// Only what differs.
+/// Returns only the settings that differ.
 fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     let mut alteration = TopicAlteration::default();
     if wanted.partitions != before.partitions {
@@ -76,7 +76,7 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     alteration
 }
 
-/// Who keeps less deletes records: how many that are is said before.
+/// Returns a confirmation with the amount of data affected if the change reduces retention.
 async fn danger(
     asker: &Asker,
     topic: &TopicInfo,
@@ -100,13 +100,13 @@ async fn danger(
     });
     let keep = fields.iter().filter(|(name, _)| !name.starts_with("confirm_"));
     Ok(Some(Danger {
-        action: format!("Keep less of {}", topic.name),
+        action: format!("Reduce retention of {}", topic.name),
         consequences: html! {
-            p { "Old records are deleted within minutes, and never come back." }
+            p { "Old records will be permanently deleted within minutes." }
             ul {
-                @if shorter.is_some() { li { (count(too_old, "record")) " are older than that now." } }
-                @if silent > 0 { li { (count(silent, "partition")) " without an answer may have more of them." } }
-                @if smaller.is_some() { li { (size(too_much)) " are more than that now, on each node that holds them." } }
+                @if shorter.is_some() { li { "Older than the new retention time: " (count(too_old, "record")) "." } }
+                @if silent > 0 { li { (count(silent, "partition")) " did not respond and may contain more such records." } }
+                @if smaller.is_some() { li { "In excess of the new retention size: " (size(too_much)) " before replication." } }
             }
         },
         name: topic.name.to_string(),
@@ -117,7 +117,7 @@ async fn danger(
     }))
 }
 
-/// How many records were received before so long ago, and how many partitions do not tell. They keep nobody from making room.
+/// Counts the records older than `time`, and the partitions that did not respond. Those must not prevent freeing space.
 async fn older_than(asker: &Asker, topic: &TopicInfo, time: Duration) -> (u64, u64) {
     let ms = now_ms().saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).max(0);
     let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
@@ -138,12 +138,12 @@ async fn older_than(asker: &Asker, topic: &TopicInfo, time: Duration) -> (u64, u
 fn content(topic: &TopicInfo, fields: &Fields, may_manage: bool, problem: Option<&str>) -> Markup {
     let config = &topic.config;
     html! {
-        @if let Some(problem) = problem { p.problem role="alert" { "Nothing was changed. " (text(problem)) } }
+        @if let Some(problem) = problem { p.problem role="alert" { "No changes were made. " (text(problem)) } }
         @if may_manage {
             form.fields method="post" action=(format!("{}/settings", address(&topic.name))) {
                 (config::as_they_were(fields, config))
                 (config::inputs(fields, config))
-                p.muted { "With more partitions, new records of a key may go to another one than old records, so that their order is lost." }
+                p.muted { "After partitions are added, a key may map to a different partition, so order is not preserved between its old and new records." }
                 p.actions { button { "Save" } }
             }
             section {
@@ -153,9 +153,9 @@ fn content(topic: &TopicInfo, fields: &Fields, may_manage: bool, problem: Option
         } @else {
             dl.facts {
                 dt { "Partitions" } dd { (config.partitions) }
-                dt { "Replicas of each" } dd { (config.replication_factor) }
-                dt { "Records are kept for" } dd { (config::kept(config)) }
-                dt { "Each partition keeps at most" } dd { (config.retention_bytes.map_or_else(|| "everything".to_owned(), size)) }
+                dt { "Replication factor" } dd { (config.replication_factor) }
+                dt { "Retention time" } dd { (config::kept(config)) }
+                dt { "Retention size per partition" } dd { (config.retention_bytes.map_or_else(|| "unlimited".to_owned(), size)) }
             }
         }
     }
@@ -172,11 +172,11 @@ async fn delete_topic(asker: &Asker, topic: &str, fields: &Fields) -> Result<Res
     let danger = Danger {
         action: format!("Delete topic {}", topic.name),
         consequences: html! {
-            p { "All of its records are lost: " (count(records, "record")) ", " (size(bytes)) ". Programs that use it fail from then on." }
+            p { "All of its records will be permanently deleted: " (count(records, "record")) ", " (size(bytes)) ". Applications that use it will get errors." }
         },
         name: topic.name.to_string(),
         loses_records: false,
-        // A topic of the same name that somebody has created meanwhile is another one.
+        // The ID distinguishes a topic that was re-created with the same name.
         seen: topic.id.to_string(),
         keep: Vec::new(),
         back: format!("{}/settings", address(&topic.name)),

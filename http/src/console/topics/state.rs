@@ -1,4 +1,4 @@
-//! How a topic and its replicas are.
+//! The health of topics and replicas.
 
 use maud::{Markup, html};
 use quorate::{NodeId, PartitionInfo, ReplicaInfo, TopicInfo};
@@ -6,25 +6,25 @@ use quorate_views::{ReplicaState, ReplicaView};
 
 use crate::console::{shown::count, text::text};
 
-/// How a replica is.
+/// The health of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::console) enum ReplicaHealth<'a> {
     /// It has all committed records.
     InSync,
-    /// It has so many percent of what the partition retains.
+    /// It has this percentage of the partition's retained records.
     CatchingUp(u8),
     /// It runs, but a part of its log is damaged.
     Damaged(&'a str),
     /// It does not run.
     Failed(&'a str),
-    /// Its node does not answer, or does not have it yet.
+    /// Its node is not responding or has not created it yet.
     Missing,
 }
 
 impl<'a> ReplicaHealth<'a> {
     pub(in crate::console) fn of(partition: &PartitionInfo, replica: &'a ReplicaInfo) -> Self {
         match (ReplicaView::new(partition, replica).state, replica.detail.as_deref()) {
-            (ReplicaState::Failed, why) => Self::Failed(why.unwrap_or("it does not say why")),
+            (ReplicaState::Failed, why) => Self::Failed(why.unwrap_or("no reason reported")),
             (ReplicaState::Unknown, _) => Self::Missing,
             (_, Some(damage)) => Self::Damaged(damage),
             // While records are written, a replica that keeps up may lack the last ones.
@@ -33,7 +33,7 @@ impl<'a> ReplicaHealth<'a> {
         }
     }
 
-    /// The sign, and the words for it.
+    /// Returns the CSS class and the label.
     fn words(self) -> (&'static str, String) {
         match self {
             Self::InSync => ("state good", "in sync".to_owned()),
@@ -49,17 +49,17 @@ impl<'a> ReplicaHealth<'a> {
         html! { span class=(sign) { (words) } }
     }
 
-    /// In short, where many replicas stand beside each other: the node, and words only if all is not well.
+    /// Renders the compact form for lists of replicas: the node ID, plus a label unless the replica is in sync.
     pub(in crate::console) fn show_on(self, node: NodeId) -> Markup {
         let (sign, words) = self.words();
         html! { span class=(sign) title=(words) { @if self == Self::InSync { (node) } @else { "node " (node) " " (words) } } " " }
     }
 }
 
-/// What is wrong with a topic.
+/// The problems of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::console) struct Trouble {
-    /// Partitions without a leader: they take no records.
+    /// Partitions without a leader, which do not accept writes.
     pub(in crate::console) leaderless: u64,
     /// Replicas that are failed or damaged.
     pub(in crate::console) damaged: u64,
@@ -83,7 +83,7 @@ impl Trouble {
         trouble
     }
 
-    /// How bad it is, however many partitions are concerned; 0 if all is well.
+    /// Returns the severity, regardless of the number of affected partitions; 0 if healthy.
     pub(in crate::console) fn rank(self) -> u8 {
         match self {
             Self { leaderless: 1.., .. } => 3,
@@ -99,13 +99,13 @@ impl Trouble {
                 Self { leaderless: 1.., .. } => span.state.bad { (count(self.leaderless, "partition")) " without a leader" },
                 Self { damaged: 1.., .. } => span.state.warn { (count(self.damaged, "replica")) " damaged" },
                 Self { missing: 1.., .. } => span.state.warn { (count(self.missing, "replica")) " missing" },
-                Self { .. } => span.state.good { "well" },
+                Self { .. } => span.state.good { "healthy" },
             }
         }
     }
 }
 
-/// What a replica says of its damage.
+/// Renders the reported cause of a replica's damage or failure.
 pub(in crate::console) fn reason(of: ReplicaHealth<'_>) -> Option<Markup> {
     match of {
         ReplicaHealth::Damaged(why) | ReplicaHealth::Failed(why) => Some(text(why)),
