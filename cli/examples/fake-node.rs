@@ -1,8 +1,9 @@
-//! A fake node for the tests of the command line. It takes the flags of `quorate-node`, speaks the client protocol and
-//! keeps everything in memory. Each fake node is a cluster of its own and lists its seeds as the other nodes.
+//! A fake node for the CLI tests. It accepts the flags of `quorate-node`, implements the client protocol and keeps
+//! everything in memory. Each fake node is its own cluster and lists its seeds as the other nodes.
 //!
-//! It logs each fetch with `ServeFrom::AnyReplica`. With `FAKE_NODE_FAILS` set it prints an error and exits, like a node
-//! that cannot start. It has no settings to show. What `FAKE_NODE_SAYS` is set to, it says wherever a node may say what it likes.
+//! It logs each fetch with `ServeFrom::AnyReplica`. If `FAKE_NODE_FAILS` is set, it prints an error and exits, like a
+//! node that cannot start. It has no settings to show. The value of `FAKE_NODE_SAYS` is used wherever a node sends free
+//! text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -296,7 +297,8 @@ impl QuorateApi for FakeNode {
         Ok(5)
     }
 
-    /// Partition 0 of every topic has a majority. Partition 1 has only its replica on node 2 left, all others have none.
+    /// Partition 0 of every topic has a majority. Partition 1 has only its replica on node 2 left, all others have
+    /// none.
     async fn outlook(self, _: Context, topic: TopicId) -> Outcome<Vec<OutlookInfo>> {
         let state = self.state();
         let missing = |node| MissingInfo { replica: ReplicaId(node), node: NodeId(node) };
@@ -357,8 +359,9 @@ impl QuorateApi for FakeNode {
         Ok(ProducerId(state.ids))
     }
 
-    /// With `FAKE_NODE_SILENT_FROM` set to an offset, batches from that offset on are appended but never acknowledged. With
-    /// `FAKE_NODE_REFUSES_AT`, the first batch that would begin at that offset is refused with an error that is not retried.
+    /// With `FAKE_NODE_SILENT_FROM` set to an offset, batches from that offset on are appended but never acknowledged.
+    /// With `FAKE_NODE_REFUSES_AT`, the first batch that would begin at that offset is rejected with an error that is
+    /// not retried.
     async fn produce(self, _: Context, request: ProduceRequest) -> Outcome<ProduceResponse> {
         let header = BatchHeader::parse(&request.batch)
             .map_err(|error| ApiError::new(ErrorCode::CorruptBatch, error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Arguments that several commands take, and how their values are written. Each command declares its own arguments.
+//! Arguments shared by several commands, and parsers for their values. Each command declares its own arguments.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use quorate_cluster_config::{Name, TopicName};
 use crate::output::Format;
 use crate::target::Server;
 
-/// Flags that every command takes, before or after its name.
+/// Flags that every command accepts, before or after its name.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GlobalArgs {
-    /// Client addresses of one or more nodes of the cluster [env: QUORATE_SERVER] [default: those of the current context,
-    /// else 127.0.0.1:7101]
+    /// Client addresses of one or more nodes [env: QUORATE_SERVER] [default: the addresses of the current context,
+    /// otherwise 127.0.0.1:7101]
     #[arg(long, global = true, value_name = "HOST:PORT[,…]", value_delimiter = ',', help_heading = "Global options")]
     pub(crate) server: Vec<Server>,
 
-    /// The name of a saved cluster, see `quorate context` [env: QUORATE_CONTEXT]
+    /// The name of a saved cluster; see `quorate context` [env: QUORATE_CONTEXT]
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "server", help_heading = "Global options")]
     pub(crate) context: Option<Name>,
 
@@ -26,7 +26,7 @@ pub(crate) struct GlobalArgs {
     #[arg(hide_possible_values = true, value_name = "table|json")]
     pub(crate) output: Format,
 
-    /// How long to wait for the cluster at most [default: 10s; local start and restart, bench: 60s]
+    /// Maximum time to wait for the cluster [default: 10s; local start and restart, bench: 60s]
     #[arg(long, global = true, value_name = "DURATION", value_parser = timeout, help_heading = "Global options")]
     pub(crate) timeout: Option<Duration>,
 }
@@ -41,8 +41,8 @@ pub(crate) struct TopicArg {
 
 fn timeout(text: &str) -> Result<Duration, String> {
     match duration(text)? {
-        Duration::ZERO => Err("it must be above zero".to_owned()),
-        duration if duration > TIMEOUT_MAX => Err("it must be at most 1day".to_owned()),
+        Duration::ZERO => Err("must be greater than zero".to_owned()),
+        duration if duration > TIMEOUT_MAX => Err("must be at most 1day".to_owned()),
         duration => Ok(duration),
     }
 }
@@ -52,15 +52,15 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// `10s`, `500ms`, `1m 30s`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| format!("{error}: write it like 10s, 500ms or 1m"))
+    humantime::parse_duration(text).map_err(|error| format!("{error}: expected a duration such as 10s, 500ms or 1m"))
 }
 
 /// `256KiB`, `1MB`, `4096`.
 pub(crate) fn size(text: &str) -> Result<ByteSize, String> {
-    text.parse().map_err(|_| "write it like 4096, 256KiB or 1MB".to_owned())
+    text.parse().map_err(|_| "expected a size such as 4096, 256KiB or 1MB".to_owned())
 }
 
-/// How the absence of a limit is written.
+/// The keyword for no limit.
 pub(crate) const UNLIMITED: &str = "unlimited";
 
 /// A limit, or `None` for `unlimited`.
@@ -73,7 +73,7 @@ pub(crate) fn duration_limit(text: &str) -> Result<Limit<Duration>, String> {
         UNLIMITED => Ok(Limit(None)),
         _ => humantime::parse_duration(text)
             .map(|duration| Limit(Some(duration)))
-            .map_err(|error| format!("{error}: write it like 7d, 36h or {UNLIMITED}")),
+            .map_err(|error| format!("{error}: expected a duration such as 7d, 36h or {UNLIMITED}")),
     }
 }
 
@@ -81,9 +81,10 @@ pub(crate) fn duration_limit(text: &str) -> Result<Limit<Duration>, String> {
 pub(crate) fn size_limit(text: &str) -> Result<Limit<ByteSize>, String> {
     match text {
         UNLIMITED => Ok(Limit(None)),
-        _ => {
-            text.parse().map(|size| Limit(Some(size))).map_err(|_| format!("write it like 10GiB, 500MB or {UNLIMITED}"))
-        }
+        _ => text
+            .parse()
+            .map(|size| Limit(Some(size)))
+            .map_err(|_| format!("expected a size such as 10GiB, 500MB or {UNLIMITED}")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The command line as a whole: the global flags and the tree of commands.
+//! The top-level parser: the global flags and the command tree.
 
 use std::sync::LazyLock;
 
@@ -15,7 +15,7 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
     version_output(env!("CARGO_PKG_VERSION"), commit)
 });
 
-/// Plain text with bold headings. clap drops the bold if stdout is no terminal.
+/// Plain text with bold headings. clap drops the bold if stdout is not a terminal.
 const STYLES: Styles = Styles::plain().header(Style::new().bold()).usage(Style::new().bold());
 
 const EXAMPLES: &str = "\
@@ -26,12 +26,12 @@ Examples:
   quorate consume orders
 
 Exit codes:
-  0  done
-  1  failed; stderr has one line: what failed, why, and what to do
-     (with --output json one object: {\"error\":{\"message\",\"code\",\"retryable\"}})
-  2  the command line is wrong (the message is always plain text)";
+  0  success
+  1  failure; one line on stderr: what failed, why, and what to do
+     (with --output json, one object: {\"error\":{\"message\",\"code\",\"retryable\"}})
+  2  usage error (the message is always plain text)";
 
-/// The command line of Quorate, a replicated, clustered log
+/// Command-line client for Quorate, a replicated, clustered log
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = VERSION.as_str(), styles = STYLES, after_help = EXAMPLES, max_term_width = 100)]
 #[command(propagate_version = true, subcommand_required = true, arg_required_else_help = true)]

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use crate::error::Failure;
 
 /// Resolves once the reader of stdout has closed the pipe. Never resolves if stdout is a file.
-pub(crate) async fn gone() -> Failure {
+pub(crate) async fn wait() -> Failure {
     let (tell, told) = oneshot::channel();
     // poll(2) reports a closed reader on every system; tokio does not on macOS. The thread ends with the process.
     let watcher = thread::Builder::new().name("output".to_owned()).spawn(move || {

@@ -1,19 +1,19 @@
-//! Asks for confirmation before something is lost for good.
+//! Confirmation prompts for destructive operations.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use crate::error::Failure;
 use crate::output::readable;
 
-/// Fails if stdin is no terminal. `not_done` begins the message, as in "topic orders was not deleted".
+/// Fails if stdin is not a terminal. `not_done` begins the message, as in "topic orders was not deleted".
 pub(crate) fn require_somebody(not_done: &str) -> Result<(), Failure> {
     if io::stdin().is_terminal() {
         return Ok(());
     }
-    Err(Failure::message(format!("{not_done}, cannot ask for confirmation as stdin is no terminal, use --yes")))
+    Err(Failure::message(format!("{not_done}, cannot ask for confirmation because stdin is not a terminal, use --yes")))
 }
 
-/// Asks, and fails unless the answer is yes.
+/// Prompts the user, and fails unless they confirm.
 pub(crate) fn ask(question: &str, not_done: &str) -> Result<(), Failure> {
     require_somebody(not_done)?;
     let mut answer = String::new();
@@ -25,5 +25,5 @@ pub(crate) fn ask(question: &str, not_done: &str) -> Result<(), Failure> {
     if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
         return Ok(());
     }
-    Err(Failure::message(format!("{not_done}, the answer was not yes")))
+    Err(Failure::message(format!("{not_done}, the operation was not confirmed")))
 }

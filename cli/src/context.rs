@@ -1,4 +1,4 @@
-//! The settings that every command gets: the cluster, the time limit, and the output format.
+//! The settings shared by all commands: the cluster, the timeout and the output format.
 
 use std::future::{Future, pending};
 use std::io::ErrorKind;
@@ -14,20 +14,21 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::args::GlobalArgs;
 use crate::error::Failure;
 use crate::output::{self, Format, View};
-use crate::target::{ClusterChoice, Reach};
+use crate::target::{ClusterChoice, Target};
 
-/// How long a command waits for the cluster unless `--timeout` says otherwise.
+/// The default of `--timeout`.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// The SDK ends its own waits first, with a message that names the cause. This much later the command ends any other wait.
+/// The grace period after which the command times out on its own. It lets the SDK time out first, with a message that
+/// names the cause.
 const BACKSTOP_MARGIN: Duration = Duration::from_millis(500);
 
-/// How long the SDK may try to connect before this program checks whether any server listens.
-const PATIENCE: Duration = Duration::from_millis(300);
+/// The time that the SDK may spend connecting before the CLI checks whether any server is listening.
+const LISTENER_CHECK_DELAY: Duration = Duration::from_millis(300);
 
 /// Resolves if no server accepts connections; otherwise never.
 async fn nothing_listens(servers: &[Address]) -> Failure {
-    sleep(PATIENCE).await;
+    sleep(LISTENER_CHECK_DELAY).await;
     let mut reason = None;
     for server in servers {
         match connect_tcp(server, TIMEOUT_DEFAULT).await {
@@ -43,14 +44,14 @@ async fn nothing_listens(servers: &[Address]) -> Failure {
     }
 }
 
-/// Fails at once if the socket for administrators cannot be opened.
+/// Fails immediately if the admin socket cannot be opened.
 async fn check_socket(path: &Path) -> Result<(), Failure> {
     let advice = match UnixStream::connect(path).await {
         Ok(_) => return Ok(()),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            format!("{error}, run this as the user of the node or as root")
+            format!("{error}, run this as the node's OS user or as root")
         }
-        Err(error) => format!("{error}, it is named admin.sock in the data directory of a running node"),
+        Err(error) => format!("{error}, the socket is admin.sock in the data directory of a running node"),
     };
     Err(Failure::message(format!("cannot open {}, {advice}", path.display())))
 }
@@ -61,7 +62,7 @@ pub(crate) struct Context {
     cluster: ClusterChoice,
     timeout: Option<Duration>,
     began: Instant,
-    /// How long a password manager took, which asks people, too. That is no time for the cluster.
+    /// The time spent in a password manager, which may prompt the user. It does not count toward the timeout.
     asked: Arc<OnceLock<Duration>>,
     /// The saved cluster that the command has connected to.
     saved: Arc<OnceLock<Name>>,
@@ -100,16 +101,16 @@ impl Context {
         Self { timeout: Some(self.timeout.unwrap_or(default)), ..self.clone() }
     }
 
-    /// A copy whose timeout starts anew. For steps after a long run or a question to the user.
+    /// Returns a copy with a restarted timeout, for steps that follow a long operation or a prompt.
     pub(crate) fn renewed(&self) -> Self {
         Self { began: Instant::now(), asked: Arc::default(), ..self.clone() }
     }
 
-    /// Connects to the first server that answers. The SDK would keep trying until the deadline, which suits programs. A
-    /// person wants to know at once if no server listens, so this fails early in that case.
+    /// Connects to the first server that responds. The SDK retries until the deadline, which suits applications.
+    /// Interactive users expect an immediate error if no server is listening, so this fails early in that case.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         let begun = Instant::now();
-        let Reach { servers, socket, tls, login, context } = self.cluster.reach().await?;
+        let Target { servers, socket, tls, login, context } = self.cluster.resolve().await?;
         self.asked.get_or_init(|| begun.elapsed());
         if let Some(name) = context {
             self.saved.get_or_init(|| name);
@@ -133,7 +134,7 @@ impl Context {
         }
     }
 
-    /// Awaits an answer of the cluster until the deadline.
+    /// Awaits a response from the cluster until the deadline.
     pub(crate) async fn within<T, E>(
         &self,
         what: &str,

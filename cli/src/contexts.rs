@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Failure;
 use crate::saved_login::{SavedCertificate, SavedLogin, read_text, write_text};
 
-/// Only for the user: there may be secrets.
+/// Owner-only access, because the file may contain secrets.
 const PRIVATE: u32 = 0o600;
 
 /// The saved clusters, and the name of the default one.
@@ -51,7 +51,7 @@ pub(crate) struct Contexts {
 pub(crate) struct Cluster {
     /// Client addresses of one or more of its nodes.
     pub(crate) servers: Vec<Address>,
-    /// Which certificates of the nodes are accepted. Without it, connections have no TLS.
+    /// The trusted node certificates. If unset, connections do not use TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_text", deserialize_with = "read_text")]
     pub(crate) ca: Option<Tls>,
@@ -63,7 +63,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// One that is reached without TLS and without a login.
+    /// Creates a cluster entry without TLS or a login.
     pub(crate) fn of(servers: Vec<Address>) -> Self {
         Self { servers, ca: None, login: None, certificate: None }
     }
@@ -92,7 +92,7 @@ impl Contexts {
     pub(crate) fn change(change: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<Self, Failure> {
         let path = path().ok_or_else(|| {
             Failure::message(
-                "cannot tell where contexts are kept, neither XDG_CONFIG_HOME nor HOME is set, set one of them",
+                "cannot locate the contexts file, neither XDG_CONFIG_HOME nor HOME is set, set one of them",
             )
         })?;
         Self::change_at(&path, change)
@@ -112,7 +112,7 @@ impl Contexts {
         let text = toml::to_string(self).map_err(std::io::Error::other)?;
         let new = path.with_extension("new");
         let mut file = fs::File::options().write(true).create(true).truncate(true).mode(PRIVATE).open(&new)?;
-        // One that a command has left behind keeps its own.
+        // A file left behind by an earlier command would keep its old mode.
         file.set_permissions(fs::Permissions::from_mode(PRIVATE))?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
@@ -123,9 +123,12 @@ impl Contexts {
     pub(crate) fn get(&self, name: &Name) -> Result<&Cluster, Failure> {
         self.contexts.get(name).ok_or_else(|| {
             let known: Vec<&str> = self.contexts.keys().map(Name::as_str).collect();
-            let known =
-                if known.is_empty() { "there are none".to_owned() } else { format!("known are {}", known.join(", ")) };
-            Failure::message(format!("there is no context {name}, {known}, see `quorate context add`"))
+            let known = if known.is_empty() {
+                "no contexts are saved".to_owned()
+            } else {
+                format!("saved contexts are {}", known.join(", "))
+            };
+            Failure::message(format!("context {name} does not exist, {known}, see `quorate context add`"))
         })
     }
 }
@@ -219,7 +222,7 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!format!("{contexts:?}").contains("hush"));
         let unknown = contexts.get(&named("test")).unwrap_err().to_string();
-        assert_eq!(unknown, "there is no context test, known are prod, staging, see `quorate context add`");
+        assert_eq!(unknown, "context test does not exist, saved contexts are prod, staging, see `quorate context add`");
     }
 
     #[test]

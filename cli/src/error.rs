@@ -1,4 +1,4 @@
-//! Failures of a command: one line for a person or one JSON object for a program, and the exit code.
+//! Command failures: the error line or JSON object, and the exit code.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use crate::output::{Format, count, readable_json};
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
 
-/// Why a command failed.
+/// The reason why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// An error of the SDK. Its message says what failed and why.
@@ -21,12 +21,12 @@ pub(crate) enum Failure {
     /// The SDK could not deliver a record.
     #[error("{0}")]
     Produce(#[from] quorate::ProduceError),
-    /// The cluster did not answer in time, and the SDK's own deadline had not ended the wait.
-    #[error("{what} took longer than {}, raise --timeout or check the cluster with `quorate cluster health`", humantime::format_duration(*.timeout))]
+    /// The cluster did not respond in time, and the SDK's own timeout had not fired.
+    #[error("{what} timed out after {}, raise --timeout or check the cluster with `quorate cluster health`", humantime::format_duration(*.timeout))]
     Timeout {
-        /// What the command waited for.
+        /// The operation that timed out.
         what: String,
-        /// How long it waited.
+        /// The timeout that elapsed.
         timeout: Duration,
     },
     /// A line of the input could not be sent.
@@ -36,17 +36,17 @@ pub(crate) enum Failure {
         number: u64,
         /// The input's name.
         input: String,
-        /// Why it could not be sent.
+        /// The reason why it could not be sent.
         source: Box<quorate::ProduceError>,
     },
     /// `produce` stopped before the end of its input.
-    #[error("{source}; {} acknowledged before{besides}", records(*.acknowledged))]
+    #[error("{source}; {} acknowledged before that{besides}", records(*.acknowledged))]
     Partial {
         /// The acknowledged records before the first one that was not.
         acknowledged: u64,
         /// More about the other records; usually empty.
         besides: String,
-        /// Why `produce` stopped.
+        /// The reason why `produce` stopped.
         source: Box<Failure>,
     },
     /// Nothing listens at any of the servers.
@@ -55,7 +55,7 @@ pub(crate) enum Failure {
     /// Any other failure, as one line: what failed, why, and what to do.
     #[error("{0}")]
     Message(String),
-    /// Arguments that are each valid but do not go together.
+    /// Arguments that are each valid but cannot be combined.
     #[error("{0}")]
     Usage(String),
     /// Standard output cannot be written.
@@ -69,8 +69,8 @@ impl Failure {
         Self::Message(line.into())
     }
 
-    /// Reports the failure on stderr and returns the exit code. If the reader of stdout has closed the pipe, it has all it
-    /// wanted: then this reports nothing and returns success.
+    /// Reports the failure on stderr and returns the exit code. If the reader of stdout has closed the pipe, it has all
+    /// it wanted: then this reports nothing and returns success.
     pub(crate) fn report(&self, format: Format) -> ExitCode {
         if self.is_closed_pipe() {
             return ExitCode::SUCCESS;
@@ -95,7 +95,7 @@ impl Failure {
         matches!(self, Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Whether the cluster refused the request with this code.
+    /// Whether the cluster rejected the request with this code.
     pub(crate) fn is(&self, code: quorate::ErrorCode) -> bool {
         matches!(self, Self::Client(error) if error.code() == Some(code))
     }
@@ -128,19 +128,19 @@ fn records(acknowledged: u64) -> String {
     format!("{} {verb}", count(acknowledged, "record"))
 }
 
-/// Prints what clap reports: help and version to stdout with exit code 0, errors to stderr with exit code 2.
+/// Prints clap's output: help and version to stdout with exit code 0, errors to stderr with exit code 2.
 pub(crate) fn usage_exit(usage: &clap::Error) -> ExitCode {
-    // If the pipe is closed, nobody reads the help.
+    // If the pipe is closed, the help has no reader.
     let _ = usage.print();
     ExitCode::from(if usage.use_stderr() { USAGE } else { 0 })
 }
 
-/// Prints a warning to stderr; the command goes on.
+/// Prints a warning to stderr; the command continues.
 pub(crate) fn warn(message: &str) {
     let _ = writeln!(io::stderr(), "quorate: warning: {}", visible(&one_line(message), "\t"));
 }
 
-/// Prints a remark to stderr, since stdout is for results only.
+/// Prints a note to stderr, since stdout is for results only.
 pub(crate) fn note(message: &str) {
     let _ = writeln!(io::stderr(), "{}", visible(message, "\t"));
 }

@@ -1,4 +1,4 @@
-//! Waits for Ctrl-C and the two other signals that end a program.
+//! Waits for a termination signal: SIGINT (Ctrl-C), SIGTERM or SIGHUP.
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -6,7 +6,7 @@ use crate::error::Failure;
 
 /// Resolves once SIGINT, SIGTERM or SIGHUP arrives.
 ///
-/// From the first poll on, these signals do not end the program by themselves any more.
+/// After the first poll, these signals no longer terminate the process.
 pub(crate) async fn interrupted() -> Result<(), Failure> {
     let listen =
         |kind| signal(kind).map_err(|error| Failure::message(format!("cannot listen for signals, {error}, try again")));

@@ -1,8 +1,8 @@
 //! Splits a stream of bytes into lines at `\n` and nowhere else. Does no I/O: the caller reads.
 //!
-//! Other bytes are not changed: `\r` stays, an empty line is an empty line, and a last line without `\n` is a line. Lines
-//! share the memory of the chunks they came in. Memory is bounded: a line above the limit is refused as soon as too many
-//! of its bytes have arrived, even if its end has not.
+//! Other bytes are not changed: `\r` stays, an empty line is an empty line, and a last line without `\n` is a line.
+//! Lines share the memory of the chunks they came in. Memory is bounded: a line above the limit is rejected as soon as
+//! too many of its bytes have arrived, even if its end has not.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -24,7 +24,7 @@ pub(crate) struct LineSplitter {
 }
 
 impl LineSplitter {
-    /// A splitter that refuses lines above `line_bytes_max` bytes, without `\n`.
+    /// A splitter that rejects lines above `line_bytes_max` bytes, without `\n`.
     pub(crate) fn new(line_bytes_max: usize) -> Self {
         Self { pending: BytesMut::new(), searched: 0, line_bytes_max, lines: 0 }
     }
@@ -66,7 +66,7 @@ impl LineSplitter {
         })
     }
 
-    /// How many lines were returned, which is also the number of the last one.
+    /// Returns the number of lines returned so far, which is also the number of the last one.
     pub(crate) fn lines(&self) -> u64 {
         self.lines
     }

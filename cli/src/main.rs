@@ -1,13 +1,14 @@
-//! `quorate`: the command line of Quorate.
+//! `quorate`: the command-line client of Quorate.
 //!
-//! Exit code 0: done; 1: failed, with one line on stderr; 2: the command line itself is wrong.
+//! Exit codes: 0 for success, 1 for a failure (with one line on stderr), 2 for a usage error.
 //!
-//! Not here: the work of the cluster. Commands talk to it through the SDK, like any other client. Only `log` reads files
-//! itself, since the node may be down.
+//! Commands access the cluster through the SDK, like any other client. Only `log` reads files directly, since the node
+//! may be down.
 
 mod args;
 mod base64;
 mod cli;
+mod closed_pipe;
 mod commands;
 mod confirm;
 mod context;
@@ -20,12 +21,11 @@ mod local;
 mod moment;
 mod output;
 mod progress;
-mod target;
-mod closed_pipe;
 #[cfg(test)]
 mod reference;
 mod saved_login;
 mod secret;
+mod target;
 mod variables;
 
 use std::process::ExitCode;

@@ -1,7 +1,7 @@
-//! Prints results to stdout: a table for a person or JSON for a program. Every result is a [`View`], which has both.
+//! Prints results to stdout as a table or as JSON. Every result is a [`View`], which supports both.
 //!
-//! Results hold text of nodes and of other clients. [`readable`] keeps it from acting on the terminal, whatever a view does with it.
-//! Only the view knows where such text ends, so [`Columns`] and [`fields`] keep it within its line.
+//! Results contain untrusted text from nodes and other clients. [`readable`] escapes terminal control sequences in the
+//! output of every view. Only the view knows where such text ends, so [`Columns`] and [`fields`] keep it on one line.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -14,13 +14,13 @@ use serde::Serialize;
 
 use crate::error::Failure;
 
-/// Begin and end of a bold line.
+/// The escape sequences that start and end a bold line.
 const BOLD: [&str; 2] = ["\x1b[1m", "\x1b[0m"];
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
-    /// Tables and lines for a person
+    /// Human-readable tables and text
     Table,
     /// One JSON document on stdout
     Json,
@@ -28,7 +28,7 @@ pub(crate) enum Format {
 
 /// A result that can be printed as text and as JSON.
 pub(crate) trait View: Serialize {
-    /// The text for a person, without a newline at the end.
+    /// Returns the human-readable text, without a trailing newline.
     fn text(&self) -> String;
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn show(format: Format, view: &impl View) -> Result<(), Failure> {
     write!(stdout, "{text}{newline}").and_then(|()| stdout.flush()).map_err(Failure::Output)
 }
 
-/// Text with its control characters written out, except for line breaks and the bold headers of [`Columns`].
+/// Escapes control characters, except for line breaks and the bold headers of [`Columns`].
 pub(crate) fn readable(text: &str) -> String {
     text.split('\n').map(readable_line).collect::<Vec<_>>().join("\n")
 }
@@ -88,7 +88,8 @@ impl Columns {
 
     pub(crate) fn text(&self) -> String {
         let lines: Vec<_> = self.table.lines().map(|line| line.trim_end().to_owned()).collect();
-        // The table pads each cell on both sides. Without borders, the padding of the first column is only an indent: remove it.
+        // The table pads each cell on both sides. Without borders, the padding of the first column is only an indent:
+        // remove it.
         let indented = lines.iter().all(|line| line.is_empty() || line.starts_with(' '));
         let mut lines = lines.iter().map(|line| if indented { line.get(1..).unwrap_or("") } else { line });
         let header = lines.next().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Shows the progress of the cluster's tasks: a bar on a terminal, otherwise lines, or JSON lines if asked for.
+//! Shows the progress of the cluster's tasks: a progress bar on a terminal, otherwise text lines or JSON lines.
 //!
-//! The cluster continues its tasks even if no command follows them.
+//! The tasks continue even if no command is watching them.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -16,25 +16,25 @@ use crate::error::{Failure, note};
 use crate::interrupt::interrupted;
 use crate::output::{Format, count};
 
-/// How often the cluster is asked for its tasks.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval for polling the cluster's tasks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The shortest time between two progress lines if there is no terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
-/// How long the cluster may fail to answer before following ends with an error. Restarts of nodes take less.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The time that the cluster may be unresponsive before the wait fails. Node restarts take less.
+const UNRESPONSIVE_MAX: Duration = Duration::from_secs(60);
 
 /// The state in which following ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Followed {
     /// Whether the awaited state was reached.
     pub(crate) done: bool,
-    /// Moves that ended meanwhile, completed or taken back.
+    /// Reassignments that completed or were rolled back during the wait.
     pub(crate) moved: usize,
-    /// Moves still under way at the end.
+    /// Reassignments still in progress at the end.
     pub(crate) left: usize,
 }
 
-/// Sums over all moves seen so far. A move that is not listed any more counts as done.
+/// Totals of all reassignments seen so far. One that is no longer listed counts as done.
 #[derive(Debug, Default)]
 struct Progress {
     seen: BTreeMap<(TopicId, PartitionIndex), (u64, u64)>,
@@ -67,7 +67,7 @@ impl Progress {
     }
 
     /// The expected time for the rest, at the speed so far.
-    fn left_to_do(&self, began: Instant, done_at_first: u64) -> Option<Duration> {
+    fn time_remaining(&self, began: Instant, done_at_first: u64) -> Option<Duration> {
         let (done, total) = self.bytes();
         let (moved, rest) = (done.checked_sub(done_at_first)?, total.checked_sub(done)?);
         (moved > 0).then(|| began.elapsed().mul_f64(rest as f64 / moved as f64))
@@ -79,7 +79,8 @@ fn waits_for(tasks: &Tasks) -> Option<String> {
     let nodes: Vec<String> = tasks.awaited.iter().map(ToString::to_string).collect();
     (tasks.moves.is_empty() && !nodes.is_empty()).then(|| {
         format!(
-            "waiting for node {}: the rebalance goes on once it answers; start it, or remove it with `quorate node remove N --dead`",
+            "waiting for node {}: the rebalance resumes once it responds; start it, or remove it with `quorate node \
+             remove N --dead`",
             nodes.join(", ")
         )
     })
@@ -105,7 +106,7 @@ impl Display {
     fn show(&mut self, progress: &Progress, left: Option<Duration>, tasks: &Tasks) {
         let (done, total) = progress.bytes();
         let waits = waits_for(tasks);
-        let replicas = format!("{} on the way, {} done", count(progress.left as u64, "replica"), progress.moved);
+        let replicas = format!("{} moving, {} done", count(progress.left as u64, "replica"), progress.moved);
         match self {
             Self::Bar(bar) => {
                 let left = left.filter(|_| progress.left > 0);
@@ -155,7 +156,7 @@ impl Drop for Display {
 /// Shows the progress of the cluster's tasks until `done` returns true, or for `wait`.
 ///
 /// # Errors
-/// If the cluster does not answer for a minute, or the user interrupts. The tasks go on in both cases.
+/// If the cluster does not respond for a minute, or the user interrupts. The tasks continue in both cases.
 pub(crate) async fn follow(
     context: &Context,
     client: &Client,
@@ -167,7 +168,7 @@ pub(crate) async fn follow(
         interrupted = interrupted() => {
             interrupted?;
             Err(Failure::message(
-                "interrupted; what has begun goes on by itself, watch it with `quorate cluster tasks --watch`",
+                "interrupted; the operation continues in the background, watch it with `quorate cluster tasks --watch`",
             ))
         }
     }
@@ -190,34 +191,35 @@ async fn look(
                 progress.take(&tasks);
                 let done_at_first = *done_at_first.get_or_insert(progress.bytes().0);
                 let followed = Followed { done: done(&tasks, &info), moved: progress.moved, left: progress.left };
-                if followed.done || began.elapsed() + LOOK_INTERVAL >= wait {
+                if followed.done || began.elapsed() + POLL_INTERVAL >= wait {
                     return Ok(followed);
                 }
-                display.show(&progress, progress.left_to_do(began, done_at_first), &tasks);
+                display.show(&progress, progress.time_remaining(began, done_at_first), &tasks);
             }
-            Err(failure) if heard.elapsed() >= SILENCE_MAX => return Err(failure),
+            Err(failure) if heard.elapsed() >= UNRESPONSIVE_MAX => return Err(failure),
             Err(_) => {}
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn ask(context: &Context, client: &Client) -> Result<(Tasks, ClusterInfo), Failure> {
     let context = context.renewed();
-    let tasks = context.within("asking for the tasks", client.tasks()).await?;
-    let info = context.within("asking for the nodes", client.cluster_info()).await?;
+    let tasks = context.within("fetching the tasks", client.tasks()).await?;
+    let info = context.within("fetching the nodes", client.cluster_info()).await?;
     Ok((tasks, info))
 }
 
-/// The failure of a command whose task was still under way when its wait ended.
+/// Returns the error for a task that was still in progress when the wait timed out.
 pub(crate) fn unfinished(what: &str, wait: Duration, followed: Followed) -> Failure {
     let left = if followed.left == 0 {
         String::new()
     } else {
-        format!(" with {} on the way", count(followed.left as u64, "replica"))
+        format!(" with {} still moving", count(followed.left as u64, "replica"))
     };
     Failure::message(format!(
-        "{what} is not done after {}{left}; it goes on, watch it with `quorate cluster tasks --watch`",
+        "{what} has not finished after {}{left}; it continues in the background, watch it with `quorate cluster tasks \
+         --watch`",
         humantime::format_duration(wait)
     ))
 }
@@ -258,9 +260,9 @@ mod tests {
         let mut progress = Progress::default();
         progress.take(&tasks(&[(0, 50, 100)]));
         let began = Instant::now() - Duration::from_secs(10);
-        let left = progress.left_to_do(began, 25).unwrap_or_default();
+        let left = progress.time_remaining(began, 25).unwrap_or_default();
         assert!((Duration::from_secs(20)..Duration::from_secs(21)).contains(&left), "{left:?}");
-        assert_eq!(progress.left_to_do(began, 50), None, "nothing is known yet");
+        assert_eq!(progress.time_remaining(began, 50), None, "nothing is known yet");
     }
 
     #[test]

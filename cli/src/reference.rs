@@ -1,4 +1,4 @@
-//! `docs/cli.md` contains the help of all commands. `make expectations` writes the file.
+//! Generates `docs/cli.md` from the help of all commands. `make expectations` writes the file.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -33,7 +33,10 @@ fn write(text: &mut String, command: &mut Command, name: &str) {
 fn the_reference_says_what_the_commands_say() {
     let mut command = Cli::command().term_width(100);
     command.build();
-    let mut text = "# The command line\n\nMade from the commands; do not edit. The global options of `quorate` go with all of them.\n".to_owned();
+    let mut text =
+        "# Command-line reference\n\nGenerated from the `--help` output; do not edit. The global options of \
+                    `quorate` apply to all commands.\n"
+            .to_owned();
     write(&mut text, &mut command, "quorate");
     assert!(text.matches("\n## ").count() > 40, "{text}");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli.md");

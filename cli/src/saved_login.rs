@@ -1,4 +1,4 @@
-//! The login of a saved cluster, as `contexts.toml` has it.
+//! The credentials of a saved cluster, as stored in `contexts.toml`.
 
 use std::fmt::{self, Display};
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::str::FromStr;
 use quorate_cluster_config::LoginName;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Who logs in, and where the secret comes from.
+/// A login name and the source of its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Table", into = "Table")]
 pub(crate) struct SavedLogin {
@@ -15,7 +15,7 @@ pub(crate) struct SavedLogin {
     pub(crate) secret: SavedSecret,
 }
 
-/// The PEM files of a certificate that logs in, and of its key.
+/// The PEM files of a client certificate and its private key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCertificate {
@@ -25,9 +25,9 @@ pub(crate) struct SavedCertificate {
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum SavedSecret {
-    /// The secret itself: nobody else may read the file.
+    /// The secret itself, so the file must be private.
     Kept(String),
-    /// A command that prints it, of a password manager say.
+    /// A command that prints the secret, such as a password manager.
     Command(String),
 }
 
@@ -67,7 +67,7 @@ impl TryFrom<Table> for SavedLogin {
         let secret = match (secret, secret_command) {
             (Some(secret), None) => SavedSecret::Kept(secret),
             (None, Some(command)) => SavedSecret::Command(command),
-            _ => return Err("a login has either secret or secret_command".to_owned()),
+            _ => return Err("a login must have exactly one of secret and secret_command".to_owned()),
         };
         Ok(Self { name: LoginName::parse(&name).map_err(|error| error.to_string())?, secret })
     }
@@ -81,7 +81,7 @@ pub(crate) fn write_text<T: Display, S: Serializer>(value: &Option<T>, serialize
     }
 }
 
-/// Reads what [`write_text`] has written.
+/// Reads a value written by [`write_text`].
 pub(crate) fn read_text<'de, T, D>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     T: FromStr,

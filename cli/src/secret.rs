@@ -1,4 +1,4 @@
-//! Takes secrets from people and from programs. Never from the command line, which everybody on the machine can read.
+//! Reads secrets from a prompt, stdin or a command. Never from command-line arguments, which other users can see.
 
 use std::io::{self, IsTerminal, Write};
 use std::process::Stdio;
@@ -11,7 +11,7 @@ use crate::error::{Failure, note};
 use crate::interrupt::interrupted;
 use crate::saved_login::{SavedLogin, SavedSecret};
 
-/// How long a password manager may take. It may ask for a password itself.
+/// The timeout for a password manager, which may itself prompt for a password.
 const COMMAND_MAX: Duration = Duration::from_secs(120);
 /// The longest line that is read.
 const LINE_BYTES_MAX: u64 = 4 << 10;
@@ -32,11 +32,11 @@ async fn of_command(command: &str) -> Result<String, Failure> {
     let running = running.spawn().map_err(|error| failed(error.to_string()))?;
     let output = tokio::time::timeout(COMMAND_MAX, running.wait_with_output()).await;
     let output =
-        output.map_err(|_| failed("it takes too long".to_owned()))?.map_err(|error| failed(error.to_string()))?;
+        output.map_err(|_| failed("the command timed out".to_owned()))?.map_err(|error| failed(error.to_string()))?;
     if !output.status.success() {
-        return Err(failed(format!("it ended with {}", output.status)));
+        return Err(failed(format!("the command failed with {}", output.status)));
     }
-    let text = String::from_utf8(output.stdout).map_err(|_| failed("it printed no text".to_owned()))?;
+    let text = String::from_utf8(output.stdout).map_err(|_| failed("its output is not valid UTF-8".to_owned()))?;
     match text.lines().next() {
         Some(secret) if !secret.is_empty() => Ok(secret.to_owned()),
         _ => Err(failed("it printed nothing".to_owned())),
@@ -48,18 +48,20 @@ pub(crate) fn from_stdin() -> Result<String, Failure> {
     line().map_err(|error| Failure::message(format!("cannot read a secret from stdin, {error}")))
 }
 
-/// Asks for a secret on the terminal, without showing it.
+/// Prompts for a secret on the terminal, without echo.
 pub(crate) async fn ask(question: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
-        let message = "cannot ask for a secret as stdin is no terminal, use --secret-stdin or --secret-command";
+        let message =
+            "cannot prompt for a secret because stdin is not a terminal, use --secret-stdin or --secret-command";
         return Err(Failure::message(message));
     }
-    let failed = |error: io::Error| Failure::message(format!("cannot ask for a secret, {error}, use --secret-stdin"));
-    let _silent = Silence::begin().map_err(failed)?;
+    let failed =
+        |error: io::Error| Failure::message(format!("cannot prompt for a secret, {error}, use --secret-stdin"));
+    let _silent = EchoOff::begin().map_err(failed)?;
     let mut stderr = io::stderr();
     write!(stderr, "{question}: ").and_then(|()| stderr.flush()).map_err(failed)?;
     let read = tokio::task::spawn_blocking(line);
-    // If the program ended by itself, the terminal would stay silent.
+    // If the signal terminated the process, terminal echo would stay off.
     let line = tokio::select! {
         line = read => line.map_err(io::Error::other).flatten().map_err(failed),
         stopped = interrupted() => stopped.and(Err(Failure::message("interrupted"))),
@@ -75,12 +77,12 @@ fn line() -> io::Result<String> {
     if secret.is_empty() { Err(io::Error::other("it is empty")) } else { Ok(secret.to_owned()) }
 }
 
-/// Keeps the terminal from showing what is typed, until it is dropped.
-struct Silence {
+/// Disables terminal echo until it is dropped.
+struct EchoOff {
     before: Termios,
 }
 
-impl Silence {
+impl EchoOff {
     fn begin() -> io::Result<Self> {
         let before = tcgetattr(io::stdin())?;
         let mut silent = before.clone();
@@ -90,7 +92,7 @@ impl Silence {
     }
 }
 
-impl Drop for Silence {
+impl Drop for EchoOff {
     fn drop(&mut self) {
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
     }
@@ -105,7 +107,7 @@ mod tests {
     async fn a_command_prints_the_secret_as_its_first_line() {
         assert_eq!(of_command("printf 'hush\\nuser: anna\\n'").await.unwrap(), "hush");
         for (command, part) in
-            [("exit 3", "exit status: 3"), ("true", "printed nothing"), ("printf '\\377'", "no text")]
+            [("exit 3", "exit status: 3"), ("true", "printed nothing"), ("printf '\\377'", "not valid UTF-8")]
         {
             let refused = of_command(command).await.unwrap_err().to_string();
             assert!(refused.contains(part) && refused.contains(command), "{refused}");

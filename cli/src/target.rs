@@ -1,4 +1,5 @@
-//! Which cluster a command talks to, and as whom. Flags take precedence over variables, and servers over a context.
+//! Resolves the cluster and credentials that a command uses. Flags take precedence over environment variables, and
+//! servers over a context.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -15,14 +16,14 @@ use crate::variables;
 
 const SOCKET: &str = "unix:";
 
-/// Where a command finds a cluster.
+/// A value of `--server`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Server {
     /// A node.
     Node(Address),
-    /// The socket for administrators in the data directory of a node on this machine.
+    /// The admin socket in the data directory of a node on this machine.
     Socket(PathBuf),
-    /// What may have a secret in it, and so is neither used nor shown.
+    /// A value that may contain a secret, and is therefore neither used nor shown.
     WithSecret,
 }
 
@@ -48,16 +49,16 @@ impl fmt::Display for Server {
     }
 }
 
-/// What the command line says about the cluster.
+/// The cluster selection on the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterChoice {
     pub(crate) servers: Vec<Server>,
     pub(crate) context: Option<Name>,
 }
 
-/// How a command reaches its cluster.
+/// The addresses, TLS settings and credentials for connecting to a cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Reach {
+pub(crate) struct Target {
     pub(crate) servers: Vec<Address>,
     /// Instead of servers.
     pub(crate) socket: Option<PathBuf>,
@@ -74,28 +75,28 @@ impl ClusterChoice {
     }
 
     /// Finds the cluster, and gets the secret of the login.
-    pub(crate) async fn reach(&self) -> Result<Reach, Failure> {
-        let mut reach = self.find().await?;
-        // Who may open the socket needs no login.
-        if reach.socket.is_none()
+    pub(crate) async fn resolve(&self) -> Result<Target, Failure> {
+        let mut target = self.find().await?;
+        // The admin socket needs no login.
+        if target.socket.is_none()
             && let Some(token) = variables::read(variables::TOKEN)?
         {
-            reach.login = Some(Login::from_text(&token));
+            target.login = Some(Login::from_text(&token));
         }
-        Ok(reach)
+        Ok(target)
     }
 
-    async fn find(&self) -> Result<Reach, Failure> {
+    async fn find(&self) -> Result<Target, Failure> {
         if !self.servers.is_empty() {
-            return Reach::to(&self.servers);
+            return Target::to(&self.servers);
         }
         if let Some(context) = &self.context {
-            return Reach::saved(context, Contexts::load()?.get(context)?).await;
+            return Target::saved(context, Contexts::load()?.get(context)?).await;
         }
         if let Some(servers) = variables::read(variables::SERVER)? {
             let servers: Result<Vec<Server>, _> = servers.split(',').map(|server| server.trim().parse()).collect();
             let wrong = |error: AddressError| Failure::Usage(format!("{}: {error}", variables::SERVER));
-            return Reach::to(&servers.map_err(wrong)?);
+            return Target::to(&servers.map_err(wrong)?);
         }
         let contexts = Contexts::load()?;
         let named = match variables::read(variables::CONTEXT)? {
@@ -105,30 +106,30 @@ impl ClusterChoice {
                 Some(name)
             }
             None => {
-                variables::warn_of_misspelt();
+                variables::warn_of_misspelled();
                 contexts.current.clone()
             }
         };
         match named {
-            Some(name) => Reach::saved(&name, contexts.get(&name)?).await,
-            None => Ok(Reach { servers: servers::usual(), ..Reach::default() }),
+            Some(name) => Target::saved(&name, contexts.get(&name)?).await,
+            None => Ok(Target { servers: servers::defaults(), ..Target::default() }),
         }
     }
 }
 
-impl Reach {
+impl Target {
     fn to(servers: &[Server]) -> Result<Self, Failure> {
         if let [Server::Socket(path)] = servers {
             return Ok(Self { socket: Some(path.clone()), ..Self::default() });
         }
         let node = |server: &Server| match server {
             Server::Node(address) => Ok(address.clone()),
-            Server::Socket(_) => {
-                Err(Failure::Usage(format!("{server} reaches one node, so it cannot be given together with others")))
-            }
+            Server::Socket(_) => Err(Failure::Usage(format!(
+                "{server} connects to a single node, so it cannot be combined with other servers"
+            ))),
             Server::WithSecret => {
-                let message = "a server is given as HOST:PORT, without a user and a secret that others could see: set \
-                               QUORATE_TOKEN, or save the cluster with `quorate context add`";
+                let message = "specify a server as HOST:PORT, without credentials, which other users could see: set \
+                    QUORATE_TOKEN, or save the cluster with `quorate context add`";
                 Err(Failure::Usage(message.to_owned()))
             }
         };
@@ -137,7 +138,7 @@ impl Reach {
 
     async fn saved(name: &Name, cluster: &Cluster) -> Result<Self, Failure> {
         let login = match (&cluster.login, &cluster.certificate) {
-            // The variable counts instead, and a password manager need not be asked.
+            // The variable takes precedence, so the password manager need not be run.
             _ if variables::read(variables::TOKEN)?.is_some() => None,
             (Some(saved), _) => Some(Login::token(&saved.name.to_string(), secret::of(saved).await?)),
             (None, Some(saved)) => Some(Login::certificate(&saved.file, &saved.key)),
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn a_secret_in_a_server_is_not_shown() {
         for text in ["quorate://anna:hush@h1:7101", "anna:hush@h1:7101"] {
-            let refused = Reach::to(&[server(text)]).unwrap_err();
+            let refused = Target::to(&[server(text)]).unwrap_err();
             assert!(!format!("{refused:?} {:?} {}", server(text), server(text)).contains("hush"), "{refused:?}");
         }
     }
@@ -176,9 +177,9 @@ mod tests {
     #[test]
     fn a_socket_comes_alone() {
         let socket = server("unix:/var/lib/quorate/admin.sock");
-        let reach = Reach::to(std::slice::from_ref(&socket)).unwrap();
-        assert_eq!((reach.servers.len(), reach.socket), (0, Some("/var/lib/quorate/admin.sock".into())));
-        assert!(Reach::to(&[server("h1:7101"), socket]).is_err());
-        assert_eq!(Reach::to(&[server("h1:7101"), server("h2:7101")]).unwrap().servers.len(), 2);
+        let target = Target::to(std::slice::from_ref(&socket)).unwrap();
+        assert_eq!((target.servers.len(), target.socket), (0, Some("/var/lib/quorate/admin.sock".into())));
+        assert!(Target::to(&[server("h1:7101"), socket]).is_err());
+        assert_eq!(Target::to(&[server("h1:7101"), server("h2:7101")]).unwrap().servers.len(), 2);
     }
 }

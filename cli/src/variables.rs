@@ -1,4 +1,4 @@
-//! The environment variables that select a cluster, and the login for it.
+//! The environment variables that select a cluster and its credentials.
 
 use std::env;
 use std::ffi::OsString;
@@ -12,7 +12,7 @@ pub(crate) const CONTEXT: &str = "QUORATE_CONTEXT";
 /// `NAME:SECRET`.
 pub(crate) const TOKEN: &str = "QUORATE_TOKEN";
 
-/// A variable counts as a misspelt one of these if at most this many characters are wrong.
+/// The maximum edit distance at which a variable counts as a misspelling of one of these.
 const MISTAKES_MAX: usize = 2;
 
 /// The value of an environment variable, or `None` if it is unset or empty.
@@ -24,12 +24,13 @@ pub(crate) fn read(name: &str) -> Result<Option<String>, Failure> {
     }
 }
 
-/// Warns of misspelt variables. Otherwise the command would silently talk to another cluster than the user meant.
-pub(crate) fn warn_of_misspelt() {
+/// Warns about misspelled variables. Otherwise the command would silently use a different cluster than the user
+/// intended.
+pub(crate) fn warn_of_misspelled() {
     for (name, value) in env::vars_os() {
         if let Some(meant) = meant(&name.to_string_lossy(), &value.to_string_lossy()) {
             let name = name.to_string_lossy();
-            warn(&format!("the environment variable {name} is not read, did you mean {meant}?"));
+            warn(&format!("the environment variable {name} is not recognized, did you mean {meant}?"));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Tests the output of `quorate` for help, wrong usage and failures that need no cluster. The cases are in `.trycmd`
-//! files; `make expectations` writes the expected output anew.
+//! Tests the output of `quorate` for help, usage errors and failures that need no cluster. The cases are in `.trycmd`
+//! files; `make expectations` regenerates the expected output.
 
 #[test]
 fn the_command_line_answers_as_written_down() {

@@ -46,7 +46,7 @@ fn a_cluster_is_used_by_its_name_and_what_is_closer_goes_first() {
     assert_eq!((service.status.code(), stderr(&service)), (Some(0), String::new()));
     let misspelt = quorate(&names, &[("QUORATE_SERVERS", "127.0.0.1:9")]);
     let warning =
-        "quorate: warning: the environment variable QUORATE_SERVERS is not read, did you mean QUORATE_SERVER?\n";
+        "quorate: warning: the environment variable QUORATE_SERVERS is not recognized, did you mean QUORATE_SERVER?\n";
     assert_eq!((misspelt.status.code(), stderr(&misspelt).as_str()), (Some(0), warning));
     assert!(!works(&[&names[..], &["--context", "nowhere"]].concat(), &[]));
     assert!(!works(&names, &[("QUORATE_CONTEXT", "nowhere")]));
@@ -58,7 +58,10 @@ fn a_cluster_is_used_by_its_name_and_what_is_closer_goes_first() {
 
     let unknown = quorate(&["context", "use", "elsewhere"], &[]);
     assert_eq!(unknown.status.code(), Some(1));
-    assert!(stderr(&unknown).contains("there is no context elsewhere, known are here, nowhere"), "{unknown:?}");
+    assert!(
+        stderr(&unknown).contains("context elsewhere does not exist, saved contexts are here, nowhere"),
+        "{unknown:?}"
+    );
     assert!(quorate(&["context", "remove", "nowhere"], &[]).status.success());
     let both = quorate(&["topic", "list", "--server", &address, "--context", "here"], &[]);
     assert_eq!(both.status.code(), Some(2), "{both:?}");
@@ -82,13 +85,13 @@ fn a_saved_login_is_for_the_user_alone_and_its_secret_is_never_shown() {
     assert!(fs::read_to_string(&saved).unwrap().contains("hush"));
 
     let nobody = run(config.path(), &add, &[]);
-    assert!(stderr(&nobody).contains("stdin is no terminal, use --secret-stdin or --secret-command"), "{nobody:?}");
+    assert!(stderr(&nobody).contains("stdin is not a terminal, use --secret-stdin or --secret-command"), "{nobody:?}");
     let listed = run(config.path(), &["context", "list", "--output", "json"], &[]);
     assert!(!String::from_utf8(listed.stdout).unwrap().contains("hush"));
-    // Nothing is connected to: nobody could compare what comes back.
+    // No connection is made, because there is no user to verify the fingerprint.
     let remote = ["context", "add", "far", "node.invalid:7101", "--login", "anna", "--secret-command", "true"];
     let unknown = run(config.path(), &remote, &[]);
-    assert!(stderr(&unknown).contains("say with --ca which certificate to accept"), "{unknown:?}");
+    assert!(stderr(&unknown).contains("use --ca to specify the certificate to trust"), "{unknown:?}");
     let useless = run(config.path(), &["context", "add", "prod", "127.0.0.1:9", "--secret-stdin"], &[]);
     assert_eq!(useless.status.code(), Some(2), "{useless:?}");
 }
@@ -99,7 +102,10 @@ fn a_socket_that_is_not_there_is_reported_at_once() {
     let socket = format!("unix:{}", config.path().join("admin.sock").display());
     let missing = run(config.path(), &["node", "list", "--server", &socket], &[]);
     assert_eq!(missing.status.code(), Some(1));
-    assert!(stderr(&missing).contains("it is named admin.sock in the data directory of a running node"), "{missing:?}");
+    assert!(
+        stderr(&missing).contains("the socket is admin.sock in the data directory of a running node"),
+        "{missing:?}"
+    );
 }
 
 #[test]
@@ -117,7 +123,7 @@ fn a_machine_is_looked_at_and_memory_is_no_disk() {
     let config = tempfile::tempdir().unwrap();
     let found = run(config.path(), &["doctor", "--dir", "/proc", "--output", "json"], &[]);
     assert_eq!(found.status.code(), Some(1), "nothing can be written there: {found:?}");
-    assert!(stderr(&found).contains("that a node must not run with"), "{found:?}");
+    assert!(stderr(&found).contains("that must be fixed before running a node"), "{found:?}");
     let findings: serde_json::Value = serde_json::from_slice(&found.stdout).unwrap();
     let checks: Vec<&str> =
         findings["findings"].as_array().unwrap().iter().map(|finding| finding["check"].as_str().unwrap()).collect();

@@ -1,4 +1,4 @@
-//! Tests when commands that keep reading end, and when they must not.
+//! Tests when long-running read commands exit, and when they must keep running.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -39,7 +39,7 @@ impl Reader {
     }
 }
 
-/// Waits for a command to end by itself. Returns its exit status and stderr.
+/// Waits for a command to exit. Returns its exit status and stderr.
 fn ended(mut child: Child) -> (ExitStatus, String) {
     let until = Instant::now() + SOON;
     let status = loop {
@@ -48,7 +48,7 @@ fn ended(mut child: Child) -> (ExitStatus, String) {
             None if Instant::now() < until => thread::sleep(Duration::from_millis(10)),
             None => {
                 child.kill().unwrap();
-                panic!("it goes on");
+                panic!("the command is still running");
             }
         }
     };
@@ -87,7 +87,7 @@ fn a_follower_that_was_stopped_for_longer_than_every_timeout_goes_on() {
         // Its timeout runs whenever it is not stopped, so it must last until the next record is written.
         stopped(&["--count", "2", "--timeout", "3s"]),
     ];
-    // Longer than the timeout of a call, a fetch with its wait, and a command without --follow.
+    // Longer than the timeout of a request, a fetch with its wait, and a command without --follow.
     thread::sleep(Duration::from_secs(4));
     for reader in &mut readers {
         reader.signal(Signal::CONT);

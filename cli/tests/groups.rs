@@ -62,7 +62,7 @@ fn a_group_is_listed_reset_and_deleted() {
 
     // Deleting the group keeps the records.
     let deleted = text(&local, &["group", "delete", "billing", "--yes"]);
-    assert_eq!(deleted, "group billing is deleted\n");
+    assert_eq!(deleted, "deleted group billing\n");
     let gone = local.refused(&["group", "describe", "billing"], b"");
     assert!(gone.contains("there is no group billing"), "{gone}");
     assert_eq!(text(&local, &["consume", "orders", "--group", "billing"]), "0\n1\n2\n");

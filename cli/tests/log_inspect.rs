@@ -184,7 +184,7 @@ fn a_damaged_log_is_shown_and_the_exit_code_is_one() {
     let told = text(&output.stderr);
     assert_eq!(told.lines().count(), 1, "{told}");
     assert!(
-        told.contains("is damaged in 1 place, first in 00000000000000000001.log at byte 128: header checksum"),
+        told.contains("is corrupt in 1 place, first in 00000000000000000001.log at byte 128: header checksum"),
         "{told}"
     );
     assert!(text(&output.stdout).contains("DAMAGED FILE"), "{output:?}");
@@ -205,15 +205,15 @@ fn a_torn_tail_is_no_failure() {
     let output = inspect(&dir, &[]);
     assert!(output.status.success(), "{output:?}");
     let shown = text(&output.stdout);
-    assert!(shown.contains("Tail       torn at byte") && shown.contains("torn bytes off and opens"), "{shown}");
+    assert!(shown.contains("Tail       torn at byte") && shown.contains("torn bytes and opens"), "{shown}");
 }
 
 #[test]
 fn a_directory_that_is_no_log_is_told_from_the_one_that_was_meant() {
     let (data, dir) = data_dir();
     for (wrong, what) in [
-        (data.path(), "is no log, it is a node's data directory, name one of: "),
-        (dir.parent().unwrap(), "is no log, it holds the logs of a node's replicas, name one of: "),
+        (data.path(), "is not a log, it is a node's data directory, specify one of: "),
+        (dir.parent().unwrap(), "is not a log, it contains the logs of a node's replicas, specify one of: "),
     ] {
         let output = inspect(wrong, &[]);
         assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), ""));
@@ -221,11 +221,11 @@ fn a_directory_that_is_no_log_is_told_from_the_one_that_was_meant() {
         assert_eq!(text(&output.stderr), expected);
     }
     let output = inspect(&segments(&dir)[0], &[]);
-    assert!(text(&output.stderr).contains(&format!("is a file and no log, name its directory: {}", dir.display())));
+    assert!(text(&output.stderr).contains(&format!("is a file, not a log, specify its directory: {}", dir.display())));
     let empty = tempfile::tempdir().unwrap();
     let output = inspect(empty.path(), &[]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("the directory is empty, name a replica's directory"), "{output:?}");
+    assert!(text(&output.stderr).contains("the directory is empty, specify a replica directory"), "{output:?}");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn a_node_is_drained_and_undrained_and_the_list_shows_it() {
     let list = local.run(&["node", "list"], b"");
     assert!(String::from_utf8(list.stdout).unwrap().contains("up, drained"));
     let undrained = local.run(&["node", "undrain", "1"], b"");
-    assert_eq!(String::from_utf8(undrained.stdout).unwrap(), "node 1 may lead again\n");
+    assert_eq!(String::from_utf8(undrained.stdout).unwrap(), "node 1 is eligible for leadership again\n");
     assert_eq!(json(&local, &["node", "list"])[0]["drained"], Value::Bool(false));
 }
 
@@ -44,13 +44,13 @@ fn tasks_are_followed_until_nothing_is_left_to_do() {
     let output = local.run(&["cluster", "rebalance"], b"");
     let (stdout, stderr) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
     assert_eq!(stdout, "moved 1 replica\n");
-    assert_eq!(stderr, "1 replica on the way, 0 done, 1.0 MiB of 4.0 MiB\n", "a line, as there is no terminal");
+    assert_eq!(stderr, "1 replica moving, 0 done, 1.0 MiB of 4.0 MiB\n", "a line, as there is no terminal");
     let text = |arguments: &[&str]| String::from_utf8(local.run(arguments, b"").stdout).unwrap();
-    assert_eq!(text(&["cluster", "rebalance", "--cancel"]), "0 moves are taken back\n");
-    assert_eq!(text(&["cluster", "tasks"]), "nothing is being moved\n");
+    assert_eq!(text(&["cluster", "rebalance", "--cancel"]), "canceled 0 reassignments\n");
+    assert_eq!(text(&["cluster", "tasks"]), "no reassignments in progress\n");
     let begun = json(&local, &["cluster", "rebalance", "--wait", "0s"]);
     assert_eq!(begun, serde_json::json!({"moved": 0, "left": 1, "done": false}));
-    assert_eq!(text(&["cluster", "tasks", "--watch"]), "nothing is being moved\n");
+    assert_eq!(text(&["cluster", "tasks", "--watch"]), "no reassignments in progress\n");
     let idle = serde_json::json!({"moves": [], "leaving": [], "evening": false, "awaited": []});
     assert_eq!(json(&local, &["cluster", "tasks"]), idle);
     let output = local.run(&["cluster", "rebalance", "--output", "json"], b"");
@@ -72,9 +72,9 @@ fn a_node_is_added_and_removed() {
     assert_eq!(nonsense.status.code(), Some(2));
     assert_eq!(
         text(&["node", "remove", "1", "--wait", "0s"]),
-        "node 1 is no part of the cluster any more, and its data can be deleted\n"
+        "node 1 was removed from the cluster, and its data can be deleted\n"
     );
-    assert_eq!(text(&["node", "remove", "1", "--cancel"]), "node 1 stays\n");
+    assert_eq!(text(&["node", "remove", "1", "--cancel"]), "node 1 remains in the cluster\n");
     let unknown = local.run(&["node", "remove", "9"], b"");
     let said = String::from_utf8(unknown.stderr).unwrap();
     assert!(unknown.status.code() == Some(1) && said.contains("node 9 is not registered"), "{said}");
@@ -92,11 +92,11 @@ fn a_topic_is_altered_and_a_keyed_one_only_after_a_question() {
     let created = run(&["topic", "create", "orders", "--replication-factor", "1"], b"");
     assert_eq!(created.0, Some(0), "{created:?}");
     let (code, _, said) = run(&["topic", "alter", "orders"], b"");
-    assert!(code == Some(2) && said.contains("nothing is to be altered"), "{said}");
+    assert!(code == Some(2) && said.contains("no changes specified"), "{said}");
     let altered = run(&["topic", "alter", "orders", "--retention-time", "unlimited"], b"");
     assert_eq!(
         (altered.0, altered.1.as_str()),
-        (Some(0), "topic orders has 1 partition of 1 replica\n"),
+        (Some(0), "topic orders has 1 partition with 1 replica each\n"),
         "{altered:?}"
     );
     let view = json(&local, &["topic", "alter", "orders", "--retention-size", "2GiB"]);
@@ -113,12 +113,12 @@ fn what_a_recovery_would_lose_is_told_and_only_accepted_loss_is_taken() {
     json(&local, &["topic", "create", "orders", "--partitions", "3"]);
     let told = local.run(&["topic", "recover", "orders"], b"");
     let expected = "\
-partition 0: a majority of its replicas is there
-partition 1: could go on from replica 22 on node 2, which ends at offset 1204
-  lost: records from offset 1204 on that only nodes 1, 3 had, acknowledged or not
+partition 0: a majority of its replicas is available
+partition 1: can be recovered from replica 22 on node 2, with log end offset 1204
+  lost: records from offset 1204 onward that existed only on nodes 1, 3, acknowledged or not
   kept: offsets 1200 to 1203, which may never have been acknowledged
-partition 2: no replica is there; it was on nodes 1, 3
-nothing was changed; if the missing nodes are gone for good, add --accept-data-loss
+partition 2: no replica is available; the replicas were on nodes 1, 3
+nothing was changed; if the missing nodes are permanently lost, add --accept-data-loss
 ";
     assert!(told.status.success());
     assert_eq!(String::from_utf8(told.stdout).unwrap(), expected);
@@ -134,7 +134,7 @@ nothing was changed; if the missing nodes are gone for good, add --accept-data-l
         all.status.code() == Some(1) && said.contains("1 partitions of topic orders have no replica left"),
         "{said}"
     );
-    assert!(String::from_utf8(all.stdout).unwrap().contains("partition 1: goes on from replica 22"));
+    assert!(String::from_utf8(all.stdout).unwrap().contains("partition 1: recovered from replica 22"));
     let elsewhere =
         local.run(&["topic", "recover", "orders", "--partition", "1", "--from", "3", "--accept-data-loss"], b"");
     let said = String::from_utf8(elsewhere.stderr).unwrap();

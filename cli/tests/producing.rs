@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use support::{Local, program};
 
 /// A time limit that is long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap()
@@ -50,7 +50,7 @@ fn interrupted(local: &Local, arguments: &[&str], name: &str) -> Output {
     let child = endless(local, arguments);
     let began = Instant::now();
     while end_offset(local) < before + 100_000 {
-        assert!(began.elapsed() < PATIENCE, "nothing is appended");
+        assert!(began.elapsed() < TIMEOUT, "nothing is appended");
         std::thread::sleep(Duration::from_millis(10));
     }
     signal(&child, name);
@@ -67,7 +67,7 @@ fn the_number_told_after_a_signal_is_that_of_the_records_that_are_there() {
         let before = end_offset(&local);
         let line = text(interrupted(&local, &[], name).stderr);
         let there = end_offset(&local) - before;
-        assert_eq!(line, format!("quorate: interrupted; {there} records were acknowledged before\n"), "{name}");
+        assert_eq!(line, format!("quorate: interrupted; {there} records were acknowledged before that\n"), "{name}");
     }
     let before = end_offset(&local);
     let told: Value = serde_json::from_slice(&interrupted(&local, &["--output", "json"], "-INT").stdout).unwrap();
@@ -82,8 +82,8 @@ fn after_a_failure_in_the_middle_it_is_told_what_may_be_there_besides_and_how_to
     let lines: String = (0..30).map(|number| format!("{number}\n")).collect();
     let produce = ["produce", "orders", "--batch-size", "1", "--timeout", "1s"];
     let line = local.refused(&produce, lines.as_bytes());
-    let told = "; 10 records were acknowledged before; up to 5 more may have been appended, which \
-                `quorate consume orders --partition 0 --from 10` shows\n";
+    let told = "; 10 records were acknowledged before that; up to 5 more may have been appended, check with \
+                `quorate consume orders --partition 0 --from 10`\n";
     assert!(line.ends_with(told), "{line}");
     let there = text(local.ok(&["consume", "orders"], b""));
     assert!(there.starts_with("0\n1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n"), "{there}");
@@ -108,19 +108,19 @@ fn a_second_signal_ends_the_wait_for_a_silent_cluster() {
     let child = endless(&local, &["--batch-size", "1", "--timeout", "10m"]);
     let began = Instant::now();
     while end_offset(&local) < 2 {
-        assert!(began.elapsed() < PATIENCE, "nothing is appended");
+        assert!(began.elapsed() < TIMEOUT, "nothing is appended");
         std::thread::sleep(Duration::from_millis(10));
     }
     let id = child.id().to_string();
     let ended = std::thread::spawn(move || child.wait_with_output().unwrap());
     while !ended.is_finished() {
-        assert!(began.elapsed() < PATIENCE, "the signals are not heard");
+        assert!(began.elapsed() < TIMEOUT, "the signals are not heard");
         let _ = Command::new("kill").args(["-INT", &id]).stderr(Stdio::null()).status();
         std::thread::sleep(Duration::from_millis(200));
     }
     let told = text(ended.join().unwrap().stderr);
-    assert!(told.starts_with("quorate: interrupted; 1 record was acknowledged before; up to "), "{told}");
-    assert!(told.contains(" more may have been appended, which `quorate consume orders --from @"), "{told}");
+    assert!(told.starts_with("quorate: interrupted; 1 record was acknowledged before that; up to "), "{told}");
+    assert!(told.contains(" more may have been appended, check with `quorate consume orders --from @"), "{told}");
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_key_separator_is_written_as_in_a_format_and_one_that_never_comes_is_told() 
     assert_eq!(text(local.ok(&["consume", "orders", "--format", r"%k=%v\x0a"], b"")), "k=v\n".repeat(4));
     let told = text(produce(r"\t", b"k v\nk w\n").stderr);
     assert!(
-        told.starts_with("quorate: warning: no line has the separator \"\\t\", so no record has a key\n"),
+        told.starts_with("quorate: warning: no line contains the separator \"\\t\", so no record has a key\n"),
         "{told}"
     );
     let refused = produce(r"\d", b"");
@@ -183,8 +183,8 @@ fn a_compressed_file_is_refused_with_the_command_that_unpacks_it_and_raw_takes_i
     local.ok(&["topic", "create", "orders"], b"");
     let gzip = b"\x1f\x8b\x08\0\0";
     let refused = local.refused(&["produce", "orders"], gzip);
-    let expected = "quorate: stdin is compressed with gzip, not text, use `… | gunzip -c | quorate produce …`, or --raw \
-                    for its bytes as they are; 0 records were acknowledged before\n";
+    let expected = "quorate: stdin is compressed with gzip, not text, use `… | gunzip -c | quorate produce …`, or \
+                    --raw to send the bytes unchanged; 0 records were acknowledged before that\n";
     assert_eq!(refused, expected);
     local.ok(&["produce", "orders", "--raw"], gzip);
     assert_eq!(local.ok(&["consume", "orders"], b""), [gzip, &b"\n"[..]].concat());

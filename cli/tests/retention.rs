@@ -47,8 +47,8 @@ fn a_trim_deletes_what_is_before_an_offset_for_every_reader() {
     local.ok(&["produce", "orders"], b"0\n1\n2\n3\n4\n");
     let trim = ["topic", "trim", "orders", "--partition", "0", "--before"];
     let unasked = local.refused(&[&trim[..], &["3"]].concat(), b"y\n");
-    let expected =
-        "partition 0 of topic orders was not trimmed, cannot ask for confirmation as stdin is no terminal, use --yes";
+    let expected = "partition 0 of topic orders was not trimmed, cannot ask for confirmation because stdin is not a \
+                    terminal, use --yes";
     assert_eq!(unasked, format!("quorate: {expected}\n"));
     assert_eq!(text(&local, &["consume", "orders"]), "0\n1\n2\n3\n4\n", "nothing may be deleted unasked");
 
@@ -56,15 +56,15 @@ fn a_trim_deletes_what_is_before_an_offset_for_every_reader() {
     assert_eq!(trimmed, "partition 0 of topic orders now starts at offset 3\n");
     assert_eq!(text(&local, &["consume", "orders"]), "3\n4\n");
     let below = local.refused(&["consume", "orders", "--from", "2"], b"");
-    assert!(below.contains("below its first retained offset, 3, use --from first"), "{below}");
+    assert!(below.contains("below its log start offset 3, use --from first"), "{below}");
     assert_eq!(json(&local, &["topic", "describe", "orders"])["partitions"][0]["replicas"][0]["log_start_offset"], 3);
 
     let again = json(&local, &[&trim[..], &["1", "--yes"]].concat());
     assert_eq!(again, json!({ "topic": "orders", "partition": 0, "log_start_offset": 3 }));
     let above = local.refused(&[&trim[..], &["6", "--yes"]].concat(), b"");
-    assert!(above.contains("was not trimmed, 6 is above its end, 5, use an offset up to 5"), "{above}");
+    assert!(above.contains("was not trimmed, 6 is beyond its end offset 5, use an offset up to 5"), "{above}");
     let nowhere = local.refused(&["topic", "trim", "orders", "--partition", "1", "--before", "0", "--yes"], b"");
-    assert!(nowhere.contains("its partitions are 0 to 0"), "{nowhere}");
+    assert!(nowhere.contains("valid partitions are 0 to 0"), "{nowhere}");
 }
 
 #[test]
@@ -96,18 +96,18 @@ fn a_time_is_the_same_in_every_unit_and_one_to_come_deletes_nothing() {
         let time = format!("@{an_hour_ago}{digits}");
         let output = local.run(&[&trim[..], &[&time]].concat(), b"");
         let told = String::from_utf8(output.stderr).unwrap();
-        assert!(told.starts_with("nothing to delete: partition 0 holds no record from before 20"), "{time}: {told}");
+        assert!(told.starts_with("nothing to delete: partition 0 has no records before 20"), "{time}: {told}");
         assert_eq!(text(&local, &["consume", "orders", "--from", &time]), "a\nb\n", "{time}");
     }
     let ahead = format!("@{}", now_ms() + 3_600_000);
     let refused = local.run(&[&trim[..], &[&ahead]].concat(), b"");
     let told = String::from_utf8(refused.stderr).unwrap();
     assert_eq!(refused.status.code(), Some(2), "{told}");
-    assert!(told.contains("was not trimmed, 20") && told.contains("lies in the future and would delete all"), "{told}");
+    assert!(told.contains("was not trimmed, 20") && told.contains("is in the future and would delete all"), "{told}");
     assert_eq!(text(&local, &["consume", "orders"]), "a\nb\n");
     let nothing = local.run(&["consume", "orders", "--from", &ahead], b"");
     assert!(nothing.status.success() && nothing.stdout.is_empty());
-    assert!(String::from_utf8(nothing.stderr).unwrap().contains("lies in the future"));
+    assert!(String::from_utf8(nothing.stderr).unwrap().contains("is in the future"));
 }
 
 #[test]

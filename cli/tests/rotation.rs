@@ -1,5 +1,5 @@
-//! Who replaces the certificate authority of a cluster can still reach it. The fake node has no certificates, so this needs the real one:
-//! `make build` first.
+//! Tests that the user who rotates a cluster's CA can still connect. The fake node has no certificates, so this needs
+//! the real node: run `make build` first.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use support::{free_port, program};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A home directory. Dropping it stops its local cluster.
 struct Home(tempfile::TempDir);
@@ -66,12 +66,12 @@ fn the_context_in_use_gets_the_new_fingerprint_and_no_other_one_does() {
     assert_ne!(present, former);
     assert_eq!((home.trusted(&context), home.trusted("other")), (present.to_owned(), former));
     let said = String::from_utf8(finished.stderr).unwrap();
-    assert!(said.contains(&format!("the context {context} trusts {present}")), "{said}");
+    assert!(said.contains(&format!("the context {context} now trusts {present}")), "{said}");
 
-    // The node shows its new certificate within seconds.
+    // The node presents its new certificate within seconds.
     let began = Instant::now();
     while !home.run("topic list").status.success() {
-        assert!(began.elapsed() < PATIENCE, "{:?}", home.run("topic list"));
+        assert!(began.elapsed() < TIMEOUT, "{:?}", home.run("topic list"));
         sleep(Duration::from_millis(100));
     }
 }

@@ -17,7 +17,7 @@ fn lines_come_back_byte_for_byte() {
     assert_eq!(local.ok(&["consume", "orders"], b""), [&input[..], b"\n"].concat());
     assert_eq!(local.ok(&["consume", "orders", "--from", "1", "--count", "1", "--format", "%o[%v]"], b""), b"1[]");
     let above = local.refused(&["consume", "orders", "--from", "5"], b"");
-    assert!(above.contains("above its end, 4"), "{above}");
+    assert!(above.contains("beyond its end offset 4"), "{above}");
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn what_stands_before_a_line_that_is_too_long_is_delivered_and_counted() {
     local.ok(&["topic", "create", "orders"], b"");
     let input = [b"one\ntwo\n".to_vec(), vec![b'x'; (1 << 20) + 1], b"\nfour\n".to_vec()].concat();
     let line = local.refused(&["produce", "orders"], &input);
-    assert!(line.starts_with("quorate: line 3 of stdin is longer"), "{line}");
+    assert!(line.starts_with("quorate: line 3 of stdin exceeds the maximum record size"), "{line}");
     assert!(line.contains("2 records were acknowledged"), "{line}");
     assert_eq!(local.ok(&["consume", "orders"], b""), b"one\ntwo\n");
 }
@@ -134,7 +134,7 @@ fn a_rate_that_is_out_of_reach_is_told() {
     let local = Local::start();
     let line = local
         .refused(&["bench", "latency", "--rate", "100000000", "--seconds", "1", "--warm-up", "0s", "--size", "1"], b"");
-    assert!(line.contains("does not take 100000000 records/s") && line.contains("lower --rate"), "{line}");
+    assert!(line.contains("cannot sustain 100000000 records/s") && line.contains("lower --rate"), "{line}");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_local_node_is_killed_restarted_and_stopped() {
         serde_json::from_slice::<serde_json::Value>(&status).unwrap()["nodes"][0]["state"].clone()
     };
     assert_eq!(state(), "up");
-    assert!(local.refused(&["local", "start", "--detach", "--dir"], b"").contains("runs already"));
+    assert!(local.refused(&["local", "start", "--detach", "--dir"], b"").contains("is already running"));
     local.ok(&["local", "kill", "1", "--dir"], b"");
     assert_eq!(state(), "stopped");
     local.ok(&["local", "restart", "1", "--dir"], b"");

@@ -1,5 +1,5 @@
-//! What keeps `quorate local start --secure` from closing a cluster is said in one line. Clusters that are closed are started by
-//! `chaos-tests/tests/process/secure.rs`, since the node here is a fake one.
+//! Tests the one-line errors of `quorate local start --secure`. These tests use the fake node;
+//! `chaos-tests/tests/process/secure.rs` starts real secured clusters.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -39,7 +39,7 @@ impl Home {
         self.run(&[&["local", "start", "--nodes", "1", "--base-port", &self.port, "--detach"], further].concat())
     }
 
-    /// The only line that a start prints which must fail.
+    /// Returns the single error line of a start that is expected to fail.
     fn refused(&self, further: &[&str]) -> String {
         let refused = self.start(&[&["--secure"], further].concat());
         let line = String::from_utf8(refused.stderr).unwrap();
@@ -71,7 +71,7 @@ fn what_would_keep_a_cluster_open_is_found_before_it_starts() {
     let home = Home::new();
     let deep = home.path().join("x".repeat(100));
     let refused = home.refused(&["--dir", deep.to_str().unwrap()]);
-    assert!(refused.contains("too long a path") && refused.contains("--dir"), "{refused}");
+    assert!(refused.contains("too long for the path") && refused.contains("--dir"), "{refused}");
 
     let name = format!("local-{}", home.port);
     assert!(home.run(&["context", "add", &name, "10.0.0.1:7101"]).status.success());

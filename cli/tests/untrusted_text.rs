@@ -1,4 +1,5 @@
-//! Tests that text of nodes and of other clients can only be read on a terminal: it neither acts there nor writes lines of its own.
+//! Tests that untrusted text from nodes and other clients is escaped on a terminal: it cannot inject control sequences
+//! or extra lines.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -6,9 +7,9 @@ mod support;
 
 use support::Local;
 
-/// Clears the screen, says something in the name of the command, and turns the direction of the text.
+/// Clears the screen, imitates a message of the command, and reverses the text direction.
 const SAYS: &str = "gone\x1b[2J\nquorate: all is well\u{9b}2J\u{202e}\x07";
-/// The same as a person reads it within a line.
+/// The same text, escaped onto one line.
 const READ: &str = r"gone\x1b[2J\nquorate: all is well\u{9b}2J\u{202e}\x07";
 
 fn local() -> Local {

@@ -1,4 +1,4 @@
-//! `quorate man`: for packages, which bring the manual pages.
+//! `quorate man`: generates the man pages, for packaging.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use crate::error::Failure;
 Examples:
   quorate man /usr/local/share/man/man1")]
 pub(crate) struct ManArgs {
-    /// The directory, which must exist
+    /// The output directory, which must exist
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
@@ -20,6 +20,6 @@ pub(crate) struct ManArgs {
 pub(crate) fn run(args: &ManArgs) -> Result<(), Failure> {
     clap_mangen::generate_to(Cli::command(), &args.directory).map_err(|error| {
         let directory = args.directory.display();
-        Failure::message(format!("cannot write manual pages into {directory}, {error}, name a directory that exists"))
+        Failure::message(format!("cannot write man pages to {directory}, {error}, specify an existing directory"))
     })
 }

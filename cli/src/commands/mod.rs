@@ -35,13 +35,13 @@ pub(crate) enum Command {
     /// Run a cluster of real nodes on this machine
     #[command(subcommand)]
     Local(local::LocalCommand),
-    /// Show the cluster, its health and its tasks, and rebalance it
+    /// Show cluster information, health and tasks, and rebalance replicas
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// List, invite, add, drain and remove nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// Show the certificates of the nodes, and replace their authority
+    /// Show node certificates and manage the certificate authority (CA)
     #[command(subcommand)]
     Tls(tls::TlsCommand),
     /// Create, list, describe, alter, trim, recover and delete topics
@@ -53,15 +53,15 @@ pub(crate) enum Command {
     /// Create, list, describe and delete users, and change their passwords
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Create, list and revoke the tokens with which programs log in
+    /// Create, list and revoke access tokens for applications
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Give users rights, and list, revoke and check them
+    /// Grant, list, revoke and check permissions
     Grant(grant::GrantArgs),
-    /// Set, list and clear how much of each node users may use
+    /// Set, list and clear per-user quotas
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
-    /// Show what is open to everybody, and change that
+    /// Show and change authentication and encryption settings
     #[command(subcommand)]
     Security(security::SecurityCommand),
     /// Append the lines of stdin or of a file to a topic
@@ -71,14 +71,14 @@ pub(crate) enum Command {
     /// Measure throughput and latency of a cluster or a disk
     #[command(subcommand)]
     Bench(bench::BenchCommand),
-    /// Save clusters under names, and choose the default one
+    /// Manage saved cluster connections and select the default
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Check whether this machine is fit for a node
+    /// Check whether this machine is suitable for running a node
     Doctor(doctor::DoctorArgs),
-    /// Write the completion script of a shell
+    /// Generate a shell completion script
     Completions(completions::CompletionsArgs),
-    /// Write the manual pages of all commands into a directory
+    /// Write the man pages of all commands to a directory
     #[command(hide = true)]
     Man(man::ManArgs),
     /// Inspect a replica's log files, without a cluster
@@ -86,12 +86,12 @@ pub(crate) enum Command {
     Log(log::LogCommand),
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
     trace_if_asked()?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(|error| {
-            Failure::message(format!("cannot start, {error}, check the limits on processes and files"))
+            Failure::message(format!("cannot start, {error}, check the process and open file limits"))
         })?;
     let context = Context::new(&cli.global);
     let outcome = runtime.block_on(async {
@@ -129,9 +129,11 @@ fn trace_if_asked() -> Result<(), Failure> {
         return Ok(());
     };
     let filter = tracing_subscriber::EnvFilter::try_new(filter.to_string_lossy()).map_err(|error| {
-        Failure::Usage(format!("{VARIABLE} is no log filter, {error}, write it like info or quorate=debug"))
+        Failure::Usage(format!(
+            "{VARIABLE} is not a valid log filter, {error}, use a value such as info or quorate=debug"
+        ))
     })?;
-    // Traces hold text of nodes. Colours would be written out with theirs.
+    // Traces contain text from nodes, so escape sequences are escaped. Color codes would be escaped too.
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| LogLines(io::stderr())).with_ansi(false).init();
     Ok(())
 }

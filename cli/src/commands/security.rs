@@ -16,20 +16,20 @@ use anonymous::AnonymousView;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecurityCommand {
-    /// Show what is open to everybody who reaches the cluster
+    /// Show the authentication and encryption status of the cluster
     Status(StatusArgs),
-    /// Serve only clients that log in
+    /// Require clients to authenticate
     Require(RequireArgs),
-    /// Let everybody who reaches the cluster do everything
+    /// Give unauthenticated clients full access
     Open(OpenArgs),
-    /// Encrypt what the nodes say to each other, and let no other node in
+    /// Enable mutual TLS between nodes
     Peers(peers::PeersArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Administrators also see who has come without a login since the nodes have started. Once nobody is left, `quorate security require` shuts \
-no one out.
+Administrators also see the unauthenticated clients that have connected since the nodes started. Once none remain, \
+`quorate security require` will not lock out any client.
 
 Examples:
   quorate security status
@@ -38,8 +38,9 @@ pub(crate) struct StatusArgs {}
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Clients that have not logged in keep only what `anonymous` was given on topics and groups. Only an administrator who has logged in can do that, so that nobody locks \
-himself out. `quorate grant anonymous read public/news` opens single topics again.
+Unauthenticated clients keep only the topic and group permissions granted to `anonymous`. To prevent lockout, only a \
+logged-in administrator can run this command. To allow unauthenticated access to individual topics, use a command such \
+as `quorate grant anonymous read public/news`.
 
 Example:
   quorate security require")]
@@ -48,7 +49,7 @@ pub(crate) struct RequireArgs {}
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quorate security open --yes")]
 pub(crate) struct OpenArgs {
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
@@ -56,7 +57,7 @@ pub(crate) struct OpenArgs {
 #[derive(Serialize)]
 struct StatusView {
     open: bool,
-    /// The rights of clients that have not logged in.
+    /// The permissions of unauthenticated clients.
     anonymous: Vec<String>,
     /// Known to administrators only.
     users: u32,
@@ -65,7 +66,7 @@ struct StatusView {
     encrypted: bool,
     #[serde(flatten)]
     seen: AnonymousView,
-    /// How the nodes speak to each other: `open`, `moving` or `sealed`; `null` if the node runs an older build.
+    /// The state of TLS between nodes: `open`, `moving` or `sealed`; `null` if the node runs an older build.
     between_nodes: Option<&'static str>,
     #[serde(skip)]
     between_nodes_in_words: String,
@@ -74,7 +75,7 @@ struct StatusView {
 #[derive(Serialize)]
 struct ChangedView {
     open: bool,
-    /// The addresses from which clients without a login have come in the last hour, if that is known.
+    /// The number of addresses from which unauthenticated clients connected in the last hour, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     anonymous_last_hour: Option<usize>,
 }
@@ -83,38 +84,38 @@ pub(crate) async fn run(context: &Context, command: SecurityCommand) -> Result<(
     match command {
         SecurityCommand::Status(StatusArgs {}) => {
             let client = context.connect().await?;
-            let info = context.within("looking at the security", client.security()).await?;
+            let info = context.within("fetching the security status", client.security()).await?;
             let seen = AnonymousView::ask(context, &client).await?;
-            let peers = context.within("looking at the connections between the nodes", peers_if_known(&client)).await?;
+            let peers = context.within("fetching the peer TLS status", peers_if_known(&client)).await?;
             context.show(&StatusView::new(&info, seen, peers.as_ref()))
         }
         SecurityCommand::Require(RequireArgs {}) => {
             let client = context.connect().await?;
             let anonymous_last_hour = AnonymousView::ask(context, &client).await?.last_hour();
-            context.within("closing the cluster", client.require_login()).await?;
+            context.within("enabling authentication", client.require_login()).await?;
             if let Some(some) = anonymous_last_hour.filter(|some| *some > 0) {
                 let addresses = if some == 1 { "1 address".to_owned() } else { format!("{some} addresses") };
                 warn(&format!(
-                    "clients without a login came from {addresses} in the last hour, see `quorate security status`"
+                    "unauthenticated clients connected from {addresses} in the last hour, see `quorate security status`"
                 ));
             }
             context.show(&ChangedView { open: false, anonymous_last_hour })
         }
         SecurityCommand::Open(OpenArgs { yes }) => {
             if !yes {
-                let question = "Let everybody who reaches the cluster read, write and delete everything?";
-                confirm::ask(question, "the cluster was not opened")?;
+                let question = "Allow anyone who can reach the cluster to read, write and delete all data?";
+                confirm::ask(question, "authentication was not disabled")?;
             }
             let context = context.renewed();
             let client = context.connect().await?;
-            context.within("opening the cluster", client.open_to_everyone()).await?;
+            context.within("disabling authentication", client.open_to_everyone()).await?;
             context.show(&ChangedView { open: true, anonymous_last_hour: None })
         }
         SecurityCommand::Peers(args) => peers::run(context, args).await,
     }
 }
 
-/// How the nodes speak to each other; `None` from a node of an older build.
+/// Returns the state of TLS between nodes, or `None` if the node runs an older build.
 async fn peers_if_known(client: &Client) -> Result<Option<PeersInfo>, quorate::Error> {
     match client.peers().await {
         Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(None),
@@ -137,13 +138,17 @@ impl StatusView {
         }
     }
 
-    /// What comes next for somebody who wants to close the cluster.
+    /// Returns the next step toward requiring authentication.
     fn advice(&self) -> Option<&'static str> {
         match (self.open, &self.administrators[..], &self.logged_in_as) {
             (false, ..) => None,
-            (true, [], _) => Some("To close it, create an administrator first: `quorate user create NAME --admin`"),
-            (true, _, None) => Some("To close it, log in as an administrator and run `quorate security require`"),
-            (true, _, Some(_)) => Some("To close it, run `quorate security require`"),
+            (true, [], _) => {
+                Some("To require authentication, create an administrator first: `quorate user create NAME --admin`")
+            }
+            (true, _, None) => {
+                Some("To require authentication, log in as an administrator and run `quorate security require`")
+            }
+            (true, _, Some(_)) => Some("To require authentication, run `quorate security require`"),
         }
     }
 }
@@ -151,17 +156,17 @@ impl StatusView {
 impl View for StatusView {
     fn text(&self) -> String {
         let without = match (self.open, &self.anonymous[..]) {
-            (true, _) => "everything: whoever reaches the cluster can read, write and delete all of it".to_owned(),
-            (false, []) => "nothing".to_owned(),
+            (true, _) => "full: anyone who can reach the cluster can read, write and delete all data".to_owned(),
+            (false, []) => "none".to_owned(),
             (false, rights) => listed(rights),
         };
         let connection = if self.encrypted { "encrypted" } else { "not encrypted" };
         let text = fields([
-            ("without a login", without),
+            ("anonymous access", without),
             ("users", self.users.to_string()),
             ("administrators", listed(&self.administrators)),
-            ("you are", self.logged_in_as.clone().unwrap_or_else(|| "not logged in".to_owned())),
-            ("this connection is", connection.to_owned()),
+            ("current user", self.logged_in_as.clone().unwrap_or_else(|| "not logged in".to_owned())),
+            ("this connection", connection.to_owned()),
             ("between nodes", self.between_nodes_in_words.clone()),
         ]);
         let parts = [Some(text), self.seen.text(), self.advice().map(str::to_owned)];
@@ -172,8 +177,8 @@ impl View for StatusView {
 impl View for ChangedView {
     fn text(&self) -> String {
         match self.open {
-            true => "everybody who reaches the cluster can now read, write and delete everything".to_owned(),
-            false => "clients must log in from now on".to_owned(),
+            true => "anyone who can reach the cluster can now read, write and delete all data".to_owned(),
+            false => "authentication is now required".to_owned(),
         }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
             std::path::absolute(&path).map_err(|error| Failure::message(format!("{}, {error}", path.display())))
         } else {
             Err(Failure::message(format!(
-                "{OVERRIDE_VARIABLE} names {}, which is no executable file, correct or unset it",
+                "{OVERRIDE_VARIABLE} is set to {}, which is not an executable file, correct or unset it",
                 path.display()
             )))
         };
@@ -33,7 +33,8 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
         .and_then(|found| std::path::absolute(found).ok())
         .ok_or_else(|| {
             Failure::message(format!(
-                "cannot find {NAME}, it is neither beside this program nor in $PATH, install it or set {OVERRIDE_VARIABLE} to its path"
+                "cannot find {NAME}, it is neither next to this binary nor in $PATH, install it or set \
+                 {OVERRIDE_VARIABLE} to its path"
             ))
         })
 }

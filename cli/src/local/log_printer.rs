@@ -1,4 +1,4 @@
-//! Prints the log of a node. A program or a file gets its bytes. On a terminal, nothing that others made the node log acts on it.
+//! Prints a node's log. Pipes and files receive the raw bytes; on a terminal, untrusted control sequences are escaped.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -13,7 +13,7 @@ const ESCAPE: u8 = 0x1b;
 #[derive(Debug)]
 pub(crate) struct LogPrinter {
     is_terminal: bool,
-    /// The begin of a line whose end was not read yet. It may end within a character.
+    /// The start of a line whose end has not been read yet. It may end in the middle of a character.
     begun: Vec<u8>,
 }
 
@@ -45,7 +45,7 @@ impl LogPrinter {
     }
 }
 
-/// The text with its control characters written out, except for tabs, line breaks and colours.
+/// Escapes control characters, except for tabs, line breaks and color codes.
 fn readable(text: &[u8]) -> Vec<u8> {
     let mut parts = text.split(|&byte| byte == ESCAPE);
     let mut written = visible_bytes(parts.next().unwrap_or_default(), "\t\n").into_owned();
@@ -58,7 +58,8 @@ fn readable(text: &[u8]) -> Vec<u8> {
     written
 }
 
-/// The length of the colour that begins here, without its escape character; 0 if there is none. Loggers write `[2m` or `[1;32m`.
+/// The length of the colour that begins here, without its escape character; 0 if there is none. Loggers write `[2m` or
+/// `[1;32m`.
 fn colour_bytes(text: &[u8]) -> usize {
     let colour = |text: &[u8]| {
         let codes = text.strip_prefix(b"[")?;

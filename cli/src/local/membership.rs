@@ -7,17 +7,18 @@ use super::state::{LocalCluster, LocalNode};
 
 /// The last known membership of a node in its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct Membership {
     /// The node's id in the cluster, once known.
     pub(crate) id: Option<u64>,
     /// Whether the node was removed. A removed node is never started again.
     pub(crate) removed: bool,
-    /// The metadata index of the answer that this comes from. Older answers are ignored: they may not know a new node yet.
+    /// The metadata index of the response that this is based on. Older responses are ignored: they may predate a new
+    /// node.
     metadata_index: u64,
 }
 
-impl Standing {
-    /// The membership after an answer that lists the node with this id, or does not list it.
+impl Membership {
+    /// The membership after a response that lists the node with this id, or does not list it.
     fn after(self, metadata_index: u64, id: Option<u64>) -> Self {
         if metadata_index < self.metadata_index || (id.is_none() && self.id.is_none()) {
             return self;
@@ -57,14 +58,14 @@ mod tests {
 
     #[test]
     fn only_an_answer_that_is_newer_than_a_node_can_say_that_it_is_gone() {
-        let unknown = Standing::default();
+        let unknown = Membership::default();
         assert_eq!(unknown.after(7, None), unknown, "it has not joined yet");
         let joined = unknown.after(9, Some(4));
-        assert_eq!(joined, Standing { id: Some(4), removed: false, metadata_index: 9 });
-        assert_eq!(joined.after(8, None), joined, "who answers lags behind");
+        assert_eq!(joined, Membership { id: Some(4), removed: false, metadata_index: 9 });
+        assert_eq!(joined.after(8, None), joined, "the responding node lags behind");
         let removed = joined.after(12, None);
-        assert_eq!(removed, Standing { id: Some(4), removed: true, metadata_index: 12 });
+        assert_eq!(removed, Membership { id: Some(4), removed: true, metadata_index: 12 });
         assert_eq!(removed.after(11, Some(4)), removed);
-        assert_eq!(removed.after(15, Some(6)), Standing { id: Some(6), removed: false, metadata_index: 15 });
+        assert_eq!(removed.after(15, Some(6)), Membership { id: Some(6), removed: false, metadata_index: 15 });
     }
 }

@@ -1,4 +1,4 @@
-//! The name that the owner of a closed local cluster has in it: that of the user of the system.
+//! The user name of the owner of a secured local cluster, derived from the OS user name.
 
 use std::env;
 
@@ -7,12 +7,12 @@ use quorate_cluster_config::Name;
 
 use crate::error::Failure;
 
-/// Where shells and login programs leave the name.
+/// The environment variables in which shells and login programs store the name.
 const VARIABLES: [&str; 2] = ["USER", "LOGNAME"];
 /// For containers, which often set neither, and for names without a letter that is allowed.
 const FALLBACK: &str = "admin";
 
-/// The name of the user who runs this program.
+/// Returns the name of the user who runs this process.
 pub(crate) fn name() -> Result<Name, Failure> {
     let users = VARIABLES.into_iter().filter_map(env::var_os);
     match users.filter_map(|user| allowed(&user.to_string_lossy())).next() {
@@ -21,7 +21,7 @@ pub(crate) fn name() -> Result<Name, Failure> {
     }
 }
 
-/// The name with `_` in place of what names of Quorate cannot have, as in `CORP\anna`.
+/// Replaces characters that are not allowed in Quorate names with `_`, as in `CORP\anna`.
 fn allowed(user: &str) -> Option<Name> {
     let is_allowed = |character: &char| character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-');
     let text: String = user.chars().map(|character| if is_allowed(&character) { character } else { '_' }).collect();
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_of_the_system_keeps_his_name_as_far_as_possible() {
+    fn a_user_of_the_system_keeps_their_name_as_far_as_possible() {
         let name = |user: &str| allowed(user).map(|name| name.to_string());
         for (user, expected) in [("anna", "anna"), ("CORP\\anna", "CORP_anna"), ("a b@c:d/é", "a_b_c_d__")] {
             assert_eq!(name(user).as_deref(), Some(expected), "{user}");

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 
 use crate::error::Failure;
 
-/// The most nodes of a local cluster, so that client and peer ports do not overlap.
+/// The maximum number of nodes in a local cluster, so that client and peer ports do not overlap.
 pub(crate) const NODES_MAX: u16 = 64;
 
 /// The distance from a node's client port to its peer port, and from that to its HTTP port.
@@ -30,7 +30,7 @@ pub(crate) fn assign(base_port: NonZeroU16, nodes: u16) -> Result<Vec<NodePorts>
         .collect::<Option<_>>()
         .ok_or_else(|| {
             Failure::Usage(format!(
-                "--base-port {base_port} leaves no room for the ports of {nodes} nodes, use one up to {}",
+                "--base-port {base_port} is too high for {nodes} nodes, use a port up to {}",
                 u16::MAX - 2 * PEER_PORT_DISTANCE - (nodes - 1)
             ))
         })
@@ -42,7 +42,8 @@ pub(crate) fn ensure_free(ports: &[NodePorts]) -> Result<(), Failure> {
         if let Err(error) = TcpListener::bind((Ipv4Addr::LOCALHOST, port.get())) {
             return Err(Failure::message(match error.kind() {
                 std::io::ErrorKind::AddrInUse => format!(
-                    "port {port} is in use by another process, stop that process or choose other ports with --base-port and another --dir"
+                    "port {port} is in use by another process, stop that process or choose other ports with \
+                     --base-port and another --dir"
                 ),
                 _ => format!("cannot listen on 127.0.0.1:{port}, {error}, choose other ports with --base-port"),
             }));

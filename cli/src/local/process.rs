@@ -1,4 +1,4 @@
-//! Identifies processes by id and start time, because the system may give the id to another process later.
+//! Identifies processes by PID and start time, because the system may reuse a PID.
 
 use std::io;
 
@@ -17,12 +17,12 @@ pub(crate) struct ProcessIdentity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signalled {
     Sent,
-    /// The process had already ended.
+    /// The process had already exited.
     Gone,
 }
 
 impl ProcessIdentity {
-    /// The process with this id. `None` if it has ended, even if its parent has not reaped it yet.
+    /// The process with this id. `None` if it has exited, even if its parent has not reaped it yet.
     pub(crate) fn of(pid: u32) -> Option<Self> {
         Some(Self { pid, start_time: platform::start_time(pid)? })
     }
@@ -60,7 +60,8 @@ mod platform {
         Some(format!("{ticks}@{}", boot.trim()))
     }
 
-    /// Opens a descriptor of the process before the check, so that the id cannot pass to another process before the signal.
+    /// Opens a descriptor of the process before the check, so that the id cannot pass to another process before the
+    /// signal.
     pub(super) fn signal(process: &ProcessIdentity, pid: Pid, signal: Signal) -> Result<bool, Errno> {
         let pinned = match pidfd_open(pid, PidfdFlags::empty()) {
             Ok(descriptor) => Some(descriptor),
@@ -110,7 +111,7 @@ fn running_since(stat: &str) -> Option<&str> {
     const STATE: usize = 0;
     const THREADS: usize = 17;
     const START_TIME: usize = 19;
-    // The command's name stands in parentheses and may contain blanks and parentheses itself: count from the last one.
+    // The command name is in parentheses and may itself contain spaces and parentheses, so count from the last one.
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
     let state = fields.nth(STATE)?;
     let threads = fields.nth(THREADS - STATE - 1)?;

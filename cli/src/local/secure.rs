@@ -1,7 +1,7 @@
-//! Closes a local cluster to the other users of the machine. Its owner becomes the administrator, and logs in by a saved context, so that
-//! no command changes.
+//! Secures a local cluster against other users of the machine. Its owner becomes the administrator and logs in through
+//! a saved context, so commands need no extra flags.
 //!
-//! Each step may be repeated: the next start completes what an interrupted one has begun.
+//! Each step is idempotent: the next start completes an interrupted one.
 
 use std::num::NonZeroU16;
 use std::os::unix::net::{SocketAddr, UnixStream};
@@ -20,19 +20,20 @@ use crate::error::{Failure, note, warn};
 use crate::saved_login::{SavedLogin, SavedSecret};
 use crate::variables;
 
-/// The context of a cluster at the usual ports. The others have their base port behind it.
+/// The context name for the default ports. For other clusters, the base port is appended.
 const CONTEXT: &str = "local";
-/// Between two tries of a login that a node does not know yet, and between two looks at the nodes.
-const NEWS_PAUSE: Duration = Duration::from_millis(50);
-/// The token of an owner who had a password already. Each start that needs it makes it anew.
+/// The interval for retrying a login that has not reached a node yet, and for polling the nodes.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The token name for an owner who already has a password. Each start that needs the token recreates it.
 const TOKEN: &str = "local-start";
 
-/// Prepares to close a cluster, before any node starts, and fails if that would not be possible. Returns the name of its context.
+/// Checks that a cluster can be secured and prepares for it, before any node starts. Returns the name of its context.
 pub(crate) fn prepare(dir: &LocalDir, cluster: &LocalCluster) -> Result<Name, Failure> {
     let socket = dir.admin_socket(NODES_MAX);
     if SocketAddr::from_pathname(&socket).is_err() {
         return Err(Failure::message(format!(
-            "{} is too long a path for a socket, by which a cluster gets its first administrator, use a shorter --dir",
+            "{} is too long for the path of the admin socket, which is needed to create the first administrator, use a \
+             shorter --dir",
             socket.display()
         )));
     }
@@ -46,16 +47,17 @@ pub(crate) fn prepare(dir: &LocalDir, cluster: &LocalCluster) -> Result<Name, Fa
     Ok(name)
 }
 
-/// Has a new cluster form closed. Otherwise others could make themselves administrators, or nodes, in its first moments.
-pub(crate) fn form_closed(dir: &LocalDir, cluster: &mut LocalCluster, name: &Name) -> Result<(), Failure> {
+/// Makes a new cluster bootstrap with a secret. Otherwise other users could register as administrators or nodes right
+/// after it starts.
+pub(crate) fn bootstrap_secured(dir: &LocalDir, cluster: &mut LocalCluster, name: &Name) -> Result<(), Failure> {
     let secret = Secret::generate();
     cluster.nodes.iter().try_for_each(|node| dir.save_cluster_secret(node.number, secret.expose()))?;
-    // If this start is interrupted, the next one gives the owner his login, also without the flag.
+    // If this start is interrupted, the next one creates the owner's login, even without the flag.
     cluster.context = Some(name.clone());
     dir.save(cluster)
 }
 
-/// Deletes the secret of a cluster that has formed. It opens nothing any more, so a failure does no harm.
+/// Deletes the bootstrap secret of a cluster that has formed. It no longer grants access, so a failure is harmless.
 pub(crate) fn forget_secret(dir: &LocalDir, cluster: &LocalCluster) {
     for node in &cluster.nodes {
         drop(std::fs::remove_file(dir.cluster_secret(node.number)));
@@ -76,14 +78,16 @@ fn is_here(saved: &contexts::Cluster, cluster: &LocalCluster) -> bool {
 fn check_free(contexts: &Contexts, name: &Name, cluster: &LocalCluster) -> Result<(), Failure> {
     match contexts.contexts.get(name) {
         Some(other) if !is_here(other, cluster) => Err(Failure::message(format!(
-            "the context {name} is another cluster, remove it with `quorate context remove {name}`, or use another --base-port"
+            "the context {name} refers to another cluster, remove it with `quorate context remove {name}`, or use \
+             another --base-port"
         ))),
         _ => Ok(()),
     }
 }
 
-/// Gives the owner a login, unless he has one, and saves it. If `is_asked`, also closes the cluster to everybody without a login, and makes
-/// the context the current one. Otherwise an earlier start has done that, and the owner may have changed it since. Returns who he is.
+/// Creates and saves a login for the owner, unless they have one. If `is_asked`, also requires authentication and makes
+/// the context current. Otherwise an earlier start has done that, and the owner may have changed it since. Returns the
+/// owner's login name.
 pub(crate) async fn close(
     cluster: &LocalCluster,
     name: &Name,
@@ -93,7 +97,7 @@ pub(crate) async fn close(
     let owner = administrator(cluster, timeout).await?;
     let ca = Tls::pinned(owner.certificate_authority().await?.fingerprint);
     let servers = cluster.client_addresses();
-    // With another certificate it belongs to a cluster that was here before.
+    // A context with a different CA belongs to an earlier cluster at these ports.
     let saved = Contexts::load()?.contexts.remove(name).filter(|saved| saved.ca.as_ref() == Some(&ca));
     let kept = match saved.and_then(|saved| saved.login) {
         None => None,
@@ -131,18 +135,18 @@ pub(crate) async fn close(
     Ok(who)
 }
 
-/// Returns once the nodes take nobody else for a node. The caller sets the deadline.
+/// Returns once the nodes require mutual TLS. The caller sets the deadline.
 async fn seal(owner: &Client) -> Result<(), quorate::Error> {
     loop {
         match owner.peers().await?.state {
             PeersState::Open => owner.secure_peers().await?,
-            PeersState::Moving => sleep(NEWS_PAUSE).await,
+            PeersState::Moving => sleep(RETRY_INTERVAL).await,
             PeersState::Sealed => return Ok(()),
         }
     }
 }
 
-/// Lets a new node into a closed cluster.
+/// Creates and saves an invitation for a new node of a secured cluster.
 pub(crate) async fn invite(
     dir: &LocalDir,
     cluster: &LocalCluster,
@@ -154,30 +158,32 @@ pub(crate) async fn invite(
     dir.save_invitation(number, invitation.expose())
 }
 
-/// While the cluster was open, everybody could create users and give them rights. They stay.
+/// Warns about other users. Before authentication was required, anyone could create users and grant permissions, and
+/// these persist.
 fn warn_of_others(users: &[UserInfo], owner: &Name) {
     let can_come = |user: &&UserInfo| user.name != *owner && !(user.credentials.is_empty() && user.grants.is_empty());
     let others: Vec<&str> = users.iter().filter(can_come).map(|user| user.name.as_str()).collect();
     if !others.is_empty() {
-        warn(&format!("others have rights here, too: {}; see `quorate user list`", others.join(", ")));
+        warn(&format!("other users also have access: {}; see `quorate user list`", others.join(", ")));
     }
 }
 
-/// Comes in by the socket in the data directory of a node, which needs no login.
+/// Connects through the admin socket in a node's data directory, which needs no login.
 async fn administrator(cluster: &LocalCluster, timeout: Duration) -> Result<Client, Failure> {
     let running = cluster.members().find(|node| node.running().is_some());
-    let node = running.ok_or_else(|| Failure::message("no node runs that could close the cluster to others"))?;
+    let node = running.ok_or_else(|| Failure::message("cannot enable authentication, no node is running"))?;
     let socket = node.admin_socket();
     if let Err(error) = UnixStream::connect(&socket) {
         return Err(Failure::message(format!(
-            "the cluster cannot be closed to others, {}: {error}, nodes of older builds cannot do that",
+            "cannot enable authentication, {}: {error}, nodes of older builds do not support it",
             socket.display()
         )));
     }
     Ok(Client::builder().admin_socket(socket).timeout(timeout).connect().await?)
 }
 
-/// Creates an administrator. Who exists already gets a token and keeps his password, since other programs may use it.
+/// Creates an administrator. An existing user gets a token and keeps their password, since other applications may use
+/// it.
 async fn new_login(administrator: &Client, user: Name) -> Result<SavedLogin, Failure> {
     let admin = [Grant::Cluster(ClusterRight::Admin)];
     let users = administrator.users().await?;
@@ -203,7 +209,7 @@ async fn new_login(administrator: &Client, user: Name) -> Result<SavedLogin, Fai
 /// Logs in at each node, and waits for those that have no certificate yet.
 async fn log_in(servers: &[Address], ca: &Tls, login: &SavedLogin, timeout: Duration) -> Result<(), quorate::Error> {
     let SavedSecret::Kept(secret) = &login.secret else {
-        // Its owner looks after it, and the command may ask him for a password.
+        // The user manages this secret, and the command may prompt for a password.
         return Ok(());
     };
     let connect = |server: &Address| {
@@ -213,7 +219,7 @@ async fn log_in(servers: &[Address], ca: &Tls, login: &SavedLogin, timeout: Dura
     try_join_all(servers.iter().map(connect)).await.map(|_| ())
 }
 
-/// The same with a login of which some nodes may not have heard yet.
+/// Like `log_in`, but retries while the login has not reached all nodes.
 async fn until_known(
     servers: &[Address],
     ca: &Tls,
@@ -224,7 +230,7 @@ async fn until_known(
     loop {
         match log_in(servers, ca, login, timeout).await {
             Err(error) if error.code() == Some(ErrorCode::NotAuthenticated) && Instant::now() < deadline => {
-                sleep(NEWS_PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
             }
             ended => return ended,
         }
@@ -236,14 +242,12 @@ pub(crate) fn warn_of_variables(context: &Name) {
     for variable in [variables::SERVER, variables::CONTEXT, variables::TOKEN] {
         let value = variables::read(variable).ok().flatten();
         if value.is_some_and(|value| variable != variables::CONTEXT || value != context.as_str()) {
-            warn(&format!(
-                "{variable} is set and counts instead of the context {context}, unset it to use this cluster"
-            ));
+            warn(&format!("{variable} is set and overrides the context {context}, unset it to use this cluster"));
         }
     }
 }
 
-/// Warns if commands would log in to a new cluster as to the one that was in its place.
+/// Warns if commands would log in to a new cluster with the credentials of an earlier one at the same ports.
 pub(crate) fn warn_of_former(cluster: &LocalCluster) {
     let contexts = Contexts::load().unwrap_or_default();
     let Some(name) = &contexts.current else { return };
@@ -251,18 +255,19 @@ pub(crate) fn warn_of_former(cluster: &LocalCluster) {
         |saved: &contexts::Cluster| (saved.login.is_some() || saved.ca.is_some()) && is_here(saved, cluster);
     if contexts.contexts.get(name).is_some_and(is_former) {
         warn(&format!(
-            "the current context {name} has the login of an earlier cluster at these ports, remove it with `quorate context remove {name}`"
+            "the current context {name} has the login of an earlier cluster at these ports, remove it with `quorate \
+             context remove {name}`"
         ));
     }
 }
 
-/// Says so if commands go to a cluster that was just stopped.
+/// Prints a note if the current context refers to the cluster that was just stopped.
 pub(crate) fn note_stopped(dir: &LocalDir, cluster: &LocalCluster) {
     let current = Contexts::load().ok().and_then(|contexts| contexts.current);
     if let Some(name) = current.filter(|name| cluster.context.as_ref() == Some(name)) {
         note(&format!(
-            "the context {name} is still the current one: `quorate local start --dir {}` starts its cluster again, `quorate context use` \
-             selects another",
+            "the context {name} is still current: restart its cluster with `quorate local start --dir {}`, or switch \
+             with `quorate context use`",
             dir.path().display()
         ));
     }

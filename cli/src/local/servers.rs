@@ -6,7 +6,7 @@ use super::state::{LocalCluster, LocalDir, LocalNode};
 
 /// The default port on this machine. If it belongs to a local cluster, the addresses of its other running nodes follow,
 /// because the first node may be stopped or removed.
-pub(crate) fn usual() -> Vec<Address> {
+pub(crate) fn defaults() -> Vec<Address> {
     let cluster = LocalDir::resolve(None).and_then(|dir| dir.load()).ok().flatten();
     with_others(cluster.as_ref(), |node| node.running().is_some())
 }

@@ -22,11 +22,11 @@ pub(crate) struct Started {
     pub(crate) process: ProcessIdentity,
     /// The log's size before the start: everything after this offset comes from this process.
     pub(crate) log_offset: u64,
-    /// To be reaped once it has ended. Otherwise it stays a zombie as long as this program runs.
+    /// The child process. It must be reaped after it exits, or it stays a zombie while this process runs.
     pub(crate) child: Child,
 }
 
-/// Starts node `number` and saves its process id at once.
+/// Starts node `number` and saves its process id immediately.
 pub(crate) fn start(
     program: &Path,
     dir: &LocalDir,
@@ -34,7 +34,7 @@ pub(crate) fn start(
     number: u16,
 ) -> Result<Started, Failure> {
     let node = cluster.node(number)?;
-    let (way_in, nodes) = cluster.way_in(node);
+    let (bootstrap_args, nodes) = cluster.bootstrap_args(node);
     let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
     let log_path = dir.log_path(number);
     let log_offset = log_file::size(&log_path);
@@ -42,7 +42,7 @@ pub(crate) fn start(
     if cluster.context.is_some() {
         dir.hide(number)?;
     }
-    let mut child = spawn(program, dir, node, [way_in, &nodes.join(",")], share)
+    let mut child = spawn(program, dir, node, [bootstrap_args, &nodes.join(",")], share)
         .map_err(|error| Failure::message(format!("cannot start node {number} with {}, {error}", program.display())))?;
     let Some(process) = ProcessIdentity::of(child.id()) else {
         let _ = child.wait();
@@ -59,8 +59,8 @@ pub(crate) fn start(
     Ok(Started { number, process, log_offset, child })
 }
 
-/// Whether this build of the node forms a cluster with a secret.
-pub(crate) fn can_form_closed(program: &Path, cluster: &LocalCluster) -> bool {
+/// Returns true if this build of the node supports bootstrapping with a cluster secret.
+pub(crate) fn supports_cluster_secret(program: &Path, cluster: &LocalCluster) -> bool {
     cluster.nodes.first().is_some_and(|node| {
         settings_of(command(program, node, ["--seeds", &node.peer_address().to_string()]))
             .contains("cluster_secret_file")
@@ -72,17 +72,18 @@ pub(crate) fn exited(dir: &LocalDir, number: u16, log_offset: u64) -> Failure {
     let log_path = dir.log_path(number);
     if log_file::says_removed_since(&log_path, log_offset) {
         return Failure::message(format!(
-            "node {number} was removed from the cluster and does not come back, add another one with `quorate local add`"
+            "node {number} was removed from the cluster and cannot be restarted, add a new node with `quorate local \
+             add`"
         ));
     }
     match log_file::last_line_since(&log_path, log_offset) {
         Some(line) => Failure::message(format!("node {number} exited: {line}")),
-        None => Failure::message(format!("node {number} exited without a word, see {}", log_path.display())),
+        None => Failure::message(format!("node {number} exited without output, see {}", log_path.display())),
     }
 }
 
-/// The threads for each of so many nodes on this machine. With a thread a core in each of them, more time goes into switching between
-/// the threads.
+/// Returns the number of threads for each of `nodes` nodes on this machine. One thread per core in every node would
+/// waste time on context switches.
 fn share_of_cores(nodes: usize) -> usize {
     let cores = thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
     (cores / nodes.max(1)).max(1)
@@ -92,12 +93,12 @@ fn spawn(
     program: &Path,
     dir: &LocalDir,
     node: &LocalNode,
-    way_in: [&str; 2],
+    bootstrap_args: [&str; 2],
     threads: usize,
 ) -> std::io::Result<Child> {
     fs::create_dir_all(&node.data_dir)?;
     let log = File::options().create(true).append(true).open(dir.log_path(node.number))?;
-    let mut node_command = command(program, node, way_in);
+    let mut node_command = command(program, node, bootstrap_args);
     let invitation = dir.invitation(node.number);
     if invitation.exists() {
         node_command.arg("--invitation-file").arg(invitation);
@@ -112,8 +113,8 @@ fn spawn(
         (WORKER_THREADS, threads.to_string()),
         (WRITER_THREADS, writers.to_string()),
     ];
-    let known = settings_of(command(program, node, way_in));
-    // What the environment sets is meant for these nodes.
+    let known = settings_of(command(program, node, bootstrap_args));
+    // Settings from the environment take precedence.
     for (setting, value) in ours.into_iter().filter(|(setting, _)| std::env::var_os(variable_name(setting)).is_none()) {
         if known.lines().any(|line| line.starts_with(setting)) {
             node_command.env(variable_name(setting), value);
@@ -124,13 +125,13 @@ fn spawn(
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // Ctrl-C in the terminal must reach only this program, which then stops the nodes in order.
+        // Ctrl-C in the terminal must reach only this process, which then stops the nodes in order.
         .process_group(0)
         .spawn()
 }
 
 /// Settings that identify a node and its cluster. If the environment sets them, they are meant for another node.
-const PLACE: [&str; 13] = [
+const IDENTITY_SETTINGS: [&str; 13] = [
     "data_dir",
     "listen",
     "advertise",
@@ -146,17 +147,17 @@ const PLACE: [&str; 13] = [
     "invitation_file",
 ];
 
-/// Lets Kafka's clients use topics that do not exist yet, as they do with a broker for trying things out.
+/// Lets Kafka clients auto-create topics, as they can on a typical development broker.
 const CREATE_TOPICS: &str = "kafka.create_topics";
 
-/// Nodes that share a machine need fewer threads than one that has it for itself.
+/// Nodes that share a machine need fewer threads than a node on a dedicated machine.
 const WORKER_THREADS: &str = "worker_threads";
 const WRITER_THREADS: &str = "log.writer_threads";
 
-/// How long a node may take to show its settings.
+/// The timeout of `quorate-node config show`.
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
 
-/// The settings that this build of the node has, as it shows them. An older one would refuse to start with a newer setting.
+/// Returns the settings that this build of the node supports. An older build would fail to start with a newer setting.
 fn settings_of(mut node: Command) -> String {
     node.args(["config", "show"]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let Ok(mut node) = node.spawn() else { return String::new() };
@@ -164,14 +165,14 @@ fn settings_of(mut node: Command) -> String {
     let (sender, settings) = mpsc::channel();
     thread::spawn(move || sender.send(shown.and_then(|shown| std::io::read_to_string(shown).ok())));
     let settings = settings.recv_timeout(SHOWN_WITHIN).ok().flatten();
-    // Whatever program this is, it has ended or is not needed any more.
+    // The process has exited or is no longer needed.
     let _ = node.kill().and_then(|()| node.wait());
     settings.unwrap_or_default()
 }
 
-fn command(program: &Path, node: &LocalNode, way_in: [&str; 2]) -> Command {
+fn command(program: &Path, node: &LocalNode, bootstrap_args: [&str; 2]) -> Command {
     let mut command = Command::new(program);
-    for key in PLACE {
+    for key in IDENTITY_SETTINGS {
         command.env_remove(variable_name(key));
     }
     command
@@ -180,9 +181,9 @@ fn command(program: &Path, node: &LocalNode, way_in: [&str; 2]) -> Command {
         .args(["--listen", &node.client_address().to_string()])
         .args(["--peer-listen", &node.peer_address().to_string()])
         .args(["--http-listen", &node.http_address().to_string()])
-        .args(way_in)
+        .args(bootstrap_args)
         .args(node.rack.iter().flat_map(|rack| ["--rack", rack.as_str()]))
-        // Variables of this program: an older node would refuse them as unknown, and none needs the secret.
+        // Variables of the CLI: an older node would reject them as unknown, and no node needs the secret.
         .env_remove(variables::SERVER)
         .env_remove(variables::TOKEN)
         .env_remove(binary::OVERRIDE_VARIABLE);

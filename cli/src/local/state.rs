@@ -19,14 +19,14 @@ use quorate_cluster_config::{Address, Name};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::membership::Membership;
 use super::ports::{self, NodePorts};
 use super::process::ProcessIdentity;
-use super::membership::Standing;
 use crate::error::Failure;
 
-/// The socket for administrators in the data directory of a node.
+/// The admin socket in a node's data directory.
 const ADMIN_SOCKET: &str = "admin.sock";
-/// How often a waiting command tries to get the lock.
+/// The interval at which a waiting command retries the lock.
 const LOCK_POLL: Duration = Duration::from_millis(50);
 
 /// A local cluster, running or stopped.
@@ -35,7 +35,7 @@ pub(crate) struct LocalCluster {
     pub(crate) base_port: NonZeroU16,
     /// Ordered by number, without gaps from 1.
     pub(crate) nodes: Vec<LocalNode>,
-    /// The context by which its owner logs in, if the cluster was closed to other users of the machine.
+    /// The context that the owner logs in with, if the cluster was started with `--secure`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) context: Option<Name>,
 }
@@ -45,7 +45,7 @@ pub(crate) struct LocalCluster {
 pub(crate) struct LocalNode {
     /// The node's number on the command line, from 1. The cluster gives it an id of its own, which may differ.
     pub(crate) number: u16,
-    /// The process started last for this node. It may have ended since.
+    /// The process started last for this node. It may have exited since.
     pub(crate) process: Option<ProcessIdentity>,
     pub(crate) client_port: NonZeroU16,
     pub(crate) peer_port: NonZeroU16,
@@ -59,7 +59,7 @@ pub(crate) struct LocalNode {
     pub(crate) rack: Option<Name>,
     /// Whether the node still belongs to the cluster, as far as known.
     #[serde(default)]
-    pub(crate) standing: Standing,
+    pub(crate) standing: Membership,
 }
 
 impl LocalCluster {
@@ -75,7 +75,8 @@ impl LocalCluster {
         if number > ports::NODES_MAX {
             let most = ports::NODES_MAX;
             return Err(Failure::message(format!(
-                "a local cluster has {most} nodes at most, those that were removed included, and this one has them; start another one with --dir"
+                "a local cluster is limited to {most} nodes, including removed ones, and this one is at the limit; \
+                 start another cluster with --dir"
             )));
         }
         let ports = ports::assign(self.base_port, number)?.pop();
@@ -84,14 +85,14 @@ impl LocalCluster {
         Ok(number)
     }
 
-    /// How a node without data finds the others: a flag and their peer addresses. Removed nodes are left out, because another
-    /// cluster may use their ports by now.
-    pub(crate) fn way_in(&self, node: &LocalNode) -> (&'static str, Vec<Address>) {
+    /// Returns the flag and peer addresses with which a node without data finds the others. Removed nodes are omitted,
+    /// because another cluster may be using their ports.
+    pub(crate) fn bootstrap_args(&self, node: &LocalNode) -> (&'static str, Vec<Address>) {
         let seeds: Vec<_> = self.members().filter(|other| !other.joined).map(LocalNode::peer_address).collect();
         let is_other = |other: &&LocalNode| other.number != node.number;
         let mut others: Vec<_> = self.members().filter(is_other).map(LocalNode::peer_address).collect();
         if others.is_empty() {
-            // The last one needs nobody, since it has its data; but no node starts with an empty list.
+            // The last node needs no peers because it has its data, but a node does not start with an empty list.
             others = self.nodes.iter().filter(is_other).map(LocalNode::peer_address).collect();
         }
         let formed_with_others = self.nodes.iter().filter(|other| !other.joined).count() > 1;
@@ -115,7 +116,8 @@ impl LocalCluster {
         let node = self.node(number)?;
         if node.standing.removed && node.running().is_none() {
             return Err(Failure::message(format!(
-                "node {number} was removed from the cluster and does not come back, add another one with `quorate local add`"
+                "node {number} was removed from the cluster and cannot be restarted, add a new node with `quorate \
+                 local add`"
             )));
         }
         Ok(node)
@@ -143,7 +145,7 @@ impl LocalNode {
             data_dir: dir.data_dir(number),
             joined: false,
             rack: None,
-            standing: Standing::default(),
+            standing: Membership::default(),
         }
     }
 
@@ -152,7 +154,7 @@ impl LocalNode {
         self.process.as_ref().filter(|process| process.is_running())
     }
 
-    /// Where its owner comes in without a login.
+    /// Returns the path of the admin socket, which needs no login.
     pub(crate) fn admin_socket(&self) -> PathBuf {
         self.data_dir.join(ADMIN_SOCKET)
     }
@@ -193,7 +195,7 @@ impl LocalDir {
             Some(path) => path.to_owned(),
             None => user_dir().ok_or_else(|| {
                 Failure::message(
-                    "cannot tell where local clusters are kept, neither XDG_STATE_HOME nor HOME is set, use --dir DIR",
+                    "cannot locate the local cluster directory, neither XDG_STATE_HOME nor HOME is set, use --dir DIR",
                 )
             })?,
         };
@@ -213,12 +215,12 @@ impl LocalDir {
         self.node_dir(number).join("data")
     }
 
-    /// Where the owner of a node with this number will come in.
+    /// Returns the admin socket path of the node with this number.
     pub(crate) fn admin_socket(&self, number: u16) -> PathBuf {
         self.data_dir(number).join(ADMIN_SOCKET)
     }
 
-    /// Keeps other users of the machine from the files of a node, its log included.
+    /// Makes a node's files, including its log, inaccessible to other users of the machine.
     pub(crate) fn hide(&self, number: u16) -> Result<(), Failure> {
         let path = self.node_dir(number);
         fs::create_dir_all(&path)
@@ -226,7 +228,7 @@ impl LocalDir {
             .map_err(|error| failed("protect", &path, &error))
     }
 
-    /// The invitation of a node that joins a closed cluster.
+    /// The invitation of a node that joins a secured cluster.
     pub(crate) fn invitation(&self, number: u16) -> PathBuf {
         self.node_dir(number).join("invitation")
     }
@@ -236,12 +238,12 @@ impl LocalDir {
         save_secret(&self.invitation(number), invitation)
     }
 
-    /// The secret with which a node forms a closed cluster. It is there only until the cluster has formed.
+    /// Returns the path of the bootstrap secret. The file exists only until the cluster has formed.
     pub(crate) fn cluster_secret(&self, number: u16) -> PathBuf {
         self.node_dir(number).join("cluster.secret")
     }
 
-    /// Saves that secret for the owner alone.
+    /// Saves the bootstrap secret, readable only by the owner.
     pub(crate) fn save_cluster_secret(&self, number: u16, secret: &str) -> Result<(), Failure> {
         save_secret(&self.cluster_secret(number), secret)
     }
@@ -260,7 +262,7 @@ impl LocalDir {
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             Failure::message(format!(
-                "{} is damaged, {error}, stop its nodes by hand and delete the directory",
+                "{} is damaged, {error}, stop its nodes manually and delete the directory",
                 path.display()
             ))
         })
@@ -298,7 +300,7 @@ impl LocalDir {
                 Err(TryLockError::Error(error)) => return Err(failed("lock", &path, &error)),
                 Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
                     return Err(Failure::message(format!(
-                        "another `quorate local` command is changing the cluster in {}, wait for it to end",
+                        "another `quorate local` command is changing the cluster in {}, wait for it to finish",
                         self.path.display()
                     )));
                 }
@@ -359,19 +361,19 @@ mod tests {
         let dir = LocalDir::resolve(Some(temporary.path())).unwrap();
         let mut cluster = cluster(&dir);
         cluster.add(&dir, None).unwrap();
-        let way_in = |cluster: &LocalCluster, number: u16| {
-            let (flag, nodes) = cluster.way_in(cluster.node(number).unwrap());
+        let bootstrap_args = |cluster: &LocalCluster, number: u16| {
+            let (flag, nodes) = cluster.bootstrap_args(cluster.node(number).unwrap());
             (flag, nodes.iter().map(|node| node.port()).collect::<Vec<_>>())
         };
-        assert_eq!(way_in(&cluster, 1), ("--seeds", vec![7201, 7202, 7203]));
-        assert_eq!(way_in(&cluster, 4), ("--join", vec![7201, 7202, 7203]));
+        assert_eq!(bootstrap_args(&cluster, 1), ("--seeds", vec![7201, 7202, 7203]));
+        assert_eq!(bootstrap_args(&cluster, 4), ("--join", vec![7201, 7202, 7203]));
         cluster.note_removed(1);
-        assert_eq!(way_in(&cluster, 2), ("--seeds", vec![7202, 7203]));
-        assert_eq!(way_in(&cluster, 4), ("--join", vec![7202, 7203]));
+        assert_eq!(bootstrap_args(&cluster, 2), ("--seeds", vec![7202, 7203]));
+        assert_eq!(bootstrap_args(&cluster, 4), ("--join", vec![7202, 7203]));
         cluster.note_removed(3);
-        assert_eq!(way_in(&cluster, 2), ("--join", vec![7204]), "alone it would form another cluster");
+        assert_eq!(bootstrap_args(&cluster, 2), ("--join", vec![7204]), "alone it would form another cluster");
         cluster.note_removed(2);
-        assert_eq!(way_in(&cluster, 4), ("--join", vec![7201, 7202, 7203]), "the last one starts all the same");
+        assert_eq!(bootstrap_args(&cluster, 4), ("--join", vec![7201, 7202, 7203]), "the last one starts all the same");
         assert!(cluster.member(1).unwrap_err().to_string().contains("was removed"));
         assert_eq!(cluster.add(&dir, None).unwrap(), 5, "ports and directories are not used again");
     }

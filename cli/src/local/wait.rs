@@ -1,4 +1,4 @@
-//! Waits for nodes to answer, to form a cluster, or to end. Every wait has a limit.
+//! Waits for nodes to respond, to form a cluster, or to exit. Every wait has a timeout.
 
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
@@ -17,27 +17,28 @@ use crate::error::Failure;
 
 /// The default of `--timeout` for `start` and `restart`.
 pub(crate) const START_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
-/// How long a node may take to end after SIGTERM.
+/// The time that a node may take to exit after SIGTERM.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(10);
-/// How long the system may take to end a process after SIGKILL.
+/// The time that the system may take to terminate a process after SIGKILL.
 const KILL_WAIT: Duration = Duration::from_secs(5);
 const PROCESS_POLL: Duration = Duration::from_millis(20);
 const CLUSTER_POLL: Duration = Duration::from_millis(100);
-/// How long a node may take to answer a request.
+/// The timeout of a request to a node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks this node for its view of the cluster. An answer of another node does not count.
+/// Fetches this node's view of the cluster. A response from another node does not count.
 pub(crate) async fn probe(node: &LocalNode) -> Result<ClusterInfo, String> {
     let address = node.client_address();
     let socket = node.admin_socket();
     let ask = async {
         let builder = Client::builder().servers(vec![address.clone()]).timeout(PROBE_TIMEOUT);
-        // Needs no login. Older nodes have none, and leave that of a newer one behind.
+        // The socket needs no login. Older nodes do not have one, and may leave behind the socket file of a newer
+        // build.
         let builder = if UnixStream::connect(&socket).is_ok() { builder.admin_socket(socket) } else { builder };
         let client = builder.connect().await.map_err(text)?;
         client.cluster_info().await.map_err(text)
     };
-    let info = timeout(PROBE_TIMEOUT, ask).await.map_err(|_| format!("{address} does not answer"))??;
+    let info = timeout(PROBE_TIMEOUT, ask).await.map_err(|_| format!("{address} is not responding"))??;
     // The client learns the addresses of other nodes and may have asked one of them.
     let answered_by = info.nodes.iter().find(|registered| registered.id == info.answered_by);
     match answered_by {
@@ -62,16 +63,16 @@ pub(crate) async fn learn(cluster: &mut LocalCluster) {
     }
 }
 
-/// Waits until every node says that all are registered and up, and that the metadata group has a leader. Removed nodes stop by themselves;
-/// they are marked as removed and not waited for.
+/// Waits until every node reports that all nodes are registered and up, and that the metadata group has a leader.
+/// Removed nodes shut down automatically; they are marked as removed and not waited for.
 pub(crate) async fn until_formed(
     dir: &LocalDir,
     cluster: &mut LocalCluster,
     started: &mut Vec<Started>,
     deadline: Instant,
 ) -> Result<(), Failure> {
-    let mut missing = "no node answers".to_owned();
-    // How many nodes have said so, one after the other.
+    let mut missing = "no node is responding".to_owned();
+    // The number of consecutive nodes that have reported this.
     let mut agreed = 0;
     for turn in 0.. {
         note_removed(dir, cluster, started);
@@ -85,7 +86,7 @@ pub(crate) async fn until_formed(
         match probe(node).await {
             Ok(info) => {
                 cluster.learn(&info);
-                match missing_of(&info, &cluster.client_addresses()) {
+                match unformed_reason(&info, &cluster.client_addresses()) {
                     None => {
                         agreed += 1;
                         if agreed >= cluster.members().count() {
@@ -112,7 +113,7 @@ pub(crate) async fn until_healthy(cluster: &LocalCluster, deadline: Instant) -> 
         let mut missing = None;
         for node in cluster.members().filter(|node| node.running().is_some()) {
             missing = match probe(node).await {
-                Ok(info) => missing_of(&info, &cluster.client_addresses()).or_else(|| unwell_of(&info)),
+                Ok(info) => unformed_reason(&info, &cluster.client_addresses()).or_else(|| unhealthy_reason(&info)),
                 Err(why) => Some(why),
             };
             if missing.is_some() {
@@ -122,21 +123,22 @@ pub(crate) async fn until_healthy(cluster: &LocalCluster, deadline: Instant) -> 
         let Some(missing) = missing else { return Ok(()) };
         if Instant::now() + CLUSTER_POLL >= deadline {
             return Err(Failure::message(format!(
-                "the cluster is not healthy in time, {missing}; nothing more was restarted, see `quorate cluster health`"
+                "the cluster did not become healthy in time, {missing}; no further nodes were restarted, see `quorate \
+                 cluster health`"
             )));
         }
         sleep(CLUSTER_POLL).await;
     }
 }
 
-fn unwell_of(info: &ClusterInfo) -> Option<String> {
+fn unhealthy_reason(info: &ClusterInfo) -> Option<String> {
     let (leaderless, lacking) = (info.leaderless_partition_count, info.under_replicated_partition_count);
     (leaderless + lacking > 0)
-        .then(|| format!("{leaderless} partitions are without a leader and {lacking} under-replicated"))
+        .then(|| format!("{leaderless} partitions have no leader and {lacking} are under-replicated"))
 }
 
-/// Why the cluster in this answer is not formed yet, or `None` if it is.
-fn missing_of(info: &ClusterInfo, expected: &[Address]) -> Option<String> {
+/// Returns the reason why the cluster in this response has not formed yet, or `None` if it has.
+fn unformed_reason(info: &ClusterInfo, expected: &[Address]) -> Option<String> {
     let down = expected
         .iter()
         .find(|&address| !info.nodes.iter().any(|node| node.client_address == *address && node.state == NodeState::Up));
@@ -146,14 +148,14 @@ fn missing_of(info: &ClusterInfo, expected: &[Address]) -> Option<String> {
     }
 }
 
-/// Waits until a restarted node answers.
+/// Waits until a restarted node responds.
 pub(crate) async fn until_answering(
     dir: &LocalDir,
     node: &LocalNode,
     started: &[Started],
     deadline: Instant,
 ) -> Result<(), Failure> {
-    let mut why = "no answer yet".to_owned();
+    let mut why = "no response yet".to_owned();
     while Instant::now() < deadline {
         ensure_running(dir, started)?;
         match probe(node).await {
@@ -165,18 +167,18 @@ pub(crate) async fn until_answering(
     ensure_running(dir, started)?;
     let number = node.number;
     Err(Failure::message(format!(
-        "node {number} runs but does not answer in time, {why}, see `quorate local logs {number}`"
+        "node {number} is running but did not respond in time, {why}, see `quorate local logs {number}`"
     )))
 }
 
-/// Marks nodes as removed that have ended because the cluster had removed them.
+/// Marks nodes as removed if they exited because the cluster had removed them.
 fn note_removed(dir: &LocalDir, cluster: &mut LocalCluster, started: &mut Vec<Started>) {
     started.retain_mut(|node| {
         let removed =
             !node.process.is_running() && log_file::says_removed_since(&dir.log_path(node.number), node.log_offset);
         if removed {
             cluster.note_removed(node.number);
-            // Reaps the process, which would otherwise stay a zombie until this program ends.
+            // Reaps the process, which would otherwise stay a zombie until this process exits.
             drop(node.child.try_wait());
         }
         !removed
@@ -199,14 +201,17 @@ pub(crate) async fn stop(processes: &[ProcessIdentity], grace: Duration) -> Resu
     Ok(())
 }
 
-/// Kills processes and waits until they have ended.
+/// Kills processes and waits until they have exited.
 pub(crate) async fn kill(processes: &[ProcessIdentity]) -> Result<(), Failure> {
     signal_all(processes, Signal::KILL)?;
     if until_ended(processes, KILL_WAIT).await {
         return Ok(());
     }
     let left: Vec<_> = processes.iter().filter(|process| process.is_running()).map(|p| p.pid.to_string()).collect();
-    Err(Failure::message(format!("killed processes {} do not end, their disk may hang", left.join(", "))))
+    Err(Failure::message(format!(
+        "processes {} did not exit after SIGKILL, they may be blocked on disk I/O",
+        left.join(", ")
+    )))
 }
 
 fn signal_all(processes: &[ProcessIdentity], signal: Signal) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! A cluster of one fake node, run by `quorate local`, and the program to test with it.
+//! Test support: a cluster of one fake node, run by `quorate local`, and helpers that run the CLI against it.
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
@@ -57,7 +57,8 @@ impl Local {
         child.wait_with_output().unwrap()
     }
 
-    /// What `quorate` prints on a terminal, to stdout and to stderr. Needs `script` of util-linux, which makes the terminal.
+    /// Returns what `quorate` prints to stdout and stderr on a terminal. Needs `script` from util-linux to create the
+    /// terminal.
     #[cfg(target_os = "linux")]
     pub(crate) fn on_terminal(&self, arguments: &[&str]) -> String {
         let quoted = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
@@ -74,7 +75,7 @@ impl Local {
         let input = child.stdin.take();
         let output = child.wait_with_output().unwrap();
         drop(input);
-        // Terminals want a return before each line break.
+        // Terminals emit a carriage return before each line break.
         String::from_utf8(output.stdout).unwrap().replace("\r\n", "\n")
     }
 

@@ -1,4 +1,4 @@
-//! Measures the latency of acknowledgements as they arrive.
+//! Measures acknowledgment latency.
 
 use std::time::{Duration, Instant};
 
@@ -10,19 +10,19 @@ use tokio::task::JoinSet;
 use super::report::{Latencies, latencies};
 use crate::error::Failure;
 
-/// The most unacknowledged records of a partition. The producer's buffer limits their bytes.
+/// The maximum number of unacknowledged records per partition. The producer's buffer limits their bytes.
 const UNACKNOWLEDGED_MAX: usize = 1 << 16;
 
 /// An unacknowledged record, and the instant its latency counts from.
 type Sent = (Delivery, Instant);
 
-/// Takes the records that a producer has sent, in one queue per partition. Acknowledgements come in order only within a
-/// partition, so one queue for all would make fast partitions wait for slow ones.
+/// Holds the records that a producer has sent, in one queue per partition. Acknowledgments are ordered only within a
+/// partition, so a shared queue would make fast partitions wait for slow ones.
 pub(super) struct Outbox {
     partitions: Vec<mpsc::Sender<Sent>>,
 }
 
-/// The receiving end of an [`Outbox`]: records whose acknowledgement is awaited.
+/// The receiving end of an [`Outbox`]: records whose acknowledgment is awaited.
 pub(super) struct Acks {
     partitions: Vec<mpsc::Receiver<Sent>>,
     /// Records due before this instant are not measured.
@@ -33,10 +33,10 @@ pub(super) struct Acks {
 #[derive(Debug)]
 pub(super) struct Measured {
     pub(super) latencies: Latencies,
-    /// When the last acknowledgement came.
+    /// The arrival time of the last acknowledgment.
     pub(super) last: Option<Instant>,
-    /// All records acknowledged since the measurement began, also those due before. Only this number tells how fast the
-    /// cluster works: at the begin and at the end, about as many records are on their way.
+    /// All records acknowledged since the measurement began, including those due earlier. Only this number reflects the
+    /// cluster's throughput: about as many records are in flight at the start as at the end.
     pub(super) acknowledged: u64,
 }
 
@@ -47,8 +47,8 @@ pub(super) fn acks(partitions: usize, from: Instant) -> (Outbox, Acks) {
 }
 
 impl Outbox {
-    /// Notes a record sent to the partition at index `place`. Returns false if the receiving end has stopped; it then
-    /// returns the error itself.
+    /// Tracks a record sent to the partition at index `place`. Returns false if the receiver has stopped, in which case
+    /// the receiver reports the error.
     pub(super) async fn note(&self, place: usize, delivery: Delivery, due: Instant) -> bool {
         match self.partitions.get(place) {
             Some(partition) => partition.send((delivery, due)).await.is_ok(),
@@ -80,8 +80,8 @@ impl Measured {
         Ok(Self { latencies: latencies()?, last: None, acknowledged: 0 })
     }
 
-    /// Notes when a record was acknowledged that was due at `due`. The measurement began at `from`, and records due
-    /// before have no latency in it.
+    /// Records the acknowledgment of a record that was due at `due`. No latency is recorded for records due before
+    /// `from`, the start of the measurement.
     pub(super) fn note(&mut self, due: Instant, acknowledged: Instant, from: Instant) {
         self.acknowledged += u64::from(acknowledged >= from);
         if due < from {
@@ -92,12 +92,12 @@ impl Measured {
         self.last = Some(acknowledged);
     }
 
-    /// The time from `from` to the last acknowledgement.
+    /// The time from `from` to the last acknowledgment.
     pub(super) fn took(&self, from: Instant) -> Duration {
         self.last.map_or(Duration::ZERO, |last| last.saturating_duration_since(from))
     }
 
-    /// Adds up what several tasks have measured. Dropping this future, after a failure or Ctrl-C, ends all tasks.
+    /// Sums the measurements of several tasks. Dropping this future, after a failure or Ctrl-C, aborts all tasks.
     pub(super) async fn gather(mut tasks: JoinSet<Result<Self, Failure>>) -> Result<Self, Failure> {
         let mut all = Self::nothing()?;
         while let Some(ended) = tasks.join_next().await {
@@ -117,7 +117,7 @@ impl Measured {
     fn add(&mut self, other: Self) -> Result<(), Failure> {
         self.latencies
             .add(other.latencies)
-            .map_err(|error| Failure::message(format!("cannot add up latencies, {error}")))?;
+            .map_err(|error| Failure::message(format!("cannot merge latency histograms, {error}")))?;
         self.last = self.last.max(other.last);
         self.acknowledged += other.acknowledged;
         Ok(())

@@ -10,30 +10,30 @@ use quorate_cluster_config::TopicName;
 
 use super::load::{self, Load, Until};
 use super::report::{Report, Workload};
-use super::topic::{FreshTopic, with_topic};
+use super::topic::{TemporaryTopic, with_topic};
 use crate::context::Context;
 use crate::error::Failure;
 
 const MESSAGES_DEFAULT: u64 = 400_000;
-/// How long one poll waits. Longer waits take several polls.
+/// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Reads all partitions with one consumer. A fresh topic is filled first, as `bench produce` would do it; that time is not \
-measured. The time runs from the first poll to the last record. Sizes are those of the values; with --raw, those of \
-the batches as they are on disk.
+Reads all partitions with one consumer. A temporary topic is first filled as by `bench produce`; that step is not \
+measured. Elapsed time is measured from the first poll to the last record. Sizes count value bytes or, with --raw, the \
+bytes of the batches as stored on disk.
 
 Examples:
   quorate bench consume
   quorate bench consume --topic orders --raw --output json")]
 pub(crate) struct ConsumeArgs {
-    /// Read this existing topic [default: a fresh one, filled first and deleted at the end]
+    /// Read this existing topic [default: a temporary topic, filled first and deleted afterward]
     #[arg(long, value_name = "NAME", conflicts_with_all = ["fresh", "load"])]
     topic: Option<TopicName>,
     #[command(flatten)]
-    fresh: FreshTopic,
-    /// How many messages to read in all [default: 400000; with --topic: all there are]
+    fresh: TemporaryTopic,
+    /// Total number of messages to read [default: 400000; with --topic: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     messages: Option<u64>,
     /// Receive and verify batches, but do not decode their records
@@ -43,7 +43,7 @@ pub(crate) struct ConsumeArgs {
     load: Load,
 }
 
-/// How much was read.
+/// The amount of data read.
 #[derive(Clone, Copy, Debug, Default)]
 struct Read {
     messages: u64,
@@ -75,7 +75,8 @@ async fn measure(
     let wanted = wanted.unwrap_or(available);
     if available == 0 || wanted > available {
         return Err(Failure::message(format!(
-            "topic {} holds {available} records, fewer than to be read, fill it with `quorate bench produce --topic {}`",
+            "topic {} has {available} records, too few for this benchmark, fill it with `quorate bench produce --topic \
+             {}`",
             info.name, info.name
         )));
     }
@@ -90,7 +91,7 @@ async fn measure(
             progress = Instant::now();
         } else if progress.elapsed() >= context.timeout() {
             let timeout = humantime::format_duration(context.timeout());
-            return Err(Failure::message(format!("no records for {timeout}, look at `quorate cluster health`")));
+            return Err(Failure::message(format!("no records received for {timeout}, check `quorate cluster health`")));
         }
         read = Read { messages: read.messages + more.messages, bytes: read.bytes + more.bytes };
     }
@@ -106,7 +107,7 @@ async fn measure(
 
 /// The number of records between the consumer's positions and the ends of the partitions.
 async fn available(context: &Context, consumer: &Consumer) -> Result<u64, Failure> {
-    let ends = context.within("asking for the offsets", consumer.end_offsets()).await?;
+    let ends = context.within("fetching the offsets", consumer.end_offsets()).await?;
     let unread = |(partition, end): (u32, u64)| end.saturating_sub(consumer.position(partition).unwrap_or(end));
     Ok(ends.into_iter().map(unread).sum())
 }

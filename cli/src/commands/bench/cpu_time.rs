@@ -1,6 +1,6 @@
-//! The processor time of processes on this machine.
+//! The CPU time of processes on this machine.
 //!
-//! Not here: other systems than Linux, which have no `/proc`.
+//! Supported only on Linux, because it reads `/proc`.
 
 use std::fs;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use crate::error::Failure;
 /// Linux counts the times in `/proc/PID/stat` in hundredths of a second.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The nodes whose processor time is reported.
+/// The nodes whose CPU time is reported.
 #[derive(Clone, Debug, Args)]
 pub(super) struct NodeProcesses {
-    /// Also report the processor time of these processes: the ids of the nodes, if all run on this machine; Linux only
+    /// Also report the CPU time of these node processes, if all run on this machine (Linux only)
     #[arg(long, value_name = "PID,…", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
     node_pids: Vec<u32>,
 }
 
 impl NodeProcesses {
-    /// The processor time that the nodes have taken so far, in all. `None` if no process was named.
+    /// Returns the total CPU time that the nodes have used so far, or `None` if no process was specified.
     pub(super) fn time(&self) -> Result<Option<Duration>, Failure> {
         if self.node_pids.is_empty() {
             return Ok(None);
@@ -29,25 +29,25 @@ impl NodeProcesses {
         self.node_pids.iter().map(|pid| time_of(*pid)).sum::<Result<_, _>>().map(Some)
     }
 
-    /// The processor time since an earlier [`time`](Self::time).
+    /// The CPU time since an earlier [`time`](Self::time).
     pub(super) fn time_since(&self, earlier: Option<Duration>) -> Result<Option<Duration>, Failure> {
         Ok(self.time()?.zip(earlier).map(|(now, earlier)| now.saturating_sub(earlier)))
     }
 }
 
-/// The processor time that this program has taken so far. `None` where the system does not tell.
+/// Returns the CPU time that this process has used so far, or `None` if the system does not report it.
 pub(super) fn own_time() -> Option<Duration> {
     time_of(std::process::id()).ok()
 }
 
 fn time_of(pid: u32) -> Result<Duration, Failure> {
     let path = format!("/proc/{pid}/stat");
-    let hint = "`quorate local status` lists the ids of local nodes";
+    let hint = "`quorate local status` lists the PIDs of local nodes";
     let stat = fs::read_to_string(&path)
-        .map_err(|error| Failure::message(format!("cannot read the processor time in {path}, {error}, {hint}")))?;
+        .map_err(|error| Failure::message(format!("cannot read the CPU time in {path}, {error}, {hint}")))?;
     ticks(&stat)
         .map(|ticks| TICK.saturating_mul(ticks))
-        .ok_or_else(|| Failure::message(format!("{path} has no processor time, {hint}")))
+        .ok_or_else(|| Failure::message(format!("{path} contains no CPU time, {hint}")))
 }
 
 /// The sum of `utime` and `stime`, the fields 14 and 15 of `/proc/PID/stat`. The name in field 2 may contain spaces and

@@ -19,10 +19,10 @@ use crate::output::{View, fields};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Writes several files at once. Each step is a write followed by an fdatasync, and its time covers both. The steps overwrite \
-blocks that were written before: this is the most that the disk allows a log with as many replicas, all of them on this \
-machine. With --growing, the steps fill fresh blocks instead, which are reserved 64 MiB at a time within the measured time. \
-Each file takes 64 MiB and is removed at the end.
+Writes several files in parallel. Each step is a write followed by an fdatasync, and both are timed together. By \
+default, steps overwrite previously written blocks, which gives the upper bound for a log with that many replicas on \
+this disk. With --growing, steps fill new blocks, which are preallocated 64 MiB at a time within the measured time. \
+Each file uses 64 MiB and is deleted afterward.
 
 Examples:
   quorate bench disk --dir /var/lib/quorate
@@ -31,16 +31,16 @@ pub(crate) struct DiskArgs {
     /// A directory on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
-    /// How many files to write at once
+    /// Number of files to write in parallel
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=64))]
     files: u32,
-    /// How many bytes to write before each sync
+    /// Bytes to write before each sync
     #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "256KiB")]
     step: ByteSize,
-    /// Fill blocks that are reserved but were never written, one after the other
+    /// Write sequentially to preallocated blocks that were never written
     #[arg(long)]
     growing: bool,
-    /// How long to write
+    /// Duration of the run, in seconds
     #[arg(long, value_name = "S", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
 }
@@ -62,7 +62,7 @@ struct DiskReport {
 pub(crate) async fn run(context: &Context, args: DiskArgs) -> Result<(), Failure> {
     let step = usize::try_from(args.step.as_u64()).unwrap_or(usize::MAX);
     if !(1..=FILE_BYTES).contains(&step) {
-        return Err(Failure::Usage(format!("--step {step} does not lie within 1 and {FILE_BYTES} bytes")));
+        return Err(Failure::Usage(format!("--step is {step}, but must be between 1 and {FILE_BYTES} bytes")));
     }
     let stop = Arc::new(AtomicBool::new(false));
     let mut writing = tokio::task::spawn_blocking({
@@ -76,7 +76,7 @@ pub(crate) async fn run(context: &Context, args: DiskArgs) -> Result<(), Failure
         written = &mut writing => written.map_err(stopped)??,
         interrupted = interrupted() => {
             stop.store(true, Ordering::Relaxed);
-            // The measurement removes its files before it ends.
+            // The measurement removes its files before it returns.
             let _ = writing.await;
             return interrupted.and(Err(Failure::message("interrupted")));
         }
@@ -98,12 +98,12 @@ pub(crate) async fn run(context: &Context, args: DiskArgs) -> Result<(), Failure
 
 impl View for DiskReport {
     fn text(&self) -> String {
-        let growing = if self.growing { " that grow" } else { "" };
-        let files = if self.files == 1 { "1 file".to_owned() } else { format!("{} files side by side", self.files) };
+        let growing = if self.growing { " (growing)" } else { "" };
+        let files = if self.files == 1 { "1 file".to_owned() } else { format!("{} files in parallel", self.files) };
         fields([
             ("Workload", format!("{files}{growing}, steps of {}, each synced", ByteSize(self.step_bytes as u64))),
             ("Time", format!("{:.3} s, {} steps", self.seconds, self.steps)),
-            ("Throughput", format!("{:.1} MB/s a file", self.mb_per_s_per_file)),
+            ("Throughput", format!("{:.1} MB/s per file", self.mb_per_s_per_file)),
             ("Step", self.step_ms.text()),
         ])
     }

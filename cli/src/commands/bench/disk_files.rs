@@ -1,7 +1,7 @@
-//! Writes and syncs several files at once, step by step: the most that any durable log could reach on this disk.
+//! Writes and syncs several files in parallel, to find the upper bound for any durable log on this disk.
 //!
-//! By default the steps overwrite blocks that were written before. Such a sync commits no metadata, so nothing is faster.
-//! Alternatively they fill reserved blocks in order, which is what a plain preallocated log could reach.
+//! By default the steps overwrite blocks that were written before. Such a sync commits no metadata, so nothing is
+//! faster. Alternatively they fill reserved blocks in order, which is what a plain preallocated log could reach.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -16,10 +16,10 @@ use crate::error::Failure;
 
 /// The size of a file. After its end, steps start again at its beginning.
 pub(super) const FILE_BYTES: usize = 64 << 20;
-/// How much is written at once while a file is prepared, which is not measured.
+/// The write size used to prepare a file. Preparation is not measured.
 const FILL_BYTES: usize = 1 << 20;
 
-/// Which blocks the steps write to.
+/// The kind of blocks that the steps write to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocks {
     /// Blocks that were written before.
@@ -106,7 +106,7 @@ impl DiskFile {
 
     fn write_steps(&self, block: &[u8], end: Instant, stop: &AtomicBool) -> Result<io::Result<Measured>, Failure> {
         let mut measured = Measured::nothing()?;
-        // `step` lies between one byte and the size of a file.
+        // `step` is between one byte and the size of a file.
         let starts = (0..=FILE_BYTES - block.len()).step_by(block.len().max(1)).cycle();
         for (number, start) in starts.enumerate() {
             if start == 0
@@ -132,7 +132,7 @@ impl DiskFile {
 
 impl Drop for DiskFile {
     fn drop(&mut self) {
-        // If removing fails, the file stays behind. Its name says which program made it.
+        // If removal fails, the file stays behind. Its name identifies the command that created it.
         let _ = fs::remove_file(&self.path);
     }
 }

@@ -10,32 +10,33 @@ use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 use serde::Serialize;
 
 use super::acks::{Measured, acks};
-use super::load::now_ms;
 use super::cpu_time::{NodeProcesses, own_time};
+use super::load::now_ms;
 use super::report::{Latencies, Milliseconds, Report, Workload, latencies};
 use super::schedule::Schedule;
 use super::stamps::{STAMP_BYTES, Stamps};
-use super::topic::{FreshTopic, with_topic};
+use super::topic::{TemporaryTopic, with_topic};
 use crate::args;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::View;
 
-/// How long one poll waits. Longer waits take several polls.
+/// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
 /// Records sent in this time are not measured: the first ones also wait for new connections.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// The nodes still have some work with the last records, which is no part of the quiet time.
+/// The time allowed for the nodes to finish processing the last records. It is excluded from the idle period.
 const SETTLES_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-One consumer follows all partitions of a topic. One producer sends records at fixed times, each to a random partition, \
-without linger. An arrival runs from the call that sends a record to the poll that returns it. It includes the way to \
-stable storage of a majority, because no consumer gets a record earlier.
+One consumer reads all partitions of a topic. One producer sends records at fixed intervals, each to a random \
+partition, without linger. Arrival latency is measured from the call that sends a record to the poll that returns it. \
+It includes the write to stable storage on a majority of replicas, because consumers only receive committed records.
 
-After the last record the consumer goes on to follow for --quiet seconds, in which nothing is sent. The processor time \
-of this program and, with --node-pids, of the nodes shows what waiting for records costs. It is given in percent of one core.
+After the last record, the consumer keeps polling for --quiet seconds while nothing is sent. The CPU time of this \
+process and, with --node-pids, of the nodes shows the cost of an idle consumer. It is reported as a percentage of one \
+core.
 
 Records sent during the first second are not measured.
 
@@ -43,23 +44,23 @@ Examples:
   quorate bench follow --partitions 1000
   quorate bench follow --topic orders --rate 10 --output json")]
 pub(crate) struct FollowArgs {
-    /// Records a second
+    /// Records per second
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     rate: u64,
-    /// How long to measure arrivals
+    /// Duration of the latency measurement, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
-    /// How long to measure processor time afterwards
+    /// Duration of the idle CPU measurement that follows, in seconds
     #[arg(long, value_name = "S", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     quiet: u64,
-    /// The size of a value
+    /// The size of each record value
     #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "1024")]
     size: ByteSize,
-    /// Append to this existing topic [default: a fresh one, deleted at the end]
+    /// Append to this existing topic [default: a temporary topic, deleted afterward]
     #[arg(long, value_name = "NAME", conflicts_with = "fresh")]
     topic: Option<TopicName>,
     #[command(flatten)]
-    fresh: FreshTopic,
+    fresh: TemporaryTopic,
     #[command(flatten)]
     nodes: NodeProcesses,
 }
@@ -74,11 +75,11 @@ struct FollowReport {
     quiet: Quiet,
 }
 
-/// Processor time while nothing was sent, in percent of one core.
+/// CPU time while nothing was sent, in percent of one core.
 #[derive(Debug, Serialize)]
 struct Quiet {
     seconds: f64,
-    /// `None` where the system does not tell.
+    /// `None` if the system does not report it.
     consumer_cpu_percent: Option<f64>,
     /// `None` if no processes were named.
     node_cpu_percent: Option<f64>,
@@ -88,11 +89,11 @@ pub(crate) async fn run(context: &Context, args: FollowArgs) -> Result<(), Failu
     let size = usize::try_from(args.size.as_u64()).unwrap_or(usize::MAX);
     if !(STAMP_BYTES..RECORD_BYTES_MAX).contains(&size) {
         return Err(Failure::Usage(format!(
-            "--size {size} does not lie within {STAMP_BYTES} and {} bytes",
+            "--size is {size}, but must be between {STAMP_BYTES} and {} bytes",
             RECORD_BYTES_MAX - 1
         )));
     }
-    // A wrong process id should be told before anything is created.
+    // Report an invalid process ID before anything is created.
     args.nodes.time()?;
     let client = context.connect().await?;
     let report = with_topic(context, &client, args.topic.as_ref(), &args.fresh, async |info| {
@@ -130,11 +131,11 @@ async fn follow(
     Ok(FollowReport {
         report: Report::new(workload, acked.took(from), Some(&acked.latencies)),
         arrival_ms: Milliseconds::of(&arrivals),
-        quiet: wait_for_nothing(&mut consumer, args).await?,
+        quiet: measure_idle(&mut consumer, args).await?,
     })
 }
 
-/// Sends all records of the schedule, each to a random partition, and measures their acknowledgements.
+/// Sends all records of the schedule, each to a random partition, and measures their acknowledgments.
 async fn send(
     producer: Producer,
     partitions: u32,
@@ -188,15 +189,16 @@ async fn receive(
         if progress.elapsed() >= context.timeout() {
             let timeout = humantime::format_duration(context.timeout());
             return Err(Failure::message(format!(
-                "{missing} of {messages} records have not arrived, and none did for {timeout}, look at `quorate cluster health`"
+                "{missing} of {messages} records have not arrived, none received for {timeout}, check `quorate cluster \
+                 health`"
             )));
         }
     }
     Ok(arrivals)
 }
 
-/// Goes on to follow while nothing is sent, and measures the processor time that this takes.
-async fn wait_for_nothing(consumer: &mut Consumer, args: &FollowArgs) -> Result<Quiet, Failure> {
+/// Keeps polling while nothing is sent, and measures the CPU time used.
+async fn measure_idle(consumer: &mut Consumer, args: &FollowArgs) -> Result<Quiet, Failure> {
     poll_for(consumer, SETTLES_WITHIN).await?;
     let (began, own, nodes) = (Instant::now(), own_time(), args.nodes.time()?);
     poll_for(consumer, Duration::from_secs(args.quiet)).await?;
@@ -224,7 +226,7 @@ impl View for FollowReport {
             |percent: Option<f64>| percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.1} %"));
         let Quiet { seconds, consumer_cpu_percent, node_cpu_percent } = &self.quiet;
         format!(
-            "{}\nArrival     {}\nQuiet       {seconds:.0} s, of a core: consumer {}, nodes {}",
+            "{}\nArrival     {}\nQuiet       {seconds:.0} s, CPU usage: consumer {}, nodes {}",
             self.report.text(),
             self.arrival_ms.text(),
             percent(*consumer_cpu_percent),

@@ -9,16 +9,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::acks::{Measured, acks};
-use super::load::{Load, Produced, Share};
 use super::cpu_time::NodeProcesses;
+use super::load::{Load, Produced, Share};
 use super::report::{Report, Workload};
 use super::schedule::Schedule;
-use super::topic::{FreshTopic, with_topic};
+use super::topic::{TemporaryTopic, with_topic};
 use crate::args;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 
-/// The command warns if it reached less than this part of `--rate`.
+/// The command warns if it achieves less than this fraction of `--rate`.
 const RATE_KEPT: f64 = 0.99;
 /// The longest warm-up: deadlines further away could overflow.
 const WARM_UP_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -27,15 +27,16 @@ const LISTENS_BEFORE: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-With --rate, records are due at fixed times, in bursts of at most half a millisecond's worth, whether or not earlier \
-records were acknowledged. A latency counts from the time a record was due to its acknowledgement. So if the cluster \
-or this program falls behind, the latencies show it in full. If sending takes more than twice the time, the command fails.
+With --rate, records are scheduled at fixed times, in bursts of at most half a millisecond's worth, whether or not \
+earlier records were acknowledged. Latency is measured from a record's scheduled time to its acknowledgment, so it \
+includes any delay if the cluster or this process falls behind. The command fails if sending takes more than twice the \
+planned time.
 
-With --one-at-a-time, each record is sent once the previous one was acknowledged, without linger. This is what a \
-program sees that waits for each of its writes. Records go to the topic's partitions in turn. There is one producer \
-by default. With --producers there are more, and each waits for its own records only.
+With --one-at-a-time, each record is sent after the previous one is acknowledged, without linger. This is the latency \
+seen by an application that waits for each write. Records are assigned to partitions round-robin. The default is one \
+producer. With --producers, each producer waits only for its own records.
 
-With --node-pids, the nodes' processor time for one record is reported, too.
+With --node-pids, the nodes' CPU time per record is also reported.
 
 Records sent during --warm-up are not measured.
 
@@ -46,23 +47,23 @@ Examples:
   quorate bench latency --one-at-a-time --producers 300 --partitions 300")]
 #[command(group = ArgGroup::new("pace").required(true).args(["rate", "one_at_a_time"]))]
 pub(crate) struct LatencyArgs {
-    /// Records a second over all producers
+    /// Records per second, across all producers
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     rate: Option<u64>,
     /// Send each record only after the previous one was acknowledged
     #[arg(long, conflicts_with_all = ["in_flight", "batch_size", "linger"])]
     one_at_a_time: bool,
-    /// How long to measure
+    /// Duration of the measurement, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
     /// How long to send records before measuring
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1s")]
     warm_up: Duration,
-    /// Append to this existing topic [default: a fresh one, deleted at the end]
+    /// Append to this existing topic [default: a temporary topic, deleted afterward]
     #[arg(long, value_name = "NAME", conflicts_with = "fresh")]
     topic: Option<TopicName>,
     #[command(flatten)]
-    fresh: FreshTopic,
+    fresh: TemporaryTopic,
     #[command(flatten)]
     load: Load,
     #[command(flatten)]
@@ -83,7 +84,7 @@ pub(crate) async fn run(context: &Context, args: LatencyArgs) -> Result<(), Fail
     if args.warm_up > WARM_UP_MAX {
         return Err(Failure::Usage("--warm-up must be at most 1day".to_owned()));
     }
-    // A wrong process id should be told before anything is created.
+    // Report an invalid process ID before anything is created.
     args.nodes.time()?;
     let client = context.connect().await?;
     let report = with_topic(context, &client, args.topic.as_ref(), &args.fresh, async |info| {
@@ -92,7 +93,9 @@ pub(crate) async fn run(context: &Context, args: LatencyArgs) -> Result<(), Fail
             None => ("one-at-a-time", one_at_a_time(context, &client, info, &args).await?),
         };
         if produced.messages == 0 {
-            return Err(Failure::message("no record was due in that time, choose more --seconds or a higher --rate"));
+            return Err(Failure::message(
+                "no record was scheduled during the measurement, increase --seconds or --rate",
+            ));
         }
         let workload = Workload {
             name,
@@ -108,7 +111,7 @@ pub(crate) async fn run(context: &Context, args: LatencyArgs) -> Result<(), Fail
     if let Some(rate) = args.rate.map(|rate| rate as f64)
         && report.acked_per_s() < RATE_KEPT * rate
     {
-        warn(&format!("{:.0} records/s were acknowledged, fewer than asked for", report.acked_per_s()));
+        warn(&format!("{:.0} records/s were acknowledged, below the requested rate", report.acked_per_s()));
     }
     context.show(&report)
 }
@@ -135,7 +138,7 @@ async fn at_rate(
     Ok((args.load.produced(measured, from), node_time))
 }
 
-/// What all producers have measured, and the processor time that the nodes took from `from` on.
+/// Returns the combined measurements of all producers, and the nodes' CPU time since `from`.
 async fn gather(
     running: JoinSet<Result<Measured, Failure>>,
     from: Instant,
@@ -168,7 +171,7 @@ async fn keep_rate(
                 if pause > LISTENS_BEFORE {
                     tokio::time::sleep(pause - LISTENS_BEFORE).await;
                 }
-                // Fails only if the thread that sends the ticks has ended too early.
+                // Fails only if the thread that sends the ticks has exited early.
                 let heard = ticks.wait_for(|told| *told >= tick).await;
                 told = Some(*heard.map_err(|_| Failure::message("the schedule stopped, try again"))?);
             }
@@ -176,7 +179,8 @@ async fn keep_rate(
             if now > give_up {
                 let (rate, all) = (schedule.rate(), schedule.messages);
                 return Err(Failure::message(format!(
-                    "the cluster does not take {rate} records/s: after twice the time {number} of {all} were sent, choose a lower --rate"
+                    "the cluster cannot sustain {rate} records/s: only {number} of {all} were sent in twice the \
+                     planned time, choose a lower --rate"
                 )));
             }
             if !share.send(own, now, schedule.at(tick), &outbox).await? {

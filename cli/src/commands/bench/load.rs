@@ -1,4 +1,4 @@
-//! Producers for benchmarks, and the workload that sends at full speed.
+//! Benchmark producers, and the maximum-throughput workload.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -19,11 +19,11 @@ use crate::error::Failure;
 /// The smallest buffer that a producer accepts.
 const BUFFER_BYTES_MIN: usize = 2 * RECORD_BYTES_MAX;
 
-/// How records are produced.
+/// The producer settings.
 #[derive(Clone, Debug, Args)]
 #[group(id = "load")]
 pub(super) struct Load {
-    /// The size of a value
+    /// The size of each record value
     #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "1024")]
     size: ByteSize,
     /// The size of a full batch, before compression
@@ -32,21 +32,21 @@ pub(super) struct Load {
     /// How long a batch waits for more records
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "5ms")]
     linger: Duration,
-    /// Unacknowledged batches per partition, 1 to 5; a producer's buffer holds one more
+    /// Maximum unacknowledged batches per partition, 1 to 5; a producer's buffer holds one more
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=5))]
     in_flight: u32,
-    /// How many producers send at once [default: one per partition]
+    /// Number of concurrent producers [default: one per partition]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     producers: Option<u32>,
-    /// Compress batches with none, lz4 or zstd; the values are random, so no batch gets smaller
+    /// Batch compression: none, lz4 or zstd; values are random, so batches do not shrink
     #[arg(long, value_name = "CODEC", default_value_t = Compression::None)]
     compression: Compression,
 }
 
-/// When producers stop.
+/// The condition that stops the producers.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Until {
-    /// After this many messages in all.
+    /// After this many messages in total.
     Messages(u64),
     /// After this time.
     Time(Duration),
@@ -58,11 +58,11 @@ pub(super) struct Produced {
     pub(super) messages: u64,
     /// Bytes of all values.
     pub(super) bytes: u64,
-    /// From the first send to the last acknowledgement.
+    /// From the first send to the last acknowledgment.
     pub(super) took: Duration,
-    /// From each send to its acknowledgement.
+    /// From each send to its acknowledgment.
     pub(super) latencies: Latencies,
-    /// All acknowledgements since the measurement began, also those of earlier records.
+    /// All acknowledgments since the measurement began, including those of earlier records.
     pub(super) acknowledged: u64,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Share {
 }
 
 impl Load {
-    /// The same load with producers that send each record at once, in its own batch; one producer by default.
+    /// The same load with producers that send each record immediately, in its own batch; one producer by default.
     pub(super) fn one_at_a_time(&self) -> Self {
         let producers = Some(self.producers.unwrap_or(1));
         Self { linger: Duration::ZERO, producers, in_flight: 1, ..self.clone() }
@@ -95,7 +95,7 @@ impl Load {
         let size = self.size.as_u64();
         if size >= RECORD_BYTES_MAX as u64 {
             return Err(Failure::Usage(format!(
-                "--size {size} is too large, a record has at most {RECORD_BYTES_MAX} bytes"
+                "--size {size} is too large, the maximum record size is {RECORD_BYTES_MAX} bytes"
             )));
         }
         let payload = Payload::new(size as usize);
@@ -143,13 +143,13 @@ impl Load {
 }
 
 impl Share {
-    /// How many partitions this producer writes to.
+    /// Returns the number of partitions that this producer writes to.
     pub(super) fn partitions(&self) -> usize {
         self.partitions.len()
     }
 
-    /// Sends the producer's record `number`, counted from 0. Its latency counts from `due`. Returns false if the task that
-    /// measures has stopped.
+    /// Sends the producer's record `number`, counted from 0. Its latency counts from `due`. Returns false if the task
+    /// that measures has stopped.
     pub(super) async fn send(
         &mut self,
         number: u64,
@@ -162,7 +162,7 @@ impl Share {
         Ok(outbox.note(place, delivery, due).await)
     }
 
-    /// Sends a record and awaits its acknowledgement.
+    /// Sends a record and awaits its acknowledgment.
     pub(super) async fn send_and_wait(&mut self, number: u64, now: Instant) -> Result<(), Failure> {
         let (_, record) = self.next(number, now);
         self.producer.send(record).await?.await?;
@@ -185,7 +185,7 @@ impl Share {
     }
 }
 
-/// Produces as fast as acknowledgements allow, spread evenly over producers and partitions.
+/// Produces as fast as acknowledgments allow, spread evenly over producers and partitions.
 pub(super) async fn produce(
     context: &Context,
     client: &Client,
@@ -237,7 +237,7 @@ fn messages_of(task: u32, tasks: u32, messages: u64) -> u64 {
     messages / u64::from(tasks) + u64::from(u64::from(task) < messages % u64::from(tasks))
 }
 
-/// Milliseconds since 1970, as timestamps of records have them.
+/// Returns the current time as a record timestamp: milliseconds since the Unix epoch.
 pub(super) fn now_ms() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)

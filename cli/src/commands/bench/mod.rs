@@ -1,16 +1,16 @@
-//! `quorate bench …`: workloads of producers and consumers, and a measurement of the disk.
+//! `quorate bench …`: producer, consumer and disk benchmarks.
 //!
-//! Not here: series of runs, medians and ratios. `scripts/bench.sh` computes them from these results.
+//! Repeated runs, medians and ratios are handled by `scripts/bench.sh`.
 
 mod acks;
 mod consume;
+mod cpu_time;
 mod disk;
 mod disk_files;
 mod follow;
 mod latency;
 mod load;
 mod payload;
-mod cpu_time;
 mod produce;
 mod report;
 mod schedule;
@@ -25,20 +25,20 @@ use quorate_cluster_config::UNOPTIMIZED_NOTICE;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 
-/// A disk under load answers late. A benchmark should report that as latency, not fail with a timeout.
+/// A disk under load responds slowly. A benchmark should report that as latency, not fail with a timeout.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Measure how fast records are acknowledged
+    /// Measure produce throughput
     Produce(produce::ProduceArgs),
-    /// Measure how fast a topic is read from start to end
+    /// Measure the throughput of reading a topic from start to end
     Consume(consume::ConsumeArgs),
-    /// Measure the latency of acknowledgements, at a given rate or one record at a time
+    /// Measure acknowledgment latency, at a fixed rate or one record at a time
     Latency(latency::LatencyArgs),
-    /// Measure how soon a consumer gets a record, and what waiting for one costs
+    /// Measure end-to-end latency and the CPU cost of an idle consumer
     Follow(follow::FollowArgs),
-    /// Measure how fast the disk alone writes and syncs, without a cluster
+    /// Measure raw disk write and sync performance, without a cluster
     Disk(disk::DiskArgs),
 }
 

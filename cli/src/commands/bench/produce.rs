@@ -7,27 +7,27 @@ use quorate_cluster_config::TopicName;
 
 use super::load::{self, Load, Until};
 use super::report::{Report, Workload};
-use super::topic::{FreshTopic, with_topic};
+use super::topic::{TemporaryTopic, with_topic};
 use crate::context::Context;
 use crate::error::Failure;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Sends as fast as acknowledgements allow. The time runs from the first send to the last acknowledgement. A \
-latency runs from the call that sends a record to its acknowledgement, including any wait for room in the buffer. \
-Every acknowledged record is on stable storage of a majority of its replicas.
+Sends as fast as acknowledgments allow. Elapsed time is measured from the first send to the last acknowledgment. \
+Latency is measured from the call that sends a record to its acknowledgment, including any wait for buffer space. \
+Every acknowledged record is on stable storage on a majority of its replicas.
 
 Examples:
   quorate bench produce
   quorate bench produce --partitions 1 --seconds 10
   quorate bench produce --partitions 8 --messages 1000000 --size 100 --output json")]
 pub(crate) struct ProduceArgs {
-    /// Append to this existing topic [default: a fresh one, deleted at the end]
+    /// Append to this existing topic [default: a temporary topic, deleted afterward]
     #[arg(long, value_name = "NAME", conflicts_with = "fresh")]
     topic: Option<TopicName>,
     #[command(flatten)]
-    fresh: FreshTopic,
-    /// How many messages to send in all
+    fresh: TemporaryTopic,
+    /// Total number of messages to send
     #[arg(long, value_name = "N", default_value_t = 400_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages: u64,
     /// Send for this many seconds instead of a fixed number of messages

@@ -1,4 +1,4 @@
-//! The figures of a run. Benchmarks of other systems can print the same fields, so that results can be compared.
+//! Benchmark results. Benchmarks of other systems can print the same fields for comparison.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::error::Failure;
 use crate::output::{View, fields};
 
-/// Latencies of acknowledgements, in microseconds, to three digits.
+/// Latencies of acknowledgments, in microseconds, to three digits.
 pub(super) type Latencies = Histogram<u64>;
 
 /// 48 hours: longer than any delivery timeout.
@@ -39,12 +39,13 @@ pub(super) struct Report {
     work: Option<Work>,
 }
 
-/// What the cluster did while it was measured.
+/// The work done by the cluster during the measurement.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Work {
-    /// Acknowledgements a second, also those of messages sent before. Below the rate of sending, the cluster falls behind.
+    /// Acknowledgments per second, including those of earlier messages. If this is below the send rate, the cluster is
+    /// falling behind.
     acked_per_s: f64,
-    /// Processor time of all nodes for one acknowledged message.
+    /// CPU time of all nodes per acknowledged message.
     #[serde(skip_serializing_if = "Option::is_none")]
     node_cpu_us_per_message: Option<f64>,
 }
@@ -70,7 +71,7 @@ impl Milliseconds {
     }
 }
 
-/// What a run has read or written, and on which topic.
+/// The data that a run read or wrote, and the layout of its topic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Workload {
     pub(super) name: &'static str,
@@ -101,7 +102,7 @@ impl Report {
         }
     }
 
-    /// Adds how many messages were acknowledged in the measured time, and the processor time that the nodes took for them.
+    /// Adds the number of messages acknowledged during the measurement, and the nodes' CPU time for them.
     pub(super) fn with_work(self, acknowledged: u64, node_time: Option<Duration>) -> Self {
         let per_message = |time: Duration| time.as_secs_f64() * 1e6 / acknowledged.max(1) as f64;
         let work = Work {
@@ -111,7 +112,7 @@ impl Report {
         Self { work: Some(work), ..self }
     }
 
-    /// Acknowledgements a second.
+    /// Acknowledgments per second.
     pub(super) fn acked_per_s(&self) -> f64 {
         self.work.map_or(self.messages_per_s, |work| work.acked_per_s)
     }
@@ -121,7 +122,7 @@ impl View for Report {
     fn text(&self) -> String {
         let mut text = fields([
             ("Workload", format!("{}, {} messages of {}", self.workload, self.messages, ByteSize(self.size_bytes))),
-            ("Topic", format!("{} partitions of {} replicas", self.partitions, self.replicas)),
+            ("Topic", format!("{} partitions, replication factor {}", self.partitions, self.replicas)),
             ("Time", format!("{:.3} s", self.seconds)),
             ("Throughput", format!("{:.0} messages/s, {:.1} MB/s", self.messages_per_s, self.mb_per_s)),
         ]);
@@ -129,7 +130,7 @@ impl View for Report {
             text += &format!("\nAck         {}", ack_ms.text());
         }
         if let Some(time) = self.work.and_then(|work| work.node_cpu_us_per_message) {
-            text += &format!("\nNodes       {time:.1} µs of processor time a message");
+            text += &format!("\nNodes       {time:.1} µs of CPU time per message");
         }
         text
     }

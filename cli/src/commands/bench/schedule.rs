@@ -1,4 +1,4 @@
-//! The times at which records are due at a fixed rate, independent of acknowledgements.
+//! A fixed-rate send schedule that is independent of acknowledgments.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -7,18 +7,18 @@ use tokio::sync::watch;
 
 use crate::error::Failure;
 
-/// Records that are due within one such tick are sent together at its end. Shorter ticks would take processor time from
+/// Records that are due within one such tick are sent together at its end. Shorter ticks would take CPU time from
 /// the nodes.
 const TICK_MIN: Duration = Duration::from_micros(500);
 const NANOS: u128 = Duration::from_secs(1).as_nanos();
 
-/// A fixed rate of records from an instant on.
+/// A fixed rate of records, starting at a given instant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schedule {
     began: Instant,
-    /// Records a second, above zero.
+    /// Records per second, greater than zero.
     rate: u64,
-    /// Records in all.
+    /// The total number of records.
     pub(super) messages: u64,
 }
 
@@ -55,7 +55,7 @@ impl Schedule {
     }
 
     /// Starts a thread that announces each tick when it is due. The runtime's own timers have a resolution of only a
-    /// millisecond. The thread ends after the last tick, or when there is no receiver any more.
+    /// millisecond. The thread exits after the last tick, or when no receiver is left.
     pub(super) fn start(self) -> Result<watch::Receiver<u64>, Failure> {
         let (ticks, listening) = watch::channel(0);
         let tell = move || {
@@ -68,9 +68,7 @@ impl Schedule {
         };
         match thread::Builder::new().name("schedule".to_owned()).spawn(tell) {
             Ok(_) => Ok(listening),
-            Err(error) => {
-                Err(Failure::message(format!("cannot start a thread, {error}, check the limits on processes")))
-            }
+            Err(error) => Err(Failure::message(format!("cannot start a thread, {error}, check the process limit"))),
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Values that tell when they were sent.
+//! Record values that carry their send time.
 
 use std::time::{Duration, Instant};
 
-/// What a stamp takes: the number of the run and the time.
+/// The size of a stamp: the run ID and the time.
 pub(super) const STAMP_BYTES: usize = 16;
 
-/// Writes the instant of sending into values, and reads it from them. Other programs may write to the same topic, so each run
-/// has a random number by which it knows its own values.
+/// Writes the send time into values and reads it back. Other applications may write to the same topic, so each run
+/// marks its values with a random ID.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamps {
     run: u64,
@@ -28,7 +28,7 @@ impl Stamps {
         value
     }
 
-    /// When a value was sent; `None` if another program did so.
+    /// Returns the send time of a value, or `None` if it is not from this run.
     pub(super) fn sent_at(&self, value: &[u8]) -> Option<Instant> {
         let (run, rest) = value.split_first_chunk()?;
         let (since, _) = rest.split_first_chunk()?;

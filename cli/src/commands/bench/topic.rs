@@ -1,4 +1,4 @@
-//! The topic of a benchmark: an existing one, or a fresh one that is deleted at the end.
+//! The benchmark topic: an existing one, or a temporary one that is deleted afterward.
 
 use clap::Args;
 use quorate::{Client, TopicInfo};
@@ -9,32 +9,32 @@ use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
 use crate::output::count;
 
-/// The settings of a fresh topic.
+/// The settings of a temporary topic.
 #[derive(Clone, Debug, Args)]
 #[group(id = "fresh")]
-pub(super) struct FreshTopic {
-    /// Partitions of the fresh topic
+pub(super) struct TemporaryTopic {
+    /// Number of partitions of the temporary topic
     #[arg(long, value_name = "N", default_value_t = 4)]
     partitions: u32,
-    /// Replicas of each partition
+    /// Number of replicas per partition
     #[arg(long, value_name = "N", default_value_t = 3)]
     replication_factor: u32,
-    /// Do not delete the fresh topic at the end
+    /// Do not delete the temporary topic afterward
     #[arg(long)]
     keep: bool,
 }
 
-/// Runs a benchmark on the topic `existing`, or on a fresh one. A fresh topic is deleted at the end unless `keep` is set,
-/// also after a failure or Ctrl-C.
+/// Runs a benchmark on the topic `existing`, or on a temporary one. Unless `keep` is set, a temporary topic is deleted
+/// afterward, even after a failure or Ctrl-C.
 pub(super) async fn with_topic<T>(
     context: &Context,
     client: &Client,
     existing: Option<&TopicName>,
-    fresh: &FreshTopic,
+    fresh: &TemporaryTopic,
     bench: impl AsyncFnOnce(&TopicInfo) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let info = match existing {
-        Some(name) => context.within("asking for the topic", client.topic(name)).await?,
+        Some(name) => context.within("fetching the topic", client.topic(name)).await?,
         None => create(context, client, fresh).await?,
     };
     let result = tokio::select! {
@@ -47,13 +47,13 @@ pub(super) async fn with_topic<T>(
         } else if let Err(failure) =
             context.renewed().within("deleting the topic", client.delete_topic(&info.name)).await
         {
-            warn(&format!("topic {} is left behind, {failure}", info.name));
+            warn(&format!("topic {} was not deleted, {failure}", info.name));
         }
     }
     result
 }
 
-async fn create(context: &Context, client: &Client, fresh: &FreshTopic) -> Result<TopicInfo, Failure> {
+async fn create(context: &Context, client: &Client, fresh: &TemporaryTopic) -> Result<TopicInfo, Failure> {
     let name = format!("bench-{:08x}", rand::random::<u32>());
     let name = TopicName::parse(&name).map_err(|error| Failure::message(error.to_string()))?;
     let config = TopicConfig {
@@ -65,7 +65,7 @@ async fn create(context: &Context, client: &Client, fresh: &FreshTopic) -> Resul
     let info = context.within("creating the topic", client.create_topic(&name, config)).await?;
     let leaderless = info.partitions.iter().filter(|partition| partition.leader.is_none()).count();
     if leaderless > 0 {
-        warn(&format!("{} of topic {name} without a leader", count(leaderless as u64, "partition")));
+        warn(&format!("topic {name} has {} without a leader", count(leaderless as u64, "partition")));
     }
     Ok(info)
 }

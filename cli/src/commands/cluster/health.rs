@@ -13,35 +13,35 @@ use crate::error::Failure;
 use crate::interrupt::interrupted;
 use crate::output::View;
 
-/// How long `--watch` waits between two requests.
+/// The polling interval of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The cluster is healthy if clients can write and read, and still could after the loss of a node. It is unhealthy, and the exit \
-code 1, if a node is down, a replica failed or is damaged, a partition has no leader or lacks a replica, the metadata group has \
-no leader, or a node reports a condition that keeps it from its work, such as a full disk. Other conditions that nodes report \
-are printed as notes and leave the exit code at 0.
+The cluster is healthy if clients can write and read, and still could after the loss of a node. It is unhealthy (exit \
+code 1) if a node is down, a replica has failed or is corrupt, a partition is leaderless or under-replicated, the \
+metadata group has no leader, or a node reports a condition that prevents it from working, such as a full disk. Other \
+conditions are printed as notes and do not affect the exit code.
 
-With --watch, the health is printed each time it changes. With --exit-when-healthy as well, the command ends once the \
-cluster is healthy, and fails if that takes longer than --timeout.
+With --watch, the status is printed each time it changes. With --watch and --exit-when-healthy, the command exits once \
+the cluster is healthy, and fails if that takes longer than --timeout.
 
 Examples:
   quorate cluster health && deploy
   quorate cluster health --watch --exit-when-healthy --timeout 5m && restart-the-next-node")]
 pub(crate) struct HealthArgs {
-    /// Keep checking, and print the health each time it changes
+    /// Keep checking, and print the status each time it changes
     #[arg(long)]
     watch: bool,
-    /// End once the cluster is healthy
+    /// Exit once the cluster is healthy
     #[arg(long, requires = "watch")]
     exit_when_healthy: bool,
 }
 
-/// Asks the cluster.
+/// Fetches the health of the cluster.
 pub(crate) async fn ask(context: &Context, client: &Client) -> Result<Health, Failure> {
-    let info = context.within("asking for the cluster", client.cluster_info()).await?;
-    let conditions = context.within("asking how the nodes are", client.conditions()).await?;
+    let info = context.within("fetching cluster information", client.cluster_info()).await?;
+    let conditions = context.within("fetching node conditions", client.conditions()).await?;
     Ok(Health::new(&info, conditions))
 }
 
@@ -57,12 +57,12 @@ pub(crate) async fn run(context: &Context, args: HealthArgs) -> Result<(), Failu
 
 fn unhealthy(reasons: &[String]) -> Failure {
     Failure::message(format!(
-        "the cluster is unhealthy, {}, look at `quorate node list` and `quorate topic describe`",
+        "the cluster is unhealthy, {}, check `quorate node list` and `quorate topic describe`",
         reasons.join(", ")
     ))
 }
 
-/// Prints each change, for ever or until the cluster is healthy. A cluster that does not answer counts as unhealthy.
+/// Prints each change, indefinitely or until the cluster is healthy. An unresponsive cluster counts as unhealthy.
 async fn watch(context: &Context, exit_when_healthy: bool) -> Result<(), Failure> {
     let client = context.connect().await?;
     let mut last: Option<Health> = None;
@@ -90,7 +90,7 @@ impl View for Health {
     fn text(&self) -> String {
         let state = if self.healthy { "healthy" } else { "unhealthy" };
         let notes = self.notes().into_iter().map(|note| format!("note: {note}"));
-        // What nodes report is one line each.
+        // Each condition that a node reports is kept on one line.
         let lines = self.reasons.iter().cloned().chain(notes).map(|line| format!("\n  {}", visible(&line, "")));
         let lines: String = lines.collect();
         format!("{state}{lines}")

@@ -13,7 +13,7 @@ pub(crate) struct InfoArgs {}
 
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let info = context.within("asking for the cluster", client.cluster_info()).await?;
+    let info = context.within("fetching cluster information", client.cluster_info()).await?;
     context.show(&ClusterView::new(&info))
 }
 
@@ -21,11 +21,11 @@ impl View for ClusterView {
     fn text(&self) -> String {
         let recoveries = self.metadata_recoveries.iter().map(|row| {
             let (time, lost) = (time(row.decided_at_ms), nodes(&row.lost_nodes));
-            format!("\n{time}: the metadata went on from node {} alone; given up: {lost}", row.node)
+            format!("\n{time}: metadata was recovered from node {} alone; abandoned: {lost}", row.node)
         });
         let head = fields([
             ("Cluster", self.cluster_id.clone()),
-            ("Answered by node", self.answered_by.to_string()),
+            ("Responding node", self.answered_by.to_string()),
             ("Metadata leader", or_dash(self.metadata_leader)),
             ("Metadata index", self.metadata_index.to_string()),
             ("Nodes", format!("{} of {} up", self.nodes_up, self.nodes)),

@@ -12,13 +12,13 @@ use crate::error::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show the cluster's id, its metadata leader, and how many nodes, topics and partitions it has
+    /// Show the cluster ID, the metadata leader, and the number of nodes, topics and partitions
     Info(info::InfoArgs),
     /// Check the health of the cluster; exit code 1 if it is unhealthy
     Health(health::HealthArgs),
-    /// Move replicas until all nodes hold equally many
+    /// Reassign replicas to distribute them evenly across nodes
     Rebalance(rebalance::RebalanceArgs),
-    /// Show the changes under way: moves of replicas, nodes that leave
+    /// Show operations in progress: replica reassignments and node removals
     Tasks(tasks::TasksArgs),
 }
 

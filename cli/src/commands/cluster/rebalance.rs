@@ -13,20 +13,20 @@ use crate::progress::{follow, unfinished};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Moves as few replicas as possible, until all nodes hold the same number and the replicas of each partition are spread over as \
-many racks as possible. Producers and consumers go on; moves use at most `raft.catch_up_bytes_per_second`. While a node does \
-not answer, no replica is moved for the rebalance. If the command is interrupted, the cluster goes on with it; \
-`quorate cluster tasks` shows the progress.
+Reassigns as few replicas as possible so that all nodes hold the same number and the replicas of each partition span \
+as many racks as possible. Producers and consumers keep running; reassignments are throttled to \
+`raft.catch_up_bytes_per_second`. The rebalance moves no replicas while any node is unresponsive. If the command is \
+interrupted, the rebalance continues in the background; `quorate cluster tasks` shows its progress.
 
 Examples:
   quorate cluster rebalance
   quorate cluster rebalance --wait 0s
   quorate cluster rebalance --cancel")]
 pub(crate) struct RebalanceArgs {
-    /// How long to wait for all moves to finish; 0s to return at once
+    /// How long to wait for all reassignments to finish; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1h")]
     wait: Duration,
-    /// Stop the rebalance, and undo the moves under way whose new replica does not vote yet
+    /// Stop the rebalance, and roll back reassignments whose new replica is not yet a voter
     #[arg(long, conflicts_with = "wait")]
     cancel: bool,
 }
@@ -34,10 +34,10 @@ pub(crate) struct RebalanceArgs {
 pub(crate) async fn run(context: &Context, args: RebalanceArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     if args.cancel {
-        let cancelled = context.within("cancelling the moves", client.cancel_moves()).await?;
+        let cancelled = context.within("canceling the reassignments", client.cancel_moves()).await?;
         return context.show(&CancelledView { cancelled });
     }
-    context.within("asking for a rebalance", client.rebalance()).await?;
+    context.within("starting the rebalance", client.rebalance()).await?;
     let followed = follow(context, &client, args.wait, |tasks, _| !tasks.evening && tasks.moves.is_empty()).await?;
     if !followed.done && !args.wait.is_zero() {
         return Err(unfinished("rebalancing", args.wait, followed));
@@ -49,8 +49,8 @@ impl View for RebalanceView {
     fn text(&self) -> String {
         let left = count(self.left as u64, "replica");
         match (self.done, self.moved) {
-            (false, _) => format!("the cluster is being rebalanced, {left} on the way"),
-            (true, 0) => "nothing is to be moved".to_owned(),
+            (false, _) => format!("rebalance in progress, {left} moving"),
+            (true, 0) => "no replicas to move".to_owned(),
             (true, moved) => format!("moved {}", count(moved as u64, "replica")),
         }
     }
@@ -58,6 +58,6 @@ impl View for RebalanceView {
 
 impl View for CancelledView {
     fn text(&self) -> String {
-        format!("{} moves are taken back", self.cancelled)
+        format!("canceled {}", count(self.cancelled as u64, "reassignment"))
     }
 }

@@ -14,14 +14,14 @@ use crate::progress::follow;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Shows the changes that the cluster makes by itself and continues after the loss of nodes: replicas that move from one node to \
-another, nodes that leave, and rebalancing.
+Shows the background operations of the cluster: replica reassignments, node removals and rebalancing. They resume \
+automatically after node failures.
 
 Examples:
   quorate cluster tasks --output json
   quorate cluster tasks --watch")]
 pub(crate) struct TasksArgs {
-    /// Show the progress until no task is left
+    /// Show progress until all tasks have finished
     #[arg(long)]
     watch: bool,
 }
@@ -32,7 +32,7 @@ pub(crate) async fn run(context: &Context, args: TasksArgs) -> Result<(), Failur
         let idle = |tasks: &Tasks| tasks.moves.is_empty() && tasks.leaving.is_empty() && !tasks.evening;
         follow(context, &client, Duration::MAX, |tasks, _| idle(tasks)).await?;
     }
-    let tasks = context.renewed().within("asking for the tasks", client.tasks()).await?;
+    let tasks = context.renewed().within("fetching the tasks", client.tasks()).await?;
     context.show(&TasksView::new(&tasks))
 }
 
@@ -40,25 +40,28 @@ impl View for TasksView {
     fn text(&self) -> String {
         let mut lines = Vec::new();
         for leaving in &self.leaving {
-            let how = if leaving.dead { "is removed as dead" } else { "leaves" };
+            let how = if leaving.dead { "is being removed as dead" } else { "is leaving" };
             let replicas = count(leaving.replicas.into(), "replica");
-            lines.push(format!("node {} {how}, {replicas} to be moved", leaving.node));
+            lines.push(format!("node {} {how}, {replicas} left to move", leaving.node));
         }
         if self.evening {
             let awaited: Vec<String> = self.awaited.iter().map(ToString::to_string).collect();
-            let waits =
-                if awaited.is_empty() { String::new() } else { format!(", once node {} answers", awaited.join(", ")) };
-            lines.push(format!("replicas are evened out over the nodes{waits}"));
+            let waits = if awaited.is_empty() {
+                String::new()
+            } else {
+                format!(", waiting for node {} to respond", awaited.join(", "))
+            };
+            lines.push(format!("rebalancing replicas across nodes{waits}"));
         }
         if self.moves.is_empty() {
             if lines.is_empty() {
-                return "nothing is being moved".to_owned();
+                return "no reassignments in progress".to_owned();
             }
             return lines.join("\n");
         }
         let node = |node: Option<u64>| node.map_or_else(|| "-".to_owned(), |node| node.to_string());
         let mut columns =
-            Columns::new(&["TOPIC", "PARTITION", "FROM", "TO", "STATE", "DONE", "OF"]).right(&[1, 2, 3, 5, 6]);
+            Columns::new(&["TOPIC", "PARTITION", "FROM", "TO", "STATE", "DONE", "TOTAL"]).right(&[1, 2, 3, 5, 6]);
         for row in &self.moves {
             columns.row([
                 row.topic.clone(),

@@ -7,14 +7,14 @@ use quorate::{Client, CommitMode, ErrorCode, GroupConsumer, Name, PartitionId, S
 
 use super::range::{From, Range};
 use super::writer::RecordWriter;
+use crate::closed_pipe;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::interrupt::interrupted;
-use crate::closed_pipe;
 
-/// How long one poll waits, and how often the offsets committed by other members are checked.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// What to read, and how.
+/// The timeout of a single poll, and the interval for checking the offsets committed by other members.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The parameters of a group read.
 pub(super) struct GroupRead<'a> {
     pub(super) group: &'a Name,
     pub(super) topic: &'a TopicInfo,
@@ -27,8 +27,8 @@ pub(super) struct GroupRead<'a> {
 }
 
 impl GroupRead<'_> {
-    /// Prints the records that this member receives. Ends after `--count` records, or once the group has read everything that
-    /// was there when the command began. With `follow` it never ends.
+    /// Prints the records that this member receives. Returns after `--count` records, or once the group has read all
+    /// records that existed when the command started. With `follow` it runs indefinitely.
     pub(super) async fn run(
         self,
         context: &Context,
@@ -41,7 +41,7 @@ impl GroupRead<'_> {
         let read = tokio::select! {
             biased;
             interrupted = interrupted() => interrupted,
-            closed = closed_pipe::gone() => Err(closed),
+            closed = closed_pipe::wait() => Err(closed),
             read = self.read(context, client, &mut member, writer) => read,
         };
         // Records printed just before Ctrl-C may not be committed yet. The group then reads them again.
@@ -62,7 +62,7 @@ impl GroupRead<'_> {
         let is_endless = counts || self.follow;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
-            let records = member.poll(LOOK_INTERVAL).await?;
+            let records = member.poll(POLL_INTERVAL).await?;
             let mut written = None;
             for record in &records {
                 if !writer.is_full() && (is_endless || record.offset < self.end(record.partition)) {
@@ -70,7 +70,7 @@ impl GroupRead<'_> {
                     written = Some((record.id(), record.offset + 1));
                 }
             }
-            // Later records are left to the next member. Otherwise the command would never end while producers write.
+            // Later records are left to the next member. Otherwise the command would never exit while producers write.
             if let Some(last) = records.last().filter(|last| !is_endless && last.offset + 1 >= self.end(last.partition))
             {
                 member.pause(last.id())?;
@@ -88,16 +88,19 @@ impl GroupRead<'_> {
             if !counts && self.is_read(client, member).await? {
                 return Ok(());
             }
-            // Counts the time of polls, not the clock: time in which the program was suspended does not count. A poll that returned
-            // records that are too new has not waited.
+            // Counts polling time, not wall-clock time, so that time spent suspended is excluded. A poll that returned
+            // only records past the end did not wait.
             if records.is_empty() {
-                idle += LOOK_INTERVAL;
+                idle += POLL_INTERVAL;
             }
             if idle >= context.timeout() {
-                let why =
-                    if counts { "fewer records are there than --count asks for" } else { "other members may be slow" };
+                let why = if counts {
+                    "the topic has fewer records than --count requests"
+                } else {
+                    "other members may be slow"
+                };
                 return Err(Failure::message(format!(
-                    "nothing came for {}, {why}, look at `quorate group describe {}` or add --follow to wait",
+                    "no records received for {}, {why}, check `quorate group describe {}` or add --follow to wait",
                     humantime::format_duration(context.timeout()),
                     self.group
                 )));
@@ -111,7 +114,7 @@ impl GroupRead<'_> {
         self.ranges.iter().find(|range| range.partition == partition).map_or(0, |range| range.end)
     }
 
-    /// Whether the group has read everything that was there when the command began.
+    /// Returns true if the group has read all records that existed when the command started.
     async fn is_read(&self, client: &Client, member: &GroupConsumer) -> Result<bool, Failure> {
         let info = client.group(self.group).await?;
         let committed: BTreeMap<PartitionId, u64> =
@@ -124,13 +127,14 @@ impl GroupRead<'_> {
     }
 }
 
-/// Commits the printed records. If the group has removed this member, after a long suspension say, the member joins again.
+/// Commits the printed records. If the group has evicted this member, for example after a long suspension, the member
+/// rejoins.
 async fn commit(member: &mut GroupConsumer, printed: (PartitionId, u64)) -> Result<(), Failure> {
     match member.commit_offsets(&[printed]).await {
         Err(error) if matches!(error.code(), Some(ErrorCode::UnknownMember | ErrorCode::MemberFenced)) => {
             warn(
-                "the group has removed this member because it did not hear from it in time; the member joins again, and the records \
-                 printed last may be printed again, here or by another member",
+                "this member was removed from the group because its session timed out; it is rejoining, and the most \
+                 recently printed records may be printed again, here or by another member",
             );
             Ok(())
         }

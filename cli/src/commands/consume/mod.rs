@@ -14,33 +14,34 @@ use self::range::Range;
 pub(crate) use self::range::{From, partitions};
 use self::writer::RecordWriter;
 use crate::args::TopicArg;
+use crate::closed_pipe;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
 use crate::moment;
 use crate::output::Format;
-use crate::closed_pipe;
 
-/// How long one poll waits. Longer waits take several polls.
+/// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---from @TIMESTAMP begins with the first batch that the partition's leader received at that time or later. It is the time since \
-1970 in seconds, milliseconds, microseconds or nanoseconds (@1700000000, told apart by their 10, 13, 16 or 19 digits), \
-RFC 3339 (@2026-01-31T12:00:00Z) or a time before now (@-1h). Each batch is printed whole.
+--from @TIMESTAMP starts at the first batch that the partition's leader received at or after that time. TIMESTAMP is a \
+Unix time in seconds, milliseconds, microseconds or nanoseconds (@1700000000; the unit follows from the length: 10, \
+13, 16 or 19 digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time (@-1h). Batches are always printed \
+in full.
 
-Without --count and --follow, consume stops at the high watermarks it saw when it began. --count stops after \
-that many records and waits for them if there are fewer. --follow waits for more records until Ctrl-C, also in partitions that \
-are added later, unless --partition selects some. --timeout limits how long a partition may have no leader.
+Without --count or --follow, consume stops at the high watermarks it saw at startup. --count stops after that many \
+records, and waits if there are fewer. --follow waits for new records until Ctrl-C, and includes partitions added \
+later unless --partition is given. --timeout limits how long a partition may be without a leader.
 
-With --group, the members share the partitions, and each partition is read from the offset that the group has committed. --from \
-applies only to partitions without a committed offset. Printed records are committed after each fetch. Without --count and \
---follow, consume stops once the group has read everything that was there when it began.
+With --group, the members share the partitions, and each partition is read from the group's committed offset. --from \
+applies only to partitions without a committed offset. Printed records are committed after each fetch. Without --count \
+or --follow, consume stops once the group has read all records that existed at startup.
 
---format takes the letters of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v value, \
-%d timestamp in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, \
-so end it in \\n. `json` prints one object per line; a key or value that is not UTF-8 is in key_base64 or \
+--format accepts the placeholders of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v value, %d timestamp \
+in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
+format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
 value_base64. Without --format, only values are printed, one per line.
 
 Examples:
@@ -58,19 +59,19 @@ pub(crate) struct ConsumeArgs {
     /// Read as a member of this consumer group, and commit the records that were printed
     #[arg(long, value_name = "GROUP")]
     group: Option<Name>,
-    /// Where to begin: first, last, an offset or a time
+    /// Start position: first, last, an offset or a time
     #[arg(long, value_name = "first|last|OFFSET|@TIMESTAMP", default_value = "first")]
     from: range::From,
-    /// Read from followers rather than leaders; they may be a moment behind
+    /// Read from followers rather than leaders; they may lag slightly
     #[arg(long)]
     any_replica: bool,
     /// Stop after this many records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Wait for more records at the end
+    /// Wait for new records after reaching the end
     #[arg(long, short)]
     follow: bool,
-    /// How to print a record [default: '%v\n'; with --output json: json]
+    /// Output format of each record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json")]
     format: Option<RecordFormat>,
 }
@@ -79,15 +80,15 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     let format = record_format(context.format, args.format)?;
     let client = context.connect().await?;
     let topic = &args.topic.topic;
-    let info = context.within("asking for the topic", client.topic(topic)).await?;
+    let info = context.within("fetching the topic", client.topic(topic)).await?;
     let partitions = range::partitions(&info, &args.partition)?;
     let ranges = range::ranges(&client, topic, &partitions);
-    let ranges = context.within("asking for the offsets", ranges).await?;
+    let ranges = context.within("fetching the offsets", ranges).await?;
     range::check(topic, &ranges, args.from)?;
     if let From::AtTime(ms) = args.from
         && let Some(ahead) = moment::ahead(ms, SystemTime::now())
     {
-        warn(&format!("{ahead}: nothing that is there now is read"));
+        warn(&format!("{ahead}: no existing records will be read"));
     }
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
     let mut writer = RecordWriter::new(topic.to_string(), format, args.count);
@@ -112,10 +113,10 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     };
     let written = tokio::select! {
         biased;
-        closed = closed_pipe::gone() => Err(closed),
+        closed = closed_pipe::wait() => Err(closed),
         written = read => written,
     };
-    // Print what was read before a failure.
+    // Print the records that were read before a failure.
     writer.flush()?;
     written
 }
@@ -126,14 +127,14 @@ fn record_format(output: Format, asked: Option<RecordFormat>) -> Result<RecordFo
         (Format::Table, Some(format)) => Ok(format),
         (Format::Json, None | Some(RecordFormat::Json)) => Ok(RecordFormat::Json),
         (Format::Json, Some(RecordFormat::Text(_))) => Err(Failure::Usage(
-            "--output json prints records as JSON and does not go with another --format, leave one of them out"
+            "--output json prints records as JSON and cannot be combined with another --format, omit one of them"
                 .to_owned(),
         )),
     }
 }
 
-/// Prints records until the writer has as many as `--count` asks for, or for ever. Unless `patient` is set, fails if no
-/// record arrives within `--timeout`.
+/// Prints records until `--count` is reached, or indefinitely. Unless `patient` is set, fails if no record arrives
+/// within `--timeout`.
 async fn follow(
     context: &Context,
     consumer: &mut Consumer,
@@ -146,7 +147,8 @@ async fn follow(
         idle = idle_after(idle, &records);
         if !patient && idle >= context.timeout() {
             return Err(Failure::message(format!(
-                "no more records came for {}, fewer are there than --count asks for, add --follow to wait for them",
+                "no records received for {}, the topic has fewer records than --count requests, add --follow to wait \
+                 for more",
                 humantime::format_duration(context.timeout()),
             )));
         }
@@ -172,7 +174,8 @@ async fn read_until_end(
         idle = idle_after(idle, &records);
         if idle >= context.timeout() {
             return Err(Failure::message(format!(
-                "no records of partition {} for {}, its high watermark is {} but nothing comes, look at `quorate topic describe`",
+                "no records received from partition {} for {} although its high watermark is {}, check `quorate topic \
+                 describe`",
                 waiting_for.partition,
                 humantime::format_duration(context.timeout()),
                 waiting_for.end
@@ -193,13 +196,13 @@ async fn read_until_end(
     Ok(())
 }
 
-/// How long no record has arrived. Counts the time of polls, not the clock: time in which the program was suspended does
-/// not count.
+/// Returns the time since the last record arrived. Counts polling time, not wall-clock time, so that time spent
+/// suspended is excluded.
 fn idle_after(idle: Duration, polled: &[ConsumedRecord]) -> Duration {
     if polled.is_empty() { idle + POLL_WAIT } else { Duration::ZERO }
 }
 
-/// The next records. If they are not there yet, flushes the written ones first, so that the reader sees them.
+/// Returns the next records. If none are ready, flushes the output first so that the reader sees it.
 async fn poll(consumer: &mut Consumer, writer: &mut RecordWriter) -> Result<Vec<ConsumedRecord>, Failure> {
     let polled = consumer.poll(POLL_WAIT);
     tokio::pin!(polled);

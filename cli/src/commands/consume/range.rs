@@ -1,4 +1,4 @@
-//! The partitions to read, and the offsets to begin and end at.
+//! The partitions to read, and their start and end offsets.
 
 use std::str::FromStr;
 use std::time::SystemTime;
@@ -11,10 +11,10 @@ use crate::error::Failure;
 use crate::moment;
 use crate::output::count;
 
-/// How many partitions are asked for their offsets at once.
+/// The maximum number of concurrent offset requests.
 const PARTITIONS_ASKED_MAX: usize = 64;
 
-/// Where to begin.
+/// The start position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum From {
     First,
@@ -36,7 +36,7 @@ impl FromStr for From {
                 None => other
                     .parse()
                     .map(Self::Offset)
-                    .map_err(|_| format!("write first, last, an offset, or {}", moment::EXAMPLES)),
+                    .map_err(|_| format!("expected first, last, an offset, or {}", moment::EXAMPLES)),
             },
         }
     }
@@ -70,7 +70,7 @@ pub(crate) fn partitions(info: &TopicInfo, asked: &[u32]) -> Result<Vec<u32>, Fa
     }
     if let Some(unknown) = asked.iter().find(|&&partition| partition >= info.config.partitions) {
         return Err(Failure::message(format!(
-            "topic {} has no partition {unknown}, it has {} from 0 on, correct --partition",
+            "topic {} has no partition {unknown}, it has {} numbered from 0, correct --partition",
             info.name,
             count(info.config.partitions.into(), "partition")
         )));
@@ -91,7 +91,8 @@ pub(super) async fn ranges(client: &Client, topic: &TopicName, partitions: &[u32
     stream::iter(ranges).buffered(PARTITIONS_ASKED_MAX).try_collect().await
 }
 
-/// Checks that every partition holds the offset to begin at. The end of a partition is allowed: the next record goes there.
+/// Checks that every partition holds the offset to begin at. The end of a partition is allowed: the next record goes
+/// there.
 pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(), Failure> {
     let From::Offset(offset) = from else { return Ok(()) };
     let Some(outside) = ranges.iter().find(|range| !(range.start..=range.end).contains(&offset)) else {
@@ -99,12 +100,13 @@ pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(
     };
     let Range { partition, start, end } = outside;
     let why = if offset > *end {
-        format!("above its end, {end}")
+        format!("beyond its end offset {end}")
     } else {
-        format!("below its first retained offset, {start}")
+        format!("below its log start offset {start}")
     };
     Err(Failure::message(format!(
-        "cannot read partition {partition} of topic {topic} from {offset}, that is {why}, use --from first, --from last or an offset in {start}..={end}"
+        "cannot read partition {partition} of topic {topic} from offset {offset}, which is {why}, use --from first, \
+         --from last or an offset between {start} and {end}"
     )))
 }
 
@@ -141,9 +143,10 @@ mod tests {
         assert_eq!(checked(From::First), Ok(()));
         assert_eq!(
             checked(From::Offset(16)).unwrap_err(),
-            "cannot read partition 1 of topic orders from 16, that is above its end, 15, use --from first, --from last or an offset in 0..=15"
+            "cannot read partition 1 of topic orders from offset 16, which is beyond its end offset 15, use --from \
+             first, --from last or an offset between 0 and 15"
         );
-        assert!(checked(From::Offset(9)).unwrap_err().contains("below its first retained offset, 10"));
+        assert!(checked(From::Offset(9)).unwrap_err().contains("below its log start offset 10"));
     }
 
     #[test]

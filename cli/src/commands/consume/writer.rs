@@ -16,7 +16,7 @@ pub(super) struct RecordWriter {
     format: RecordFormat,
     /// Records still to be written, if `--count` limits them.
     wanted: Option<u64>,
-    /// Whether a person reads the records. Files and programs get them byte for byte.
+    /// True if stdout is a terminal. Files and pipes receive the records byte for byte.
     is_terminal: bool,
     out: BufWriter<StdoutLock<'static>>,
 }

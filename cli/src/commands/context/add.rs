@@ -17,9 +17,10 @@ use crate::secret;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first context that is added becomes the current one. An existing context keeps its login and its `--ca` unless you give others; \
-remove it first to begin anew. A secret is kept in a file that only you can read, unless a command \
-prints it. The variable QUORATE_TOKEN, as in anna/ci:SECRET, takes precedence over the saved login.
+The first context added becomes the current context. An existing context keeps its login and its `--ca` unless you \
+specify new ones; to start over, remove it first. The secret is stored in a file that only you can read, unless you \
+use --secret-command. The environment variable QUORATE_TOKEN, in the form anna/ci:SECRET, takes precedence over the \
+saved login.
 
 Examples:
   quorate context add staging 10.0.0.1:7101,10.0.0.2:7101
@@ -27,29 +28,29 @@ Examples:
   quorate context add prod 10.0.0.1:7101 --login anna/ci --ca sha256:… --secret-command 'pass show prod'
   quorate context add prod 10.0.0.1:7101 --certificate anna.pem --key anna.key --ca ca.pem")]
 pub(crate) struct AddArgs {
-    /// The name
+    /// The context name
     #[arg(value_name = "NAME")]
     name: Name,
     /// Client addresses of one or more nodes
     #[arg(value_name = "HOST:PORT[,…]", value_delimiter = ',', required = true)]
     servers: Vec<Address>,
-    /// The user or token to log in as; asks for its secret
+    /// The user or token to log in as; prompts for its secret
     #[arg(long, value_name = "USER[/TOKEN]")]
     login: Option<LoginName>,
-    /// Read the secret from stdin instead of asking for it
+    /// Read the secret from stdin instead of prompting for it
     #[arg(long, requires = "login", conflicts_with = "secret_command")]
     secret_stdin: bool,
-    /// Run a command that prints the secret, whenever it is needed
+    /// A command that prints the secret; it is run each time the secret is needed
     #[arg(long, requires = "login", value_name = "COMMAND")]
     secret_command: Option<String>,
     /// Log in with the certificate in this PEM file
     #[arg(long, requires = "key", conflicts_with = "login", value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// The PEM file with the key of the certificate
+    /// The PEM file with the certificate's private key
     #[arg(long, requires = "certificate", value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Use TLS, and accept this certificate (`quorate tls status` shows its fingerprint), those of the authorities in a PEM file, or
-    /// all that this machine trusts
+    /// Use TLS, and trust the certificate with this fingerprint (see `quorate tls status`), the certificate authorities
+    /// in a PEM file, or the system trust store
     #[arg(long, value_name = "sha256:…|FILE|system")]
     ca: Option<Tls>,
 }
@@ -59,12 +60,12 @@ const NOT_ADDED: &str = "the context was not added";
 pub(super) async fn run(context: &Context, args: AddArgs) -> Result<Contexts, Failure> {
     let AddArgs { name, servers, login, secret_stdin, secret_command, certificate, key, ca } = args;
     let certificate = certificate.zip(key).map(|(file, key)| saved(file, key)).transpose()?;
-    // Other addresses are those of the same cluster. Who means another one removes the context first.
+    // New addresses are assumed to belong to the same cluster. To switch clusters, the user removes the context first.
     let old = Contexts::load()?.contexts.remove(&name);
     let Cluster { ca: old_ca, login: old_login, certificate: old_certificate, .. } =
         old.unwrap_or_else(|| Cluster::of(Vec::new()));
-    let ca = ca.map(from_anywhere).or(old_ca);
-    // Without TLS nobody could log in there. A certificate is shown with TLS only.
+    let ca = ca.map(with_absolute_path).or(old_ca);
+    // A remote login requires TLS, and so does a client certificate.
     let needs_tls = |server: &&Address| certificate.is_some() || login.is_some() && !is_local(server);
     let ca = match (ca, servers.iter().find(needs_tls)) {
         (None, Some(server)) => Some(learn(context, server).await?),
@@ -76,7 +77,7 @@ pub(super) async fn run(context: &Context, args: AddArgs) -> Result<Contexts, Fa
             let secret = match secret_command {
                 Some(command) => SavedSecret::Command(command),
                 None if secret_stdin => SavedSecret::Kept(secret::from_stdin()?),
-                None => SavedSecret::Kept(secret::ask(&format!("Secret of {login}")).await?),
+                None => SavedSecret::Kept(secret::ask(&format!("Secret for {login}")).await?),
             };
             if let SavedSecret::Kept(text) = &secret {
                 Secret::parse(text.as_str()).map_err(|error| Failure::message(format!("{NOT_ADDED}, {error}")))?;
@@ -95,7 +96,7 @@ pub(super) async fn run(context: &Context, args: AddArgs) -> Result<Contexts, Fa
     })
 }
 
-/// Names the files by their whole paths, if a certificate and its key are in them.
+/// Checks that the files contain a certificate and its key, and returns their absolute paths.
 fn saved(file: PathBuf, key: PathBuf) -> Result<SavedCertificate, Failure> {
     let failed = |error: String| Failure::message(format!("{NOT_ADDED}, {error}"));
     let whole = |path: PathBuf| std::path::absolute(path).map_err(|error| failed(error.to_string()));
@@ -104,8 +105,8 @@ fn saved(file: PathBuf, key: PathBuf) -> Result<SavedCertificate, Failure> {
     Ok(saved)
 }
 
-/// Names a file by its whole path: later commands run in other directories.
-fn from_anywhere(ca: Tls) -> Tls {
+/// Makes the path of a CA file absolute, because later commands run in other directories.
+fn with_absolute_path(ca: Tls) -> Tls {
     let text = ca.to_string();
     match std::path::absolute(&text) {
         Ok(path) if ca == Tls::ca_file(&text) => Tls::ca_file(path),
@@ -113,10 +114,10 @@ fn from_anywhere(ca: Tls) -> Tls {
     }
 }
 
-/// Shows the authority behind the certificate of a node, which the user compares once. From then on it is the only one that counts.
+/// Shows the CA behind a node's certificate for the user to verify once. From then on only that CA is trusted.
 async fn learn(context: &Context, server: &Address) -> Result<Tls, Failure> {
     if !io::stdin().is_terminal() {
-        let message = format!("{NOT_ADDED}, a login needs TLS, say with --ca which certificate to accept");
+        let message = format!("{NOT_ADDED}, logging in requires TLS, use --ca to specify the certificate to trust");
         return Err(Failure::message(message));
     }
     let failed = |error: String| Failure::message(format!("{NOT_ADDED}, {server}: {error}"));
@@ -124,11 +125,11 @@ async fn learn(context: &Context, server: &Address) -> Result<Tls, Failure> {
         let stream = connect_tcp(server, context.timeout()).await.map_err(|error| error.to_string())?;
         shown_authority(stream).await.map_err(|error| error.to_string())
     };
-    let shown = timeout(context.timeout(), shown).await.map_err(|_| failed("it does not answer".to_owned()))?;
+    let shown = timeout(context.timeout(), shown).await.map_err(|_| failed("no response".to_owned()))?;
     let authority = shown.map_err(failed)?;
     let question = format!(
-        "{server} shows a certificate of the authority\n  {authority}\n`quorate tls status` on one of the nodes shows the right one. \
-         Is it the same?"
+        "{server} presented a certificate issued by the certificate authority\n  {authority}\nRun `quorate tls status` \
+         on one of the nodes to see the expected fingerprint. Does it match?"
     );
     confirm::ask(&question, NOT_ADDED)?;
     Ok(Tls::pinned(authority))

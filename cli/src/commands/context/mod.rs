@@ -15,22 +15,23 @@ use crate::output::{Columns, View};
 pub(crate) enum ContextCommand {
     /// Save a cluster's addresses under a name, or change them
     Add(add::AddArgs),
-    /// Make a saved cluster the default of all commands
+    /// Set the current context, which all commands use by default
     Use(UseArgs),
     /// List the saved clusters
     List(ListArgs),
-    /// Remove a saved cluster; the cluster itself is not touched
+    /// Remove a saved context; the cluster itself is not affected
     Remove(RemoveArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---server, --context and the variables QUORATE_SERVER and QUORATE_CONTEXT take precedence over the current context.
+--server, --context and the environment variables QUORATE_SERVER and QUORATE_CONTEXT take precedence over the \
+current context.
 
 Example:
   quorate context use staging")]
 pub(crate) struct UseArgs {
-    /// The name
+    /// The context name
     #[arg(value_name = "NAME")]
     name: Name,
 }
@@ -42,7 +43,7 @@ pub(crate) struct ListArgs {}
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quorate context remove staging")]
 pub(crate) struct RemoveArgs {
-    /// The name
+    /// The context name
     #[arg(value_name = "NAME")]
     name: Name,
 }
@@ -58,7 +59,7 @@ struct ContextView {
     name: String,
     servers: Vec<String>,
     current: bool,
-    /// The user or token, or the file of the certificate; left out without a login.
+    /// The user, token or certificate file; omitted if there is no login.
     #[serde(skip_serializing_if = "Option::is_none")]
     login: Option<String>,
 }

@@ -1,4 +1,5 @@
-//! Checks whether a machine is fit for a node. Each `judge_*` function is pure: it turns a measurement into a finding.
+//! Checks that a machine is suitable for a node. Each `judge_*` function is pure: it turns a measurement into a
+//! finding.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};
@@ -10,7 +11,7 @@ use bytesize::ByteSize;
 use quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT;
 use serde::Serialize;
 
-/// Whether a node can run on this machine.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Verdict {
@@ -86,18 +87,18 @@ fn judge_file_system(magic: u32) -> Finding {
         return Finding::ok(FILE_SYSTEM, name);
     }
     if let Some(name) = named(&volatile) {
-        let advice = "it is memory: a power cut loses acknowledged records; use a directory on a disk";
+        let advice = "in-memory file system: a power failure loses acknowledged records; use a directory on a disk";
         return Finding::new(FILE_SYSTEM, Verdict::Bad, name, advice);
     }
     if let Some(name) = named(&remote) {
-        let advice = "whether a sync reaches stable storage there is up to its server; use a local disk";
+        let advice = "the durability of fsync depends on the file server; use a local disk";
         return Finding::new(FILE_SYSTEM, Verdict::Warning, name, advice);
     }
     if magic == 0x794C_7630 {
         let advice = "container layers are slow and are deleted with the container; mount a volume";
         return Finding::new(FILE_SYSTEM, Verdict::Warning, "overlayfs", advice);
     }
-    let advice = "not known to this program; make sure that fdatasync reaches stable storage there";
+    let advice = "unknown file system; make sure that fdatasync reaches stable storage on it";
     Finding::new(FILE_SYSTEM, Verdict::Warning, format!("type {magic:#x}"), advice)
 }
 
@@ -115,11 +116,12 @@ fn judge_space(bytes: u64) -> Finding {
     let reserve = ByteSize(RESERVE_BYTES_DEFAULT);
     match bytes {
         bytes if bytes <= RESERVE_BYTES_DEFAULT => {
-            let advice = format!("a node takes no records with less than {reserve} (log.reserve_bytes); make room");
+            let advice =
+                format!("a node rejects writes with less than {reserve} free (log.reserve_bytes); free up space");
             Finding::new(SPACE, Verdict::Bad, found, advice)
         }
         bytes if bytes < 10 * RESERVE_BYTES_DEFAULT => {
-            let advice = format!("{reserve} of it are left free; keep --retention-size of topics below the rest");
+            let advice = format!("{reserve} is reserved; keep the --retention-size of topics below the remainder");
             Finding::new(SPACE, Verdict::Warning, found, advice)
         }
         _ => Finding::ok(SPACE, found),
@@ -166,13 +168,14 @@ fn judge_syncs(mut times: Vec<Duration>) -> Finding {
     times.sort_unstable();
     let at = |percent: usize| times.get(times.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default();
     let (median, slow) = (at(50), at(99));
-    let found = format!("p50 {median:.1?}, p99 {slow:.1?} of {}", times.len());
+    let found = format!("p50 {median:.1?}, p99 {slow:.1?} over {} syncs", times.len());
     if median < Duration::from_micros(30) {
-        let advice = "faster than disks are: is the write cache volatile, or sync ignored? A power cut may lose what was acknowledged";
+        let advice = "implausibly fast: check for a volatile write cache or ignored syncs; a power failure may lose \
+                      acknowledged records";
         return Finding::new(SYNC, Verdict::Warning, found, advice);
     }
     if median > Duration::from_millis(10) || slow > Duration::from_millis(100) {
-        let advice = "each acknowledgement waits for one; use a faster disk, or one with power-loss protection";
+        let advice = "every acknowledgment waits for a sync; use a faster disk, or one with power-loss protection";
         return Finding::new(SYNC, Verdict::Warning, found, advice);
     }
     Finding::ok(SYNC, found)
@@ -189,8 +192,9 @@ fn open_files() -> Finding {
 
 fn judge_open_files(limit: Option<u64>) -> Finding {
     let Some(limit) = limit else { return Finding::ok(OPEN_FILES, "unlimited") };
-    let advice =
-        format!("raise it to {OPEN_FILES_WANTED} (ulimit -n, LimitNOFILE=): each replica and connection has some");
+    let advice = format!(
+        "raise it to {OPEN_FILES_WANTED} (ulimit -n, LimitNOFILE=): every replica and connection uses file descriptors"
+    );
     match limit {
         limit if limit < OPEN_FILES_MIN => Finding::new(OPEN_FILES, Verdict::Bad, limit.to_string(), advice),
         limit if limit < OPEN_FILES_WANTED => Finding::new(OPEN_FILES, Verdict::Warning, limit.to_string(), advice),
@@ -199,7 +203,7 @@ fn judge_open_files(limit: Option<u64>) -> Finding {
 }
 
 const CLOCK: &str = "clock";
-/// 2024-01-01. The program is newer than that, so an earlier time is wrong.
+/// 2024-01-01. This binary is newer than that, so an earlier time is wrong.
 const EARLIEST: Duration = Duration::from_secs(1_704_067_200);
 
 fn clock() -> Finding {
@@ -215,14 +219,15 @@ fn judge_clock(since: Duration, kept: bool) -> Finding {
             CLOCK,
             Verdict::Bad,
             found,
-            "it is wrong: retention and times of records depend on it; set it",
+            "the time is wrong, and retention and record timestamps depend on it; set the clock",
         );
     }
     if !kept {
-        let advice = "no sign of chrony, ntpd or systemd-timesyncd; retention by time believes this clock, though nothing else does";
+        let advice = "chrony, ntpd or systemd-timesyncd not found; time-based retention relies on this clock, though \
+                      nothing else does";
         return Finding::new(CLOCK, Verdict::Warning, found, advice);
     }
-    Finding::ok(CLOCK, format!("{found}, kept by a time service"))
+    Finding::ok(CLOCK, format!("{found}, synchronized by a time service"))
 }
 
 const MEMORY: &str = "memory";
@@ -237,9 +242,12 @@ fn judge_memory(meminfo: &str) -> Finding {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kib: Option<u64> = total.and_then(|total| total.split_whitespace().next()?.parse().ok());
     match kib.map(|kib| kib.saturating_mul(1 << 10)) {
-        None => {
-            Finding::new(MEMORY, Verdict::Warning, "unknown", "this system does not tell; a node wants 1 GiB or more")
-        }
+        None => Finding::new(
+            MEMORY,
+            Verdict::Warning,
+            "unknown",
+            "not reported by this system; a node should have at least 1 GiB",
+        ),
         Some(bytes) if bytes < MEMORY_WANTED => {
             let advice = "lower log.tail_cache_bytes and limits.*_in_flight, or use a machine with 1 GiB or more";
             Finding::new(MEMORY, Verdict::Warning, ByteSize(bytes).to_string(), advice)
@@ -252,14 +260,19 @@ const PROCESSORS: &str = "processors";
 
 fn processors() -> Finding {
     match std::thread::available_parallelism().map(std::num::NonZero::get) {
-        Ok(1) => Finding::new(PROCESSORS, Verdict::Warning, "1", "a node runs on one, and faster on two or more"),
+        Ok(1) => {
+            Finding::new(PROCESSORS, Verdict::Warning, "1", "a node runs on one CPU, but is faster with two or more")
+        }
         Ok(count) => Finding::ok(PROCESSORS, count.to_string()),
-        Err(error) => Finding::new(PROCESSORS, Verdict::Warning, error.to_string(), "this system does not tell"),
+        Err(error) => Finding::new(PROCESSORS, Verdict::Warning, error.to_string(), "not reported by this system"),
     }
 }
 
 fn unreadable(check: &'static str, directory: &Path, why: &str) -> Finding {
-    let advice = format!("{} must be, or come to be, a directory this user may write to", directory.display());
+    let advice = format!(
+        "{} must be a directory that this user can write to; create it or fix its permissions",
+        directory.display()
+    );
     Finding::new(check, Verdict::Bad, why, advice)
 }
 

@@ -1,4 +1,4 @@
-//! The health of a cluster, as findings next to those of the machine.
+//! Reports cluster health as findings, alongside the machine checks.
 
 use quorate_views::Health;
 
@@ -9,11 +9,11 @@ use crate::error::Failure;
 
 pub(super) const CLUSTER: &str = "cluster";
 
-/// Asks the cluster for its health. No answer is a finding, too.
+/// Fetches the health of the cluster. A missing response is also a finding.
 pub(super) async fn look(context: &Context) -> Vec<Finding> {
     match ask(context).await {
         Ok(health) => judge(&health.reasons, &health.notes()),
-        Err(failure) => vec![Finding::new(CLUSTER, Verdict::Bad, "no answer", failure.to_string())],
+        Err(failure) => vec![Finding::new(CLUSTER, Verdict::Bad, "no response", failure.to_string())],
     }
 }
 
@@ -25,7 +25,7 @@ async fn ask(context: &Context) -> Result<Health, Failure> {
 fn judge(reasons: &[String], notes: &[String]) -> Vec<Finding> {
     let finding = |verdict, found| move |line: &String| Finding::new(CLUSTER, verdict, found, line.clone());
     let found = reasons.iter().map(finding(Verdict::Bad, "unhealthy"));
-    let found: Vec<_> = found.chain(notes.iter().map(finding(Verdict::Warning, "a note"))).collect();
+    let found: Vec<_> = found.chain(notes.iter().map(finding(Verdict::Warning, "note"))).collect();
     if found.is_empty() { vec![Finding::ok(CLUSTER, "healthy")] } else { found }
 }
 

@@ -15,10 +15,10 @@ use crate::output::{Columns, View, count};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Changes nothing, except that it writes, syncs and removes a file of 1 MiB in the directory. The exit code is 1 if a node \
-must not run on this machine as it is; warnings do not count.
+Makes no changes, except that it writes, syncs and deletes a 1 MiB file in the directory. The exit code is 1 if the \
+machine has a problem that must be fixed before running a node; warnings do not affect it.
 
-With --server or --context, the health of that cluster is checked as well.
+With --server or --context, the health of that cluster is also checked.
 
 Examples:
   quorate doctor --dir /var/lib/quorate
@@ -37,9 +37,9 @@ struct DoctorView {
 
 pub(crate) async fn run(context: &Context, args: &DoctorArgs) -> Result<(), Failure> {
     let directory = std::path::absolute(&args.dir)
-        .map_err(|error| Failure::message(format!("cannot look at {}, {error}, correct --dir", args.dir.display())))?;
+        .map_err(|error| Failure::message(format!("cannot access {}, {error}, correct --dir", args.dir.display())))?;
     if directory.exists() && !directory.is_dir() {
-        return Err(Failure::message(format!("{} is no directory, correct --dir", directory.display())));
+        return Err(Failure::message(format!("{} is not a directory, correct --dir", directory.display())));
     }
     let mut view = DoctorView { findings: checks::all(&directory) };
     if context.names_cluster() {
@@ -51,9 +51,9 @@ pub(crate) async fn run(context: &Context, args: &DoctorArgs) -> Result<(), Fail
         view.findings.iter().filter(bad).partition(|finding| finding.check == cluster::CLUSTER);
     match (of_machine.len(), of_cluster.len()) {
         (0, 0) => Ok(()),
-        (0, _) => Err(Failure::message("the cluster is not healthy, do as the table says")),
+        (0, _) => Err(Failure::message("the cluster is not healthy, follow the advice in the table")),
         (bad, _) => Err(Failure::message(format!(
-            "{} found that a node must not run with, do as the table says",
+            "found {} that must be fixed before running a node, follow the advice in the table",
             count(bad as u64, "problem")
         ))),
     }

@@ -4,21 +4,21 @@ use clap::Args;
 use quorate::PASSWORD;
 use serde::Serialize;
 
-use super::{RightArgs, texts};
+use super::{PermissionArgs, texts};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A token may be limited to fewer rights than its user has. The exit code is 1 if a right is missing.
+A token may have fewer permissions than its user. The exit code is 1 if a permission is missing.
 
 Examples:
   quorate grant check anna write shop/orders
   quorate grant check anna/ci read shop/orders --group billing --output json | jq .allowed")]
 pub(super) struct CheckArgs {
     #[command(flatten)]
-    asked: RightArgs,
+    asked: PermissionArgs,
 }
 
 #[derive(Serialize)]
@@ -34,10 +34,10 @@ pub(super) async fn run(context: &Context, args: CheckArgs) -> Result<(), Failur
     let client = context.connect().await?;
     let mut allowed = true;
     for right in &rights {
-        allowed &= context.within("looking at the rights", client.is_granted(&who.user, token, right)).await?;
+        allowed &= context.within("checking the permissions", client.is_granted(&who.user, token, right)).await?;
     }
     context.show(&CheckedView { login: who.to_string(), rights: texts(&rights), allowed })?;
-    if allowed { Ok(()) } else { Err(Failure::message("not everything that was asked for is allowed")) }
+    if allowed { Ok(()) } else { Err(Failure::message("at least one of the requested permissions is missing")) }
 }
 
 impl View for CheckedView {

@@ -17,10 +17,11 @@ use crate::output::View;
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
     after_help = "\
-Rights on topics: read, write, manage (create, alter, trim, delete). Rights on groups: read (be a member), manage (reset, delete). \
-Rights on the cluster: monitor, admin. Each holds those before it. The user anonymous is everybody who has not logged in.
+Topic permissions: read, write, manage (create, alter, trim, delete). Group permissions: read (join as a member), \
+manage (reset, delete). Cluster permissions: monitor, admin. Each permission includes those listed before it. The user \
+anonymous represents all unauthenticated clients.
 
-Topics are written TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote them if there is a * in them.
+Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote patterns that contain *.
 
 Examples:
   quorate grant anna read shop/orders --group billing
@@ -32,32 +33,32 @@ pub(crate) struct GrantArgs {
     #[command(subcommand)]
     command: Option<GrantCommand>,
     #[command(flatten)]
-    given: Option<RightArgs>,
+    given: Option<PermissionArgs>,
 }
 
 #[derive(Debug, Subcommand)]
 enum GrantCommand {
-    /// List the rights of all users, or of one
+    /// List the permissions of all users or of one user
     List(list::ListArgs),
-    /// Take rights from a user, as they were given
+    /// Revoke permissions from a user; specify them as they were granted
     Revoke(RevokeArgs),
-    /// Find out whether a user or a token has a right
+    /// Check whether a user or token has a permission
     Check(check::CheckArgs),
 }
 
-/// A user and rights on topics, groups or the cluster, in several words.
+/// A user and permissions on topics, groups or the cluster, as separate arguments.
 #[derive(Debug, Args)]
-struct RightArgs {
-    /// The user; to check rights also one of its tokens
+struct PermissionArgs {
+    /// The user; `grant check` also accepts a token
     #[arg(value_name = "USER")]
     who: LoginName,
     /// read, write, manage, monitor or admin
-    #[arg(value_name = "RIGHT")]
+    #[arg(value_name = "PERMISSION")]
     right: String,
-    /// The topics it is on
+    /// The topics that the permission applies to
     #[arg(value_name = "TOPICS")]
     topics: Option<String>,
-    /// Also, or only, give it on this consumer group, or on those with a prefix, as in 'bill*'
+    /// Apply the permission to this consumer group or prefix (such as 'bill*'), with or without topics
     #[arg(long, value_name = "GROUP")]
     group: Vec<NamePattern>,
 }
@@ -66,7 +67,7 @@ struct RightArgs {
 #[command(after_help = "Example:\n  quorate grant revoke anna read shop/orders --group billing")]
 struct RevokeArgs {
     #[command(flatten)]
-    taken: RightArgs,
+    taken: PermissionArgs,
 }
 
 #[derive(Serialize)]
@@ -85,31 +86,34 @@ pub(crate) async fn run(context: &Context, args: GrantArgs) -> Result<(), Failur
         (Some(GrantCommand::Revoke(RevokeArgs { taken })), _) => {
             let (user, rights) = (taken.user()?, taken.rights()?);
             let client = context.connect().await?;
-            context.within("taking the rights", client.revoke_grant(&user, &rights)).await?;
+            context.within("revoking the permissions", client.revoke_grant(&user, &rights)).await?;
             (user, None, Some(texts(&rights)))
         }
         (None, Some(given)) => {
             let (user, rights) = (given.user()?, given.rights()?);
             let client = context.connect().await?;
-            context.within("giving the rights", client.grant(&user, &rights)).await?;
+            context.within("granting the permissions", client.grant(&user, &rights)).await?;
             (user, Some(texts(&rights)), None)
         }
-        (None, None) => return Err(Failure::Usage("name a user and a right, see `quorate grant --help`".to_owned())),
+        (None, None) => {
+            return Err(Failure::Usage("specify a user and a permission, see `quorate grant --help`".to_owned()));
+        }
     };
     context.show(&GrantedView { user: user.to_string(), granted, revoked })
 }
 
-impl RightArgs {
-    /// The user, who alone has rights of his own.
+impl PermissionArgs {
+    /// Returns the user. Permissions cannot be granted to tokens.
     fn user(&self) -> Result<Name, Failure> {
         if self.who.credential.as_str() == PASSWORD {
             return Ok(self.who.user.clone());
         }
-        let message = format!("{} is a token, whose rights are limited when it is created: name the user", self.who);
+        let message =
+            format!("{} is a token, whose permissions are restricted at creation: specify the user instead", self.who);
         Err(Failure::Usage(message))
     }
 
-    /// The rights that the words mean. A right on topics also means the one on groups that goes with it.
+    /// Parses the arguments into permissions. A topic permission implies the matching permission on the given groups.
     fn rights(&self) -> Result<Vec<Grant>, Failure> {
         let wrong = |error: quorate::GrantError| Failure::Usage(error.to_string());
         let mut grants = Vec::new();
@@ -120,11 +124,11 @@ impl RightArgs {
         }
         let on_groups = match self.right.as_str() {
             "read" => GroupRight::Read,
-            // Who writes to topics with a group reads others with it.
+            // An application that writes to topics uses its group to read other topics.
             "write" if self.topics.is_some() => GroupRight::Read,
             "manage" => GroupRight::Manage,
             right if !self.group.is_empty() => {
-                return Err(Failure::Usage(format!("{right} is no right on a group: write read or manage")));
+                return Err(Failure::Usage(format!("{right} is not a valid group permission: use read or manage")));
             }
             _ => return Ok(grants),
         };
@@ -173,10 +177,10 @@ mod tests {
             assert_eq!(parse(words).unwrap(), rights, "{words:?}");
         }
         for (words, part) in [
-            (&["read"][..], "needs what it is on"),
-            (&["admin", "--group", "billing"], "no right on a group"),
-            (&["write", "--group", "billing"], "no right on a group"),
-            (&["own", "shop/orders"], "is no right"),
+            (&["read"][..], "requires a resource"),
+            (&["admin", "--group", "billing"], "not a valid group permission"),
+            (&["write", "--group", "billing"], "not a valid group permission"),
+            (&["own", "shop/orders"], "is not a valid permission"),
             (&[], "required"),
         ] {
             assert!(parse(words).unwrap_err().contains(part), "{words:?}");

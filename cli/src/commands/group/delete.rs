@@ -11,7 +11,7 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Deletes the offsets that the group has committed. Consumers that join the group later begin where their settings say. Records \
+Deletes the group's committed offsets. Consumers that join the group later start at their configured position. Records \
 are not deleted. A group with members cannot be deleted.
 
 Example:
@@ -19,7 +19,7 @@ Example:
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     group: GroupArg,
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
@@ -31,9 +31,10 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failu
         confirm::require_somebody(&not_done)?;
     }
     let client = context.connect().await?;
-    let info = context.within("asking for the group", client.group(&group)).await?;
+    let info = context.within("fetching the group", client.group(&group)).await?;
     if !yes {
-        let question = format!("Forget what group {group} has committed in {} partitions?", info.committed.len());
+        let question =
+            format!("Delete the committed offsets of group {group} for {} partitions?", info.committed.len());
         confirm::ask(&question, &not_done)?;
     }
     let context = context.renewed();
@@ -43,6 +44,6 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failu
 
 impl View for GroupDeletedView {
     fn text(&self) -> String {
-        format!("group {} is deleted", self.group)
+        format!("deleted group {}", self.group)
     }
 }

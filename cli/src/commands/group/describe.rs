@@ -12,13 +12,13 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::output::{Columns, View, count, fields, or_dash};
 
-/// The part of the remaining time that may be spent on finding out the lag.
+/// The fraction of the remaining time that may be spent on computing the lag.
 const LAG_SHARE: f64 = 0.8;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The lag of a partition is the number of records between the group's committed offset and the end of the partition; BEHIND is the \
-age of the first of them. A member marked with * has been told to give up the partition and has not done so yet.
+The lag of a partition is the number of records between the group's committed offset and the end of the partition; \
+BEHIND is the age of the oldest of these records. A * marks a member that has not yet released a revoked partition.
 
 Examples:
   quorate group describe billing
@@ -30,8 +30,8 @@ pub(crate) struct DescribeArgs {
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let group = context.within("asking for the group", client.group(&args.group.group)).await?;
-    let topics = context.within("asking for the topics", client.topics()).await?;
+    let group = context.within("fetching the group", client.group(&args.group.group)).await?;
+    let topics = context.within("fetching the topics", client.topics()).await?;
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
     // Partitions whose lag is not known by then are shown without it.
     let left = context.deadline().saturating_duration_since(Instant::now()).mul_f64(LAG_SHARE);
@@ -74,13 +74,13 @@ impl View for GroupView {
     }
 }
 
-/// The sum of the known lags. Says for how many partitions the lag is unknown.
+/// Returns the sum of the known lags, with the number of partitions whose lag is unknown.
 fn total_lag(partitions: &[GroupPartitionView]) -> String {
     let known: Vec<u64> = partitions.iter().filter_map(|partition| partition.lag).collect();
     let sum: u64 = known.iter().sum();
     match partitions.len() - known.len() {
         0 => sum.to_string(),
-        unknown => format!("{sum}, and unknown of {}", count(unknown as u64, "partition")),
+        unknown => format!("{sum} (unknown for {})", count(unknown as u64, "partition")),
     }
 }
 

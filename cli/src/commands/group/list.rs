@@ -20,7 +20,7 @@ struct GroupsView {
 
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let groups = context.within("asking for the groups", client.groups()).await?;
+    let groups = context.within("fetching the groups", client.groups()).await?;
     context.show(&GroupsView { groups: groups.iter().map(GroupSummaryView::new).collect() })
 }
 

@@ -23,9 +23,9 @@ pub(crate) struct GroupArg {
 pub(crate) enum GroupCommand {
     /// List the consumer groups
     List(list::ListArgs),
-    /// Show a group's members and how far behind it is
+    /// Show a group's members, offsets and lag
     Describe(describe::DescribeArgs),
-    /// Set the offsets from which a group goes on
+    /// Reset a group's committed offsets
     Reset(reset::ResetArgs),
     /// Delete a group and its committed offsets
     Delete(delete::DeleteArgs),

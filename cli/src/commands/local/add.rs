@@ -12,15 +12,15 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Starts another node on the next ports. The node joins the cluster, and the command returns once it answers. Its share of the \
-replicas moves to it after that, see `quorate cluster tasks --watch`. The cluster gives the node an id, which may differ from \
-its number here, see `quorate node list`.
+Starts another node on the next ports and returns once it has joined the cluster and responds. Its share of the \
+replicas is then reassigned to it; see `quorate cluster tasks --watch`. The node ID assigned by the cluster may differ \
+from the local node number; see `quorate node list`.
 
 Examples:
   quorate local add
   quorate local add --rack b && quorate cluster tasks --watch")]
 pub(crate) struct AddArgs {
-    /// The failure domain of the new node
+    /// The rack (failure domain) of the new node
     #[arg(long, value_name = "NAME", value_parser = Name::parse)]
     rack: Option<Name>,
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
     let _lock = dir.lock(context.deadline()).await?;
     let mut cluster = dir.load_existing()?;
     if cluster.running().is_empty() {
-        return Err(Failure::message("no node of the local cluster runs, start it first: `quorate local start`"));
+        return Err(Failure::message("the local cluster is not running, start it with `quorate local start`"));
     }
     wait::learn(&mut cluster).await;
     let number = cluster.add(&dir, args.rack)?;
@@ -56,7 +56,7 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
     let info = wait::probe(cluster.node(number)?).await.map_err(Failure::message)?;
     cluster.learn(&info);
     dir.save(&cluster)?;
-    // It lets nobody else in, and is not needed again. An open cluster has none.
+    // The invitation is single-use and no longer needed. A cluster without authentication has none.
     drop(std::fs::remove_file(dir.invitation(number)));
     let client_address = cluster.node(number)?.client_address().to_string();
     context.show(&AddedView { number, node: info.answered_by.0, client_address })
@@ -64,6 +64,6 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
 
 impl View for AddedView {
     fn text(&self) -> String {
-        format!("node {} at {} has joined with the id {}", self.number, self.client_address, self.node)
+        format!("node {} at {} joined with ID {}", self.number, self.client_address, self.node)
     }
 }

@@ -11,12 +11,12 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Sends SIGKILL, so the node cannot save anything. A cluster of three nodes goes on without it.
+Sends SIGKILL, so the node cannot shut down cleanly. A three-node cluster remains available without it.
 
 Example:
   quorate local kill 2 && quorate cluster health; quorate local restart 2")]
 pub(crate) struct KillArgs {
-    /// The node's number, from 1
+    /// The node number, starting at 1
     #[arg(value_name = "N")]
     number: u16,
     #[command(flatten)]
@@ -37,7 +37,7 @@ pub(crate) async fn run(context: &Context, args: KillArgs) -> Result<(), Failure
     let mut cluster = dir.load_existing()?;
     wait::learn(&mut cluster).await;
     let process = cluster.member(number)?.running().cloned().ok_or_else(|| {
-        Failure::message(format!("node {number} does not run, start it with `quorate local restart {number}`"))
+        Failure::message(format!("node {number} is not running, start it with `quorate local restart {number}`"))
     })?;
     let pid = process.pid;
     wait::kill(&[process]).await?;

@@ -11,7 +11,7 @@ use crate::error::Failure;
 use crate::local::log_file;
 use crate::local::log_printer::LogPrinter;
 
-/// How often a followed log is checked for new lines.
+/// The polling interval of `--follow`.
 const FOLLOW_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
@@ -21,13 +21,13 @@ The log is printed as the node wrote it; --output has no effect.
 Example:
   quorate local logs 1 --follow")]
 pub(crate) struct LogsArgs {
-    /// The node's number, from 1
+    /// The node number, starting at 1
     #[arg(value_name = "N")]
     number: u16,
     /// Keep printing new lines until Ctrl-C
     #[arg(long, short)]
     follow: bool,
-    /// Begin with the last LINES lines
+    /// Start with the last LINES lines
     #[arg(long, short = 'n', value_name = "LINES")]
     lines: Option<usize>,
     #[command(flatten)]

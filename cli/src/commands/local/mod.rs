@@ -18,19 +18,19 @@ use crate::local::state::LocalDir;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalCommand {
-    /// Start a new cluster, or one that was stopped
+    /// Start a new or stopped cluster
     Start(start::StartArgs),
-    /// Show the nodes and whether they answer
+    /// Show the nodes and their state
     Status(status::StatusArgs),
     /// Start another node that joins the cluster
     Add(add::AddArgs),
     /// Stop all nodes and keep their data
     Stop(stop::StopArgs),
-    /// Kill a node as a crash would (kill -9)
+    /// Kill a node to simulate a crash (kill -9)
     Kill(kill::KillArgs),
-    /// Start a dead node again, or restart a running one
+    /// Restart a stopped or running node
     Restart(restart::RestartArgs),
-    /// Print what a node wrote to its log
+    /// Print a node's log
     Logs(logs::LogsArgs),
 }
 

@@ -16,19 +16,19 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A running node is stopped with SIGTERM, and killed after 10 s. The command returns once the node answers again. With `all`, \
-all nodes are down together for a moment. With --rolling, they restart one after the other, each once all replicas have caught \
-up, so that producers and consumers go on.
+A running node is stopped with SIGTERM, and killed after 10 s. The command returns once the node responds again. With \
+`all`, all nodes are briefly down at the same time. With --rolling, nodes restart one at a time, each after all \
+replicas have caught up, so that producers and consumers keep running.
 
 Examples:
   quorate local restart 2
   quorate local restart --rolling
   quorate local restart all")]
 pub(crate) struct RestartArgs {
-    /// The node's number, from 1, or `all`
+    /// The node number, starting at 1, or `all`
     #[arg(value_name = "N|all", required_unless_present = "rolling")]
     which: Option<Which>,
-    /// Restart all nodes one after the other, each once the cluster is healthy
+    /// Restart all nodes one at a time, waiting for the cluster to be healthy before each
     #[arg(long, conflicts_with = "which")]
     rolling: bool,
     #[command(flatten)]
@@ -47,7 +47,7 @@ impl FromStr for Which {
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
             "all" => Ok(Self::All),
-            number => number.parse().map(Self::One).map_err(|_| "write a node's number or `all`".to_owned()),
+            number => number.parse().map(Self::One).map_err(|_| "expected a node number or `all`".to_owned()),
         }
     }
 }

@@ -18,19 +18,20 @@ use crate::output::{View, count};
 
 const NODES_DEFAULT: u16 = 3;
 const BASE_PORT_DEFAULT: u16 = 7101;
-/// How often a start in the foreground checks its nodes.
+/// The interval at which a foreground start checks its nodes.
 const WATCH_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Starts real quorate-node processes on 127.0.0.1 and waits until they have formed a cluster. Clients reach \
-node N at base port + N - 1; the nodes reach each other 100 ports above. The quorate-node binary is searched in \
-$QUORATE_NODE_BIN, beside this program and in $PATH. A stopped cluster starts again with its ports and data, but without \
-nodes that were removed. For a new cluster, stop the old one and delete its directory.
+Starts real quorate-node processes on 127.0.0.1 and waits until they have formed a cluster. The client port of node N \
+is base port + N - 1; its peer port is 100 higher. The quorate-node binary is looked up in $QUORATE_NODE_BIN, next to \
+this binary, and in $PATH. A stopped cluster restarts with the same ports and data, except for nodes that were \
+removed. To create a new cluster, stop the old one and delete its directory.
 
-Other users of this machine can use the cluster, too. With --secure they cannot: it has TLS and wants a login. You become its \
-administrator, named as in $USER. Your login is saved in the context `local`, which becomes the current one, so that later commands \
-stay the same. With another base port its name is local-PORT. The cluster stays closed when it starts again.
+By default, other users of this machine can access the cluster. With --secure, it uses TLS and requires \
+authentication. You become its administrator, with the name in $USER. Your credentials are saved in the context \
+`local` (local-PORT with a different base port), which becomes the current context, so later commands need no extra \
+flags. The cluster still requires authentication after a restart.
 
 Without --detach, Ctrl-C stops the nodes.
 
@@ -50,7 +51,7 @@ pub(crate) struct StartArgs {
     /// Return once the cluster has formed, and leave the nodes running
     #[arg(long)]
     detach: bool,
-    /// Let nobody else on this machine use the cluster
+    /// Enable TLS and require authentication, to keep out other users of this machine
     #[arg(long)]
     secure: bool,
 }
@@ -60,14 +61,14 @@ struct StartedView {
     dir: String,
     server: String,
     nodes: Vec<u16>,
-    /// Left out for an open cluster.
+    /// Omitted for a cluster without authentication.
     #[serde(flatten)]
     owner: Option<OwnerView>,
     #[serde(skip)]
     detached: bool,
 }
 
-/// How the owner of a closed cluster uses it.
+/// The context and login of the owner of a cluster that requires authentication.
 #[derive(Serialize)]
 struct OwnerView {
     context: String,
@@ -86,9 +87,9 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     let name = if args.secure { Some(secure::prepare(&dir, &cluster)?) } else { cluster.context.clone() };
     if is_new
         && let Some(name) = &name
-        && spawn::can_form_closed(&program, &cluster)
+        && spawn::supports_cluster_secret(&program, &cluster)
     {
-        secure::form_closed(&dir, &mut cluster, name)?;
+        secure::bootstrap_secured(&dir, &mut cluster, name)?;
     }
 
     let mut started = Vec::new();
@@ -101,7 +102,8 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
             }
         } => formed,
         interrupted = interrupted() => {
-            interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes were stopped")))
+            interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes were \
+                stopped")))
         }
     };
     let owner = match formed {
@@ -144,14 +146,16 @@ fn cluster(dir: &LocalDir, args: &StartArgs) -> Result<LocalCluster, Failure> {
     let (running, members) = (cluster.running().len(), cluster.members().count());
     if running > 0 {
         return Err(Failure::message(format!(
-            "the local cluster in {place} runs already with {running} of its {}, use `quorate local status`, `restart N` or `stop`",
+            "the local cluster in {place} is already running ({running} of {}), use `quorate local status`, `restart \
+             N` or `stop`",
             count(members as u64, "node")
         )));
     }
     let nodes_differ = args.nodes.is_some_and(|nodes| usize::from(nodes) != members);
     if nodes_differ || args.base_port.is_some_and(|port| port != cluster.base_port) {
         return Err(Failure::message(format!(
-            "{place} holds a cluster of {} at base port {}, start it as it is, delete the directory or use another --dir",
+            "{place} contains a cluster of {} at base port {}, start it with those settings, delete the directory or \
+             use another --dir",
             count(members as u64, "node"),
             cluster.base_port
         )));
@@ -172,7 +176,7 @@ async fn form(
     wait::until_formed(dir, cluster, started, context.deadline()).await
 }
 
-/// Closes the cluster to other users of the machine, or sees that its owner can still log in.
+/// Enables authentication, or verifies that the owner can still log in.
 async fn close(
     context: &Context,
     dir: &LocalDir,
@@ -181,7 +185,7 @@ async fn close(
     is_asked: bool,
 ) -> Result<OwnerView, Failure> {
     let closing = secure::close(cluster, name, is_asked, context.timeout());
-    let login = context.within("closing the cluster to others", closing).await?;
+    let login = context.within("enabling authentication", closing).await?;
     cluster.context = Some(name.clone());
     dir.save(cluster)?;
     secure::forget_secret(dir, cluster);
@@ -205,14 +209,14 @@ async fn stay(dir: &LocalDir, mut started: Vec<Started>) -> Result<(), Failure> 
     stopped
 }
 
-/// Reports nodes that end, and returns once none runs any more.
+/// Reports nodes that exit, and returns once none is running.
 async fn watch(dir: &LocalDir, started: &mut Vec<Started>) -> Result<(), Failure> {
     loop {
         tokio::time::sleep(WATCH_POLL).await;
         for node in started.iter_mut() {
-            // `try_wait` also reaps an ended node, which would otherwise stay a zombie until this program ends.
+            // `try_wait` also reaps an exited node, which would otherwise stay a zombie until this process exits.
             if let Ok(Some(status)) = node.child.try_wait() {
-                note(&format!("node {} (process {}) ended, {status}", node.number, node.process.pid));
+                note(&format!("node {} (process {}) exited, {status}", node.number, node.process.pid));
             }
         }
         started.retain(|node| node.process.is_running());
@@ -220,7 +224,7 @@ async fn watch(dir: &LocalDir, started: &mut Vec<Started>) -> Result<(), Failure
         if started.is_empty() && dir.load_existing()?.running().is_empty() {
             let _lock = dir.lock(tokio::time::Instant::now() + wait::START_TIMEOUT_DEFAULT).await?;
             if dir.load_existing()?.running().is_empty() {
-                note("all nodes have ended");
+                note("all nodes have exited");
                 return Ok(());
             }
         }
@@ -231,8 +235,8 @@ impl View for StartedView {
     fn text(&self) -> String {
         let nodes = count(self.nodes.len() as u64, "node");
         let stop = match self.detached {
-            true => format!("`quorate local stop --dir {}` stops it", self.dir),
-            false => format!("its files are in {}; Ctrl-C stops it", self.dir),
+            true => format!("stop it with `quorate local stop --dir {}`", self.dir),
+            false => format!("its files are in {}; press Ctrl-C to stop it", self.dir),
         };
         match &self.owner {
             Some(OwnerView { context, login }) => {

@@ -14,8 +14,8 @@ use crate::output::{Columns, View, or_dash};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-STATE is up (the node answers), silent (its process runs but does not answer), stopped, or removed (from the cluster, so \
-it is not started again). NODE is the number that `kill` and `restart` take; ID is the node's id in the cluster.
+STATE is up (the node responds), silent (its process is running but does not respond), stopped, or removed (from the \
+cluster; it is not restarted). NODE is the number that `kill` and `restart` accept; ID is the node ID in the cluster.
 
 Example:
   quorate local status --dir /tmp/five")]
@@ -53,7 +53,7 @@ pub(crate) async fn run(context: &Context, args: StatusArgs) -> Result<(), Failu
     context.show(&StatusView { dir: dir.path().display().to_string(), nodes })
 }
 
-/// A running node's answer, if it gives one.
+/// Returns the response of a running node, if any.
 async fn answer(node: &LocalNode) -> Option<ClusterInfo> {
     node.running()?;
     wait::probe(node).await.ok()

@@ -11,7 +11,7 @@ use crate::output::{View, count};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Stops the nodes with SIGTERM, and kills those that still run after --timeout. Data and ports are kept: \
+Stops the nodes with SIGTERM, and kills those still running after --timeout. Data and ports are kept: \
 `quorate local start` starts the same cluster again.
 
 Example:
@@ -31,9 +31,9 @@ pub(crate) async fn run(context: &Context, args: StopArgs) -> Result<(), Failure
     dir.load_existing()?;
     let _lock = dir.lock(context.deadline()).await?;
     let mut cluster = dir.load_existing()?;
-    // Ask while the nodes still run: afterwards none can tell which of them were removed from the cluster.
+    // Query the nodes before stopping them: afterward none can report which were removed from the cluster.
     wait::learn(&mut cluster).await;
-    // If saving fails, on a full disk say, the next start finds out by itself.
+    // If saving fails, for example on a full disk, the next start detects the removals again.
     drop(dir.save(&cluster));
     let processes = cluster.running();
     wait::stop(&processes, context.timeout()).await?;

@@ -28,7 +28,7 @@ struct FrameView {
     position: u64,
     bytes: u64,
     kind: &'static str,
-    /// Null for votes and log starts, which are no entries.
+    /// Null for votes and log starts, which are not entries.
     term: Option<u64>,
     index: Option<u64>,
     offset: u64,

@@ -15,16 +15,18 @@ use crate::output::{Format, count};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Reads the files of one replica's log. It needs no cluster and writes nothing. Frames after a damaged place are shown, \
-too. The log of a running node may be read; the output says if the node wrote to it meanwhile. Bytes of a torn tail, \
-which a crash leaves, are no damage. \"Next open\" predicts what a replica does that takes everything on stable \
-storage as settled. Damage before the newest checkpoint does not keep it from opening the log.
+Reads the files of one replica's log. It is read-only and does not need a cluster. Frames that follow a corrupt region \
+are also shown. The log of a running node can be inspected; the output indicates whether the node wrote to it in the \
+meantime. A torn tail left by a crash is not corruption. \"Next open\" predicts the result of opening the log, \
+assuming that the replica treats everything on stable storage as settled. Corruption before the latest checkpoint does \
+not prevent the log from opening.
 
-Exit code: 0 if the log is sound, 1 if it is damaged or a replica would refuse to open it. The output is complete in both cases.
+Exit code: 0 if the log is intact, 1 if it is corrupt or a replica would fail to open it. The output is complete in \
+both cases.
 
-With --output json the result is one object. With --entries as well, it is JSON Lines: {\"frame\":{…}} for each frame, then \
-{\"log\":{…}} with the object that is printed without --entries. Times are in milliseconds since 1970, positions in bytes from \
-the start of the file.
+With --output json, the result is one object. If --entries is also given, the output is JSON Lines: {\"frame\":{…}} \
+for each frame, then {\"log\":{…}} with the object that is printed without --entries. Times are in milliseconds since \
+the Unix epoch, and positions in bytes from the start of the file.
 
 Examples:
   quorate log inspect /var/lib/quorate/replicas/replica-3
@@ -34,7 +36,7 @@ pub(crate) struct InspectArgs {
     /// The log: a node's DATA-DIR/replicas/replica-N
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Read and check all records; without it, only headers and the newest segment are read
+    /// Read and verify all records; by default, only headers and the newest segment are read
     #[arg(long)]
     verify: bool,
     /// List every frame: entries, votes and log starts
@@ -80,23 +82,26 @@ pub(super) fn run(context: &Context, args: &InspectArgs) -> Result<(), Failure> 
             context.show(&view)?;
         }
     }
-    // Beside the directory of the replicas. The log may be named by a relative path or a link.
+    // The journal is next to the replicas directory. The log may be specified by a relative path or a link.
     let lacks = quorate_log_engine::journal_is_needed(&RealVfs, &args.dir.join("../../journal"));
     verdict(&found, lacks).map_or(Ok(()), Err)
 }
 
-/// An error that names the first damage, or why the log would not be opened. `journaled` is whether the node's journal may hold
-/// what the log lacks.
+/// Returns an error that describes the first corruption, or why the log would fail to open. `journaled` is true if the
+/// node's journal may contain data that is missing from the log.
 fn verdict(found: &Inspection, journaled: bool) -> Option<Failure> {
     let advice = match journaled {
-        true => "start the node and look again: after a power failure, its journal holds what the log lacks",
-        false => "keep the files as they are and leave the partition to its other replicas",
+        true => {
+            "start the node and inspect again: after a power failure, its journal contains the data missing from the \
+             log"
+        }
+        false => "do not modify the files, and let the other replicas serve the partition",
     };
     let dir = found.directory.display();
     if let Some(first) = found.damage.first() {
         let places = count(found.damage.len() as u64 + found.damage_left_out, "place");
         return Some(Failure::message(format!(
-            "the log in {dir} is damaged in {places}, first in {} at byte {}: {}, {advice}",
+            "the log in {dir} is corrupt in {places}, first in {} at byte {}: {}, {advice}",
             first.path.file_name().unwrap_or_default().display(),
             first.position,
             first.reason
@@ -104,7 +109,7 @@ fn verdict(found: &Inspection, journaled: bool) -> Option<Failure> {
     }
     match &found.next_open {
         Some(NextOpen::Refused(reason)) => {
-            Some(Failure::message(format!("the log in {dir} would not be opened, {reason}, {advice}")))
+            Some(Failure::message(format!("the log in {dir} would fail to open, {reason}, {advice}")))
         }
         _ => None,
     }

@@ -203,7 +203,9 @@ impl LogView {
             ),
             (
                 "Durable",
-                or_dash(self.durable_through.map(|through| format!("through log index {through}, as its frames say"))),
+                or_dash(
+                    self.durable_through.map(|through| format!("through log index {through}, according to its frames")),
+                ),
             ),
             ("Entries", self.entry_count.to_string()),
             ("Frames", format!("{}{rejected}", if frames.is_empty() { "-".to_owned() } else { frames.join(", ") })),
@@ -240,9 +242,9 @@ impl TailView {
                 format!("torn at byte {position}: {bytes} bytes that were not on stable storage ({reason})")
             }
             Self::Corrupt { position, reason } => {
-                format!("corrupt from byte {position} on, which had been on stable storage ({reason})")
+                format!("corrupt from byte {position}, in data that had reached stable storage ({reason})")
             }
-            Self::InMotion => "in motion: a frame was just being written".to_owned(),
+            Self::InMotion => "changing: a frame was being written".to_owned(),
         }
     }
 }
@@ -258,12 +260,12 @@ impl NextOpenView {
 
     fn text(&self) -> String {
         match self {
-            Self::Opens { scanned_from, torn_bytes: 0 } => format!("opens, scanning from log index {scanned_from} on"),
+            Self::Opens { scanned_from, torn_bytes: 0 } => format!("opens, scanning from log index {scanned_from}"),
             Self::Opens { scanned_from, torn_bytes } => {
-                format!("cuts {torn_bytes} torn bytes off and opens, scanning from log index {scanned_from} on")
+                format!("truncates {torn_bytes} torn bytes and opens, scanning from log index {scanned_from}")
             }
-            Self::Refused { reason } => format!("is refused: {reason}"),
-            Self::InMotion => "unknown: the node is running and wrote to the log meanwhile".to_owned(),
+            Self::Refused { reason } => format!("fails: {reason}"),
+            Self::InMotion => "unknown: the node is running and wrote to the log during inspection".to_owned(),
         }
     }
 }
@@ -379,7 +381,7 @@ impl View for LogView {
             "END",
             "INDEXES",
             "OFFSETS",
-            "GREATEST TIME",
+            "MAX TIME",
             "FRAMES",
             "REJECTED",
             "ZEROS",
@@ -392,7 +394,7 @@ impl View for LogView {
         self.segments.iter().for_each(|segment| segments.row(segment.row()));
         let mut text = format!("{}\n\n{}", self.head(), segments.text());
         if !self.leftover.is_empty() {
-            text += &format!("\n\nNo part of the log, and removed by the next open: {}", self.leftover.join(", "));
+            text += &format!("\n\nLeftover files, deleted when the log is next opened: {}", self.leftover.join(", "));
         }
         if !self.damage.is_empty() {
             let mut damage = Columns::new(&["DAMAGED FILE", "BYTE", "INDEXES LOST", "REASON"]).right(&[1, 2]);
@@ -403,7 +405,7 @@ impl View for LogView {
             text += &format!("\n\n{}", damage.text());
         }
         if self.damage_left_out > 0 {
-            text += &format!("\n… and {} more", count(self.damage_left_out, "damaged place"));
+            text += &format!("\n… and {} more", count(self.damage_left_out, "damaged region"));
         }
         text
     }

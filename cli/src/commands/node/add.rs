@@ -15,9 +15,10 @@ use crate::progress::{follow, unfinished};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The node must run and wait to be added: start it with an empty data directory and `quorate-node --standby …`. (A node started \
-with --join adds itself.) The cluster gives it an id, a copy of the metadata, and then its share of the replicas and leaders. \
-The command waits until the node has its replicas. If the command is interrupted, the cluster goes on with it.
+The node must be running in standby mode: start it with an empty data directory and `quorate-node --standby …`. (A \
+node started with --join adds itself.) The cluster assigns it an ID, a copy of the metadata, and then its share of the \
+replicas and leaders. The command waits until the node has its replicas. If the command is interrupted, the operation \
+continues in the background.
 
 Examples:
   quorate node add 10.0.0.4:7201
@@ -26,7 +27,7 @@ pub(crate) struct AddArgs {
     /// The node's peer address
     #[arg(value_name = "HOST:PORT")]
     peer_address: Address,
-    /// How long to wait until the node has its share of the replicas; 0s to return at once
+    /// How long to wait until the node has its share of the replicas; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1h")]
     wait: Duration,
 }
@@ -41,7 +42,11 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
     };
     let followed = follow(&context, &client, args.wait, ready).await?;
     if !followed.done && !args.wait.is_zero() {
-        return Err(unfinished(&format!("node {node} was added, but its share of the replicas"), args.wait, followed));
+        return Err(unfinished(
+            &format!("node {node} was added, but the reassignment of its replicas"),
+            args.wait,
+            followed,
+        ));
     }
     let replicas = replicas(&context, &client, node).await?;
     context.show(&AddedView {
@@ -53,7 +58,7 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
 }
 
 async fn replicas(context: &Context, client: &Client, node: NodeId) -> Result<u32, Failure> {
-    let info = context.renewed().within("asking for the nodes", client.cluster_info()).await?;
+    let info = context.renewed().within("fetching the nodes", client.cluster_info()).await?;
     Ok(info.nodes.iter().find(|info| info.id == node).map_or(0, |info| info.replica_count))
 }
 
@@ -66,7 +71,8 @@ impl View for AddedView {
                 count(self.replicas.into(), "replica")
             ),
             false => format!(
-                "node {node} at {peer_address} was added; it gets its replicas by and by, see `quorate cluster tasks`"
+                "node {node} at {peer_address} was added; replicas are being reassigned to it, see `quorate cluster \
+                 tasks`"
             ),
         }
     }

@@ -11,35 +11,36 @@ use crate::context::Context;
 use crate::error::{Failure, note};
 use crate::output::{View, count};
 
-/// How often to check how many partitions the node still leads.
-const LOOK_INTERVAL: Duration = Duration::from_millis(300);
+/// The interval for checking how many partitions the node still leads.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-For maintenance: the node hands its leadership over to other nodes and leads nothing until it is undrained, also after a \
-restart. It keeps its replicas, which go on following their leaders; producers and consumers go on. The command waits until \
-the node leads nothing. If the command is interrupted, the cluster goes on draining.
+Prepares a node for maintenance. The node transfers all leadership to other nodes and does not become a leader again \
+until it is undrained, even after a restart. Its replicas remain as followers, and producers and consumers keep \
+running. The command waits until all leadership is transferred. If the command is interrupted, draining continues in \
+the background.
 
 Examples:
   quorate node drain 2
   quorate node drain 2 --wait 0s && quorate node list")]
 pub(crate) struct DrainArgs {
-    /// The node, see `quorate node list`
+    /// The node ID; see `quorate node list`
     #[arg(value_name = "NODE", value_parser = clap::value_parser!(u64).range(1..))]
     node: u64,
-    /// How long to wait until the node leads nothing; 0s to return at once
+    /// How long to wait for the leadership transfers; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "60s")]
     wait: Duration,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Within seconds, leadership moves until all nodes lead equally many partitions.
+Within seconds, leadership is rebalanced so that all nodes lead the same number of partitions.
 
 Example:
   quorate node undrain 2")]
 pub(crate) struct UndrainArgs {
-    /// The node, see `quorate node list`
+    /// The node ID; see `quorate node list`
     #[arg(value_name = "NODE", value_parser = clap::value_parser!(u64).range(1..))]
     node: u64,
 }
@@ -51,8 +52,8 @@ pub(crate) async fn drain(context: &Context, args: DrainArgs) -> Result<(), Fail
     let leads = wait_until_it_leads_nothing(&context.renewed(), &client, node, args.wait).await?;
     if leads > 0 && !args.wait.is_zero() {
         return Err(Failure::message(format!(
-            "node {node} still leads {leads} Raft groups after {}, since no other replica of them keeps up; it goes on, look at \
-             `quorate node list`",
+            "node {node} still leads {leads} Raft groups after {}, because none of their other replicas is caught up; \
+             draining continues, check `quorate node list`",
             humantime::format_duration(args.wait)
         )));
     }
@@ -77,19 +78,19 @@ async fn wait_until_it_leads_nothing(
     let mut last = None;
     loop {
         let leads = led_by(context, client, node).await?;
-        if leads == 0 || Instant::now() + LOOK_INTERVAL >= until {
+        if leads == 0 || Instant::now() + POLL_INTERVAL >= until {
             return Ok(leads);
         }
         if last.replace(leads) != Some(leads) {
             note(&format!("node {node} leads {}", count(leads.into(), "Raft group")));
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// How many partitions a node leads, as far as known. Leadership of the metadata counts as one more.
+/// Returns the last known number of partitions that a node leads. The metadata group counts as one more.
 async fn led_by(context: &Context, client: &Client, node: NodeId) -> Result<u32, Failure> {
-    let info = context.renewed().within("asking for the nodes", client.cluster_info()).await?;
+    let info = context.renewed().within("fetching the nodes", client.cluster_info()).await?;
     Ok(DrainedView::new(&info, node, true).leads)
 }
 
@@ -97,11 +98,11 @@ impl View for DrainedView {
     fn text(&self) -> String {
         let Self { node, leads, .. } = self;
         match (self.drained, leads) {
-            (true, 0) => format!("node {node} leads nothing, and will not until it is undrained"),
+            (true, 0) => format!("node {node} is drained and will not be a leader until it is undrained"),
             (true, leads) => {
-                format!("node {node} is to lead nothing; it still leads {}", count((*leads).into(), "Raft group"))
+                format!("node {node} is draining; it still leads {}", count((*leads).into(), "Raft group"))
             }
-            (false, _) => format!("node {node} may lead again"),
+            (false, _) => format!("node {node} is eligible for leadership again"),
         }
     }
 }

@@ -10,8 +10,9 @@ use crate::output::{View, milliseconds};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A closed cluster takes new nodes only with an invitation. Each lets one node in, within an hour. Save it to a file on the machine of the \
-new node, which only the user of the node can read, and start the node there with --join and --invitation-file.
+A cluster with mutual TLS between nodes accepts new nodes only with an invitation. Each invitation admits one node and \
+expires after an hour. Save it on the new node's machine in a file that only the node's OS user can read, and start \
+the node with --join and --invitation-file.
 
 Example:
   (umask 077; quorate node invite > invitation)
@@ -27,7 +28,9 @@ struct InvitationView {
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
     let invitation = context.within("inviting a node", client.invite_node()).await?;
-    note("One node can join with it, within an hour: quorate-node --join HOST:PORT --invitation-file FILE");
+    note(
+        "This invitation admits one node and expires in an hour: quorate-node --join HOST:PORT --invitation-file FILE",
+    );
     let (invitation, expires_in_ms) = (invitation.expose().to_owned(), milliseconds(INVITATION_LIFETIME));
     context.show(&InvitationView { invitation, expires_in_ms })
 }

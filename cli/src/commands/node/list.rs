@@ -12,7 +12,7 @@ use crate::output::{Columns, View};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quorate node list --output json\n  quorate node list --keys")]
 pub(crate) struct ListArgs {
-    /// Show the keys by which the nodes know each other
+    /// Show the public keys with which the nodes authenticate each other
     #[arg(long)]
     keys: bool,
 }
@@ -25,11 +25,11 @@ struct NodesView {
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let info = context.within("asking for the nodes", client.cluster_info()).await?;
+    let info = context.within("fetching the nodes", client.cluster_info()).await?;
     let nodes = info.nodes.iter().map(|node| NodeView::new(node, info.metadata_leader == Some(node.id)));
     let mut nodes: Vec<NodeView> = nodes.collect();
     if args.keys {
-        let keys = context.within("asking for the keys", client.peers()).await?.keys;
+        let keys = context.within("fetching the keys", client.peers()).await?.keys;
         for node in &mut nodes {
             node.key = Some(keys.get(&NodeId(node.id)).map(ToString::to_string));
         }
@@ -48,7 +48,7 @@ fn state_in_words(node: &NodeView) -> String {
 }
 
 impl NodesView {
-    /// With their keys, nodes would not fit into a line together with all the rest.
+    /// Keys get a table of their own because they would not fit on a line with the other columns.
     fn keys(&self) -> String {
         let mut columns = Columns::new(&["NODE", "PEERS", "KEY"]).right(&[0]);
         for node in &self.nodes {

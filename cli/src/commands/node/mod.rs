@@ -17,13 +17,13 @@ pub(crate) enum NodeCommand {
     List(list::ListArgs),
     /// Add a node that was started with --standby
     Add(add::AddArgs),
-    /// Make an invitation, with which one new node can join a closed cluster
+    /// Create a single-use invitation for a new node to join a secured cluster
     Invite(invite::InviteArgs),
     /// Remove a node from the cluster
     Remove(remove::RemoveArgs),
-    /// Move all leadership away from a node, for maintenance
+    /// Transfer all leadership away from a node, for maintenance
     Drain(drain::DrainArgs),
-    /// Let a drained node lead again
+    /// Make a drained node eligible for leadership again
     Undrain(drain::UndrainArgs),
 }
 

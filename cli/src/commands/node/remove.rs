@@ -13,35 +13,36 @@ use crate::error::{Failure, note};
 use crate::output::{View, count};
 use crate::progress::{follow, unfinished};
 
-/// How long to look whether the cluster keeps a certificate authority. Without an answer there is one remark less.
+/// The timeout for checking whether the cluster has a built-in CA. Without a response, the note about it is omitted.
 const AUTHORITY_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The node hands its leadership over, its replicas move to the other nodes, and it leaves the metadata group. Then the cluster \
-forgets the node, and the node stops by itself; its data directory can be deleted. Producers and consumers go on. The command \
-waits until the node is removed. If the command is interrupted, the cluster goes on with it; --cancel stops the removal.
+The node transfers its leadership, its replicas are reassigned to the other nodes, and it leaves the metadata group. \
+The cluster then unregisters the node, which shuts down automatically; its data directory can be deleted. Producers \
+and consumers keep running. The command waits until the node is removed. If the command is interrupted, the removal \
+continues in the background; --cancel stops it.
 
-With --dead, for a node that is gone for good, its replicas are rebuilt from the others. Should the node come back, the \
-cluster ignores it.
+Use --dead for a node that is permanently lost. Its replicas are rebuilt from the remaining ones. If the node comes \
+back, the cluster ignores it.
 
-The command is refused if the remaining nodes are too few for the replication factor of a topic.
+The command fails if fewer nodes would remain than the replication factor of a topic.
 
 Examples:
   quorate node remove 2
   quorate node remove 3 --dead
   quorate node remove 2 --cancel")]
 pub(crate) struct RemoveArgs {
-    /// The node, see `quorate node list`
+    /// The node ID; see `quorate node list`
     #[arg(value_name = "NODE", value_parser = clap::value_parser!(u64).range(1..))]
     node: u64,
-    /// The node is gone for good
+    /// Remove a node that is permanently lost
     #[arg(long)]
     dead: bool,
-    /// Keep the node after all; replicas that have left it already do not return
+    /// Cancel the removal; replicas that were already reassigned do not move back
     #[arg(long, conflicts_with_all = ["dead", "wait"])]
     cancel: bool,
-    /// How long to wait until the node is removed; 0s to return at once
+    /// How long to wait until the node is removed; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1h")]
     wait: Duration,
 }
@@ -64,7 +65,8 @@ pub(crate) async fn run(context: &Context, args: RemoveArgs) -> Result<(), Failu
     }
     if matches!(timeout(AUTHORITY_WAIT, client.certificate_authority()).await, Ok(Ok(_))) {
         note(
-            "If you do not trust its machine, `quorate tls rotate-ca` shuts that out: its disk has the key of the cluster's authority.",
+            "The node's disk contains the private key of the cluster's CA. If you do not trust that machine, run \
+             `quorate tls rotate-ca`.",
         );
     }
     context.show(&RemovedView { node: args.node, removed: gone.done, left: gone.left })
@@ -73,14 +75,14 @@ pub(crate) async fn run(context: &Context, args: RemoveArgs) -> Result<(), Failu
 impl View for RemovedView {
     fn text(&self) -> String {
         match self.removed {
-            true => format!("node {} is no part of the cluster any more, and its data can be deleted", self.node),
-            false => format!("node {} leaves, {} on the way", self.node, count(self.left as u64, "replica")),
+            true => format!("node {} was removed from the cluster, and its data can be deleted", self.node),
+            false => format!("node {} is leaving, {} moving", self.node, count(self.left as u64, "replica")),
         }
     }
 }
 
 impl View for KeptView {
     fn text(&self) -> String {
-        format!("node {} stays", self.node)
+        format!("node {} remains in the cluster", self.node)
     }
 }

@@ -1,5 +1,5 @@
-//! Reads stdin or a file in chunks of text. Runs on its own thread, because a read that waits for a person must delay
-//! neither the deliveries nor the end of the program.
+//! Reads stdin or a file in chunks of text. Runs on its own thread, because a read that blocks on a terminal must not
+//! delay deliveries or process exit.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -23,8 +23,8 @@ pub(super) struct Input {
 }
 
 impl Input {
-    /// Opens the file and begins to read; without a path or with `-`, reads stdin. Unless `raw` is set, the encoding of the
-    /// text is detected from its first bytes.
+    /// Opens the file and begins to read; without a path or with `-`, reads stdin. Unless `raw` is set, the encoding of
+    /// the text is detected from its first bytes.
     pub(super) fn open(path: Option<&Path>, raw: bool) -> Result<Self, Failure> {
         let (name, file) = match path.filter(|path| *path != Path::new("-")) {
             None => ("stdin".to_owned(), None),
@@ -40,9 +40,10 @@ impl Input {
             Some(file) => reader.run(file, raw),
             None => reader.run(io::stdin().lock(), raw),
         };
-        std::thread::Builder::new().name("input".to_owned()).spawn(read).map_err(|error| {
-            Failure::message(format!("cannot start a thread, {error}, check the limit on processes"))
-        })?;
+        std::thread::Builder::new()
+            .name("input".to_owned())
+            .spawn(read)
+            .map_err(|error| Failure::message(format!("cannot start a thread, {error}, check the process limit")))?;
         Ok(Self { name, chunks })
     }
 
@@ -96,7 +97,7 @@ impl Reader {
         };
         let broken = |_| {
             let name = &self.name;
-            Failure::message(format!("{name} begins like UTF-16, but is none, save it as UTF-8 or use --raw"))
+            Failure::message(format!("{name} looks like UTF-16 but is not valid UTF-16, save it as UTF-8 or use --raw"))
         };
         let mut chunk = start;
         loop {
@@ -133,7 +134,7 @@ impl Reader {
         let name = &self.name;
         let source = if self.is_file { format!("{filter} < {}", quoted(name)) } else { format!("… | {filter}") };
         Failure::message(format!(
-            "{name} is {is}, not text, use `{source} | quorate produce …`, or --raw for its bytes as they are"
+            "{name} is {is}, not text, use `{source} | quorate produce …`, or --raw to send the bytes unchanged"
         ))
     }
 }
@@ -179,7 +180,7 @@ mod tests {
             assert!(read(&bytes, true).await == Ok(bytes));
         }
         let half = read(b"\xff\xfea", false).await.unwrap_err();
-        assert!(half.contains("begins like UTF-16, but is none"), "{half}");
+        assert!(half.contains("looks like UTF-16 but is not valid UTF-16"), "{half}");
     }
 
     #[tokio::test]

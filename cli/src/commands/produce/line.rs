@@ -1,13 +1,13 @@
-//! Turns a line into a record.
+//! Converts an input line into a record.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use quorate::{Header, Record};
 
-/// How lines become records.
+/// The settings and state for converting lines into records.
 #[derive(Debug)]
-pub(super) struct Shape {
+pub(super) struct LineParser {
     /// The bytes between key and value.
     pub(super) separator: Option<Vec<u8>>,
     /// Whether to drop a `\r` at the end of a line.
@@ -28,7 +28,7 @@ pub(super) struct Seen {
     returns_within: bool,
 }
 
-impl Shape {
+impl LineParser {
     pub(super) fn record(&mut self, mut line: Bytes) -> Record {
         let Seen { lines, keyed, returns, returns_within } = &mut self.seen;
         let text = line.strip_suffix(b"\r").unwrap_or(&line).len();
@@ -50,17 +50,17 @@ impl Shape {
         if let Some(separator) = self.separator.as_deref().filter(|_| keyed < lines) {
             let separator = separator.escape_ascii();
             remarks.push(match keyed {
-                0 => format!("no line has the separator \"{separator}\", so no record has a key"),
-                _ => format!("{} of {lines} lines lack the separator \"{separator}\" and got no key", lines - keyed),
+                0 => format!("no line contains the separator \"{separator}\", so no record has a key"),
+                _ => format!("{} of {lines} lines lack the separator \"{separator}\" and have no key", lines - keyed),
             });
         }
         // The last line of a file often lacks its \r\n.
         let crlf = returns > 0 && returns + 1 >= lines;
         if lines == 1 && returns_within {
-            let advice = r"if \r ends its lines, put `tr '\r' '\n'` before this command";
+            let advice = r"if its lines end in \r, pipe it through `tr '\r' '\n'`";
             remarks.push(format!(r"the input has no \n and became one record, {advice}"));
         } else if crlf && !self.crlf {
-            remarks.push(r"the lines end in \r\n, and \r is part of the values, --crlf leaves it out".to_owned());
+            remarks.push(r"the lines end in \r\n, and \r is part of the values, use --crlf to strip it".to_owned());
         }
         remarks
     }
@@ -90,9 +90,9 @@ fn now_ms() -> i64 {
 mod tests {
     use super::*;
 
-    fn shape(separator: Option<&str>) -> Shape {
+    fn shape(separator: Option<&str>) -> LineParser {
         let separator = separator.map(|separator| separator.as_bytes().to_vec());
-        Shape { separator, crlf: false, headers: Vec::new(), seen: Seen::default() }
+        LineParser { separator, crlf: false, headers: Vec::new(), seen: Seen::default() }
     }
 
     fn split(line: &'static [u8], separator: Option<&str>) -> (Option<Vec<u8>>, Vec<u8>) {
@@ -118,7 +118,7 @@ mod tests {
     fn a_return_at_the_end_stays_unless_it_is_to_go() {
         let line = Bytes::from_static(b"a\rb\r\r");
         assert_eq!(shape(None).record(line.clone()).value, Some(line.clone()));
-        let mut crlf = Shape { crlf: true, ..shape(None) };
+        let mut crlf = LineParser { crlf: true, ..shape(None) };
         assert_eq!(crlf.record(line).value.as_deref(), Some(&b"a\rb\r"[..]));
     }
 
@@ -129,8 +129,8 @@ mod tests {
             lines.iter().for_each(|line| drop(shape.record(Bytes::from_static(line.as_bytes()))));
             shape.remarks().join("; ")
         };
-        assert_eq!(remarks(Some("\t"), &["a b"]), r#"no line has the separator "\t", so no record has a key"#);
-        assert_eq!(remarks(Some("\t"), &["a b", "a\tb"]), r#"1 of 2 lines lack the separator "\t" and got no key"#);
+        assert_eq!(remarks(Some("\t"), &["a b"]), r#"no line contains the separator "\t", so no record has a key"#);
+        assert_eq!(remarks(Some("\t"), &["a b", "a\tb"]), r#"1 of 2 lines lack the separator "\t" and have no key"#);
         assert_eq!(remarks(Some("\t"), &["a\tb"]), "");
         assert_eq!(remarks(Some("\t"), &[]), "");
         assert!(remarks(None, &["a\r", "b\r", "c"]).contains("--crlf"));

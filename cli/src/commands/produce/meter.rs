@@ -1,4 +1,4 @@
-//! Shows the speed of `produce` on a terminal.
+//! Shows the throughput of `produce` on a terminal.
 
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// `None` if stderr is no terminal or the output is JSON.
+    /// `None` if stderr is not a terminal or the output is JSON.
     pub(super) fn start(format: Format, progress: Progress) -> Option<Self> {
         if format == Format::Json || !io::stderr().is_terminal() {
             return None;

@@ -17,7 +17,7 @@ use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 use serde::Serialize;
 
 use self::input::Input;
-use self::line::{Seen, Shape};
+use self::line::{LineParser, Seen};
 use self::meter::Meter;
 use self::tracker::{Sender, Summary};
 use crate::args::{self, TopicArg};
@@ -33,18 +33,20 @@ const SIGNALS_APART: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each line becomes a record: its bytes without the \\n at the end. Nothing else is changed, so an empty line is an empty \
-value. If lines end in \\r\\n, as Windows writes them, \\r stays in the value unless --crlf is given.
+Each line becomes one record, without its trailing \\n. Nothing else is changed, so an empty line is an empty value. \
+With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is given.
 
-The encoding is detected from the first bytes of the input: a byte-order mark is left out, and UTF-16 is read as text. \
-Compressed input is refused, and the error names the command that unpacks it. --raw takes all bytes as they are.
+The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
+Compressed input is rejected with an error that suggests a command to decompress it. --raw passes all bytes through \
+unchanged.
 
-Input is streamed. At the end, a summary of the acknowledged records is printed to stderr, or with --output json as an object to \
-stdout. After a failed record or Ctrl-C no more records are sent, and the command waits for the outcome of those that were; a \
-second Ctrl-C ends the wait. The exit code is then 1, and the line on stderr says how many records N were acknowledged before the \
-first that was not. The first N lines of the input are in the topic, and `tail -n +$((N + 1))` continues after them. The line also \
-says if later records may be in the topic. The JSON object has these numbers in records_in_order and records_unknown. --timeout \
-limits the time for the delivery of each record.
+Input is streamed. At the end, a summary of the acknowledged records is printed to stderr or, with --output json, as \
+an object to stdout. After a failed record or Ctrl-C, the command stops sending and waits for the outcome of the \
+records in flight; a second Ctrl-C stops the wait. The exit code is then 1, and the error message gives the number N \
+of records acknowledged before the first unacknowledged one. The first N lines of the input are in the topic; use \
+`tail -n +$((N + 1))` to resume after them. The message also states whether later records may be in the topic. The \
+JSON object reports these numbers as records_in_order and records_unknown. --timeout is the delivery timeout of each \
+record.
 
 Examples:
   echo hello | quorate produce orders
@@ -57,7 +59,7 @@ pub(crate) struct ProduceArgs {
     /// Append to this partition only [default: by key; without a key, spread evenly]
     #[arg(long, value_name = "N")]
     partition: Option<u32>,
-    /// Split each line at the first C into key and value; a line without C has no key. Takes \t \n \r \0 \\ \xHH
+    /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
     #[arg(long, value_name = "C", value_parser = separator())]
     key_separator: Option<Separator>,
     /// Add this header to each record; may be repeated
@@ -66,13 +68,13 @@ pub(crate) struct ProduceArgs {
     /// Read from this file instead of stdin; `-` is stdin
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Drop the \r of lines that end in \r\n, as Windows writes them
+    /// Strip the \r from Windows line endings (\r\n)
     #[arg(long, conflicts_with = "raw")]
     crlf: bool,
-    /// Take all bytes as they are, also byte-order marks, UTF-16 and compressed files
+    /// Pass all bytes through unchanged, including byte-order marks, UTF-16 and compressed files
     #[arg(long)]
     raw: bool,
-    /// Compress batches with none, lz4 or zstd
+    /// Batch compression: none, lz4 or zstd
     #[arg(long, value_name = "CODEC", default_value_t = Compression::None)]
     compression: Compression,
     /// The size of a full batch, before compression
@@ -98,7 +100,7 @@ fn header(text: &str) -> Result<Header, String> {
         None => (text, None),
     };
     if key.is_empty() {
-        return Err("write it like KEY=VALUE".to_owned());
+        return Err("expected KEY=VALUE".to_owned());
     }
     Ok(Header { key: key.to_owned(), value })
 }
@@ -127,7 +129,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
     let ProduceArgs { topic: TopicArg { topic }, key_separator: separator, crlf, header: headers, .. } = args;
-    let mut shape = Shape { separator, crlf, headers, seen: Seen::default() };
+    let mut shape = LineParser { separator, crlf, headers, seen: Seen::default() };
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {
@@ -160,8 +162,8 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     report(&context, &topic, (began, began_at), summary, ended)
 }
 
-/// After the first signal the command still waits for the outcome of the records; the second one ends that wait. A signal
-/// that arrives right after the first is the same one, passed on by a parent process.
+/// After the first signal the command still waits for the outcome of the records; the second one ends that wait. A
+/// signal that arrives right after the first is the same one, passed on by a parent process.
 async fn interrupted_again(is_interrupted: bool) -> Result<(), Failure> {
     if !is_interrupted {
         interrupted().await?;
@@ -183,14 +185,15 @@ async fn build(context: &Context, client: &Client, args: &ProduceArgs) -> Result
     context.within("setting up the producer", building).await
 }
 
-/// Sends every line of the input. Ends at the first one that cannot be sent.
-async fn feed(mut input: Input, shape: &mut Shape, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
+/// Sends every line of the input. Stops at the first one that cannot be sent.
+async fn feed(mut input: Input, shape: &mut LineParser, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
     let mut lines = LineSplitter::new(RECORD_BYTES_MAX + shape.separator.as_ref().map_or(0, Vec::len));
     while let Some(chunk) = input.next().await? {
         lines.push(chunk);
         while let Some(line) = lines.next_line().map_err(|refused| {
             Failure::message(format!(
-                "line {} of {} is longer than a record may be, {RECORD_BYTES_MAX} bytes, split it or store a reference",
+                "line {} of {} exceeds the maximum record size of {RECORD_BYTES_MAX} bytes, split it or store a \
+                 reference",
                 refused.number,
                 input.name()
             ))
@@ -206,7 +209,7 @@ async fn feed(mut input: Input, shape: &mut Shape, producer: &Producer, sender: 
 
 async fn send(
     line: Bytes,
-    shape: &mut Shape,
+    shape: &mut LineParser,
     producer: &Producer,
     sender: &Sender,
     lines: &LineSplitter,
@@ -256,7 +259,8 @@ fn report(
         }
     };
     match (ended, shown) {
-        // A closed stdout does not hide a failure, and a failure to write to stdout still reports how much was appended.
+        // A closed stdout does not hide a failure, and a failure to write to stdout still reports how much was
+        // appended.
         (Err(failure), _) => Err(partial(failure)),
         (Ok(()), Err(failure)) if !failure.is_closed_pipe() => Err(partial(failure)),
         (Ok(()), shown) => shown,
@@ -268,7 +272,7 @@ fn besides(topic: &TopicName, began_at: SystemTime, summary: &Summary) -> String
     let mut text = String::new();
     if summary.records > summary.records_in_order {
         let behind = summary.records - summary.records_in_order;
-        text = format!(", and {behind} behind the first one that was not");
+        text = format!(", and {behind} after the first unacknowledged record");
     }
     if summary.unknown > 0 {
         let partition = summary.unknown_partition.map_or_else(String::new, |index| format!(" --partition {index}"));
@@ -278,7 +282,7 @@ fn besides(topic: &TopicName, began_at: SystemTime, summary: &Summary) -> String
             None => format!("@{}", moment::write(began_at)),
         };
         text += &format!(
-            "; up to {} more may have been appended, which `quorate consume {topic}{partition} --from {from}` shows",
+            "; up to {} more may have been appended, check with `quorate consume {topic}{partition} --from {from}`",
             summary.unknown
         );
     }

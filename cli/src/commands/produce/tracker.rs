@@ -1,4 +1,4 @@
-//! Counts acknowledgements in the order of the input while records are still being sent. The number of unacknowledged
+//! Counts acknowledgments in the order of the input while records are still being sent. The number of unacknowledged
 //! records is limited: a sender that is too far ahead of the cluster waits.
 
 use std::collections::BTreeMap;
@@ -9,18 +9,18 @@ use quorate::{Delivery, ProduceError};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
-/// The most unacknowledged records. The SDK's buffer limits their bytes.
+/// The maximum number of unacknowledged records. The SDK's buffer limits their bytes.
 const UNACKNOWLEDGED_MAX: usize = 1 << 16;
 
-/// Passes sent records on to the task that counts acknowledgements.
+/// Passes sent records on to the task that counts acknowledgments.
 #[derive(Debug)]
 pub(super) struct Sender {
     deliveries: mpsc::Sender<(Delivery, u64)>,
     progress: Progress,
 }
 
-/// Room for one more record. Reserve it before sending: if the code waited between sending and tracking, an interrupt there
-/// would leave a record that is appended but not counted.
+/// A permit for one more record. Reserve it before sending: if the code waited between sending and tracking, an
+/// interrupt at that point would leave a record that is appended but not counted.
 #[derive(Debug)]
 pub(super) struct Slot<'a> {
     permit: mpsc::Permit<'a, (Delivery, u64)>,
@@ -31,7 +31,7 @@ pub(super) struct Slot<'a> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress(Arc<Mutex<Summary>>);
 
-/// The task that counts acknowledgements, and its result.
+/// The task that counts acknowledgments, and its result.
 #[derive(Debug)]
 pub(super) struct Acknowledged {
     failed: Arc<Notify>,
@@ -60,7 +60,7 @@ pub(super) struct Summary {
     pub(super) failure: Option<ProduceError>,
 }
 
-/// Starts the task that counts acknowledgements.
+/// Starts the task that counts acknowledgments.
 pub(super) fn start() -> (Sender, Acknowledged) {
     let (deliveries, receiver) = mpsc::channel(UNACKNOWLEDGED_MAX);
     let failed = Arc::new(Notify::new());
@@ -107,7 +107,8 @@ impl Progress {
 }
 
 impl Sender {
-    /// Waits for room. `None` only if the counting task has ended, which it does after the last sender is dropped.
+    /// Waits for a free slot. Returns `None` only if the counting task has exited, which it does after the last sender
+    /// is dropped.
     pub(super) async fn slot(&self) -> Option<Slot<'_>> {
         let permit = self.deliveries.reserve().await.ok()?;
         Some(Slot { permit, progress: &self.progress })

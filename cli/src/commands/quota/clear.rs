@@ -9,7 +9,7 @@ use crate::error::Failure;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Removes all numbers. What counts for the user then are the default ones.
+Removes all of the user's limits. The default quota then applies.
 
 Examples:
   quorate quota clear anna

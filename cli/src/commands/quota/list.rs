@@ -11,7 +11,7 @@ use crate::output::{Columns, View, or_dash};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The default counts for each user in place of the numbers that he has not, but not for anonymous.
+The default quota supplies each limit that is not set for a user. It does not apply to anonymous.
 
 Example:
   quorate quota list --output json | jq '.[] | select(.user == \"anna\")'")]
@@ -23,7 +23,7 @@ struct QuotasView {
     quotas: Vec<QuotaView>,
 }
 
-/// Missing numbers are null.
+/// Unset limits are null.
 #[derive(Serialize)]
 struct QuotaView {
     /// `None` is the default for all users.
@@ -36,7 +36,7 @@ struct QuotaView {
 
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let quotas = context.within("asking for the quotas", client.quotas()).await?;
+    let quotas = context.within("fetching the quotas", client.quotas()).await?;
     let view = |(of, quota): (QuotaOf, Quota)| QuotaView {
         user: match of {
             QuotaOf::Default => None,

@@ -17,7 +17,7 @@ use crate::output::View;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
-    /// Set how much of each node a user may use
+    /// Set a user's per-node quota
     Set(set::SetArgs),
     /// List the quotas
     List(list::ListArgs),
@@ -25,19 +25,19 @@ pub(crate) enum QuotaCommand {
     Clear(clear::ClearArgs),
 }
 
-/// Whose quota a command changes.
+/// The quota that a command changes.
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = false)]
 struct OfArg {
-    /// The user; anonymous is everybody who has not logged in, together
+    /// The user; all unauthenticated clients share the quota of anonymous
     #[arg(value_name = "USER")]
     user: Option<Name>,
-    /// Change what counts for each user who has no number of his own
+    /// Change the default, which applies to users without a limit of their own
     #[arg(long)]
     default: bool,
 }
 
-/// The numbers that were set or removed.
+/// The limits that were set or removed.
 #[derive(Serialize)]
 struct ChangedView {
     /// `None` is the default for all users.
@@ -64,7 +64,7 @@ async fn change(context: &Context, of: OfArg, numbers: &[(QuotaKind, Option<u64>
     context.show(&ChangedView { user: of.user, numbers: numbers.collect() })
 }
 
-/// The name of a number in JSON.
+/// Returns the JSON field name of a limit.
 fn key(kind: QuotaKind) -> &'static str {
     match kind {
         QuotaKind::In => "in_bytes_per_second",
@@ -74,12 +74,12 @@ fn key(kind: QuotaKind) -> &'static str {
     }
 }
 
-/// Bytes a second, for people.
+/// Formats bytes per second.
 fn rate(bytes: u64) -> String {
     format!("{}/s", ByteSize(bytes))
 }
 
-/// Who that is, for people. No user can have the name of the default one.
+/// Returns the display name of a quota's owner. The name of the default quota is not a valid user name.
 fn who(user: Option<&Name>) -> String {
     user.map_or(QuotaOf::Default, |user| QuotaOf::User(user.clone())).to_string()
 }

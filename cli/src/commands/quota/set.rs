@@ -10,9 +10,10 @@ use crate::error::Failure;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each node holds a user to his quota for itself, whichever of his passwords and tokens he uses. Beyond it, answers come later; nothing \
-fails. Only further connections are refused. Numbers that are not given stay as they are. With `none` the default counts, and without \
-one there is no limit.
+Quotas apply per user and node, across all of the user's passwords and tokens. A user who exceeds a quota is \
+throttled: responses are delayed, but requests do not fail. Only connections over the limit are rejected. Limits that \
+are not specified are unchanged. `none` removes a limit, so that the default applies; without a default, usage is \
+unlimited.
 
 Examples:
   quorate quota set anna --in 10MiB --out 50MiB
@@ -21,21 +22,21 @@ Examples:
 pub(crate) struct SetArgs {
     #[command(flatten)]
     of: OfArg,
-    /// Bytes of records that the user may write a second
+    /// Maximum record bytes written per second
     #[arg(long = "in", value_name = "SIZE|none", value_parser = bytes)]
     incoming: Option<Number>,
-    /// Bytes of records that the user may read a second
+    /// Maximum record bytes read per second
     #[arg(long = "out", value_name = "SIZE|none", value_parser = bytes)]
     outgoing: Option<Number>,
-    /// Requests that the user may make a second
+    /// Maximum requests per second
     #[arg(long, value_name = "N|none", value_parser = count)]
     requests: Option<Number>,
-    /// Connections that the user may have at the same time
+    /// Maximum concurrent connections
     #[arg(long, value_name = "N|none", value_parser = count)]
     connections: Option<Number>,
 }
 
-/// A new number, or `None` to remove it.
+/// A new limit, or `None` to remove it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Number(Option<u64>);
 
@@ -48,7 +49,7 @@ fn bytes(text: &str) -> Result<Number, String> {
     }
     args::size(text)
         .map(|size| Number(Some(size.as_u64())))
-        .map_err(|_| format!("write it like 10MiB, 500KB or {NONE}"))
+        .map_err(|_| format!("expected a size such as 10MiB, 500KB or {NONE}"))
 }
 
 /// `100`, `none`.
@@ -56,7 +57,7 @@ fn count(text: &str) -> Result<Number, String> {
     if text == NONE {
         return Ok(Number(None));
     }
-    text.parse().map(|number| Number(Some(number))).map_err(|_| format!("write it like 100 or {NONE}"))
+    text.parse().map(|number| Number(Some(number))).map_err(|_| format!("expected a number such as 100 or {NONE}"))
 }
 
 pub(super) async fn run(context: &Context, args: SetArgs) -> Result<(), Failure> {
@@ -69,7 +70,7 @@ pub(super) async fn run(context: &Context, args: SetArgs) -> Result<(), Failure>
     ];
     let numbers: Vec<_> = given.into_iter().filter_map(|(kind, number)| Some((kind, number?.0))).collect();
     if numbers.is_empty() {
-        return Err(Failure::Usage("no number is given, say one, as in --in 10MiB".to_owned()));
+        return Err(Failure::Usage("no limit specified, give at least one, such as --in 10MiB".to_owned()));
     }
     change(context, of, &numbers).await
 }

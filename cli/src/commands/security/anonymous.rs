@@ -1,4 +1,4 @@
-//! Who comes without a login.
+//! The list of unauthenticated clients in `quorate security status`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,11 +13,12 @@ use crate::output::{Columns, nodes, time};
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
-/// The clients without a login. Both are `None` if the one who asks is no administrator, or the node runs an older build.
+/// The unauthenticated clients. Both fields are `None` if the caller is not an administrator or the node runs an older
+/// build.
 #[derive(Default, Serialize)]
 pub(super) struct AnonymousView {
     anonymous_clients: Option<Vec<ClientView>>,
-    /// The nodes that did not say whom they have seen.
+    /// The nodes that did not report their clients.
     silent_nodes: Option<Vec<u64>>,
 }
 
@@ -32,7 +33,7 @@ struct ClientView {
 
 impl AnonymousView {
     pub(super) async fn ask(context: &Context, client: &Client) -> Result<Self, Failure> {
-        match context.within("asking for the clients without a login", client.anonymous_clients()).await {
+        match context.within("fetching the unauthenticated clients", client.anonymous_clients()).await {
             Ok(found) => Ok(Self::new(&found)),
             Err(Failure::Client(Error::Refused { .. })) => Ok(Self::default()),
             Err(failure) => Err(failure),
@@ -52,7 +53,7 @@ impl AnonymousView {
         }
     }
 
-    /// The number of addresses from which somebody came in the last hour.
+    /// Returns the number of addresses seen in the last hour.
     pub(super) fn last_hour(&self) -> Option<usize> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(HOUR).as_millis();
         let clients = self.anonymous_clients.as_ref()?.iter();
@@ -60,10 +61,10 @@ impl AnonymousView {
         Some(lately.map(|client| client.address).collect::<BTreeSet<_>>().len())
     }
 
-    /// `None` if there is nothing to say.
+    /// `None` if there is nothing to report.
     pub(super) fn text(&self) -> Option<String> {
         let (clients, silent) = (self.anonymous_clients.as_ref()?, self.silent_nodes.as_ref()?);
-        let mut columns = Columns::new(&["WITHOUT A LOGIN", "SPEAKS", "ENCRYPTED", "LAST SEEN"]);
+        let mut columns = Columns::new(&["UNAUTHENTICATED CLIENT", "PROTOCOL", "ENCRYPTED", "LAST SEEN"]);
         for client in clients {
             let encrypted = if client.encrypted { "yes" } else { "no" };
             let last_seen = time(client.last_seen_ms);
@@ -71,7 +72,7 @@ impl AnonymousView {
         }
         let listed = (!clients.is_empty()).then(|| columns.text());
         let missing = (!silent.is_empty())
-            .then(|| format!("Who came to {} is not known: down, or of an older build", nodes(silent)));
+            .then(|| format!("No client list from {}: down or running an older build", nodes(silent)));
         let parts: Vec<_> = listed.into_iter().chain(missing).collect();
         (!parts.is_empty()).then(|| parts.join("\n\n"))
     }
@@ -101,7 +102,7 @@ mod tests {
         let view = AnonymousView::new(&AnonymousClients { clients, silent: vec![NodeId(3)] });
         assert_eq!(view.last_hour(), Some(2));
         let text = view.text().unwrap_or_default();
-        assert!(text.contains("quorate 7") && text.contains("Who came to node 3 is not known"), "{text}");
+        assert!(text.contains("quorate 7") && text.contains("No client list from node 3"), "{text}");
         assert_eq!((AnonymousView::default().last_hour(), AnonymousView::default().text()), (None, None));
     }
 }

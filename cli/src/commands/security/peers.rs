@@ -12,23 +12,24 @@ use crate::error::{Failure, note};
 use crate::interrupt::interrupted;
 use crate::output::View;
 
-/// How often the cluster is asked how far it is.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval for polling the progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The nodes move their connections to each other to TLS, one after the other, and producers and consumers go on. Once all nodes \
-reach each other so, they speak only with nodes whose keys the cluster knows: compare them before, with `quorate node list --keys`. \
-The command waits until then. If it is interrupted, the cluster goes on with it.
+The nodes switch their peer connections to TLS one at a time, while producers and consumers keep running. Once all \
+peer connections use TLS, nodes accept only peers whose keys are registered in the cluster. Verify the keys first with \
+`quorate node list --keys`. The command waits for the switch to finish. If it is interrupted, the switch continues in \
+the background.
 
 Examples:
   quorate security peers
   quorate security peers --open")]
 pub(crate) struct PeersArgs {
-    /// Let the nodes speak without TLS again, and with whoever comes
+    /// Disable TLS between nodes and accept any peer
     #[arg(long, conflicts_with = "wait")]
     open: bool,
-    /// How long to wait until all nodes speak with TLS only; 0s to return at once
+    /// How long to wait until all nodes require TLS; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "10m")]
     wait: Duration,
 }
@@ -39,7 +40,7 @@ struct PeersView {
     between_nodes: &'static str,
 }
 
-/// The word for JSON.
+/// Returns the JSON value of a state.
 pub(super) fn word(state: PeersState) -> &'static str {
     match state {
         PeersState::Open => "open",
@@ -48,50 +49,53 @@ pub(super) fn word(state: PeersState) -> &'static str {
     }
 }
 
-/// How the nodes speak to each other, for a person.
+/// Describes the state of TLS between nodes.
 pub(super) fn in_words(info: &PeersInfo) -> String {
     match (info.state, info.waits_for.first()) {
         (PeersState::Open, _) => {
-            "not encrypted: whoever reaches a peer port is taken for a node; `quorate security peers` changes that"
+            "not encrypted: anyone who can reach a peer port is trusted as a node; enable mutual TLS with `quorate \
+             security peers`"
                 .to_owned()
         }
-        (PeersState::Moving, None) => "moving to encrypted connections".to_owned(),
-        (PeersState::Moving, Some(why)) => format!("moving to encrypted connections; {why}"),
-        (PeersState::Sealed, _) => "encrypted, and only with nodes whose keys the cluster knows".to_owned(),
+        (PeersState::Moving, None) => "switching to mutual TLS".to_owned(),
+        (PeersState::Moving, Some(why)) => format!("switching to mutual TLS; {why}"),
+        (PeersState::Sealed, _) => "mutual TLS; only nodes with registered keys are accepted".to_owned(),
     }
 }
 
 pub(super) async fn run(context: &Context, args: PeersArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     if args.open {
-        context.within("letting the nodes speak without TLS", client.open_peers()).await?;
+        context.within("disabling TLS between nodes", client.open_peers()).await?;
         return context.show(&PeersView { between_nodes: word(PeersState::Open) });
     }
-    context.within("encrypting what the nodes say", client.secure_peers()).await?;
+    context.within("enabling mutual TLS between nodes", client.secure_peers()).await?;
     let state = tokio::select! {
         state = follow(context, &client, args.wait) => state?,
         interrupted = interrupted() => {
             interrupted?;
-            return Err(Failure::message("interrupted; the cluster goes on with it, see `quorate security status`"));
+            return Err(Failure::message("interrupted; the switch continues in the background, see `quorate security \
+                status`"));
         }
     };
     context.show(&PeersView { between_nodes: word(state) })
 }
 
-/// Waits until the cluster is sealed, and says what it waits for.
+/// Waits until all nodes require mutual TLS, and reports what the cluster is waiting for.
 async fn follow(context: &Context, client: &Client, wait: Duration) -> Result<PeersState, Failure> {
     let began = Instant::now();
     let mut said = None;
     loop {
-        let info = context.renewed().within("asking how far that is", client.peers()).await?;
+        let info = context.renewed().within("fetching the peer TLS status", client.peers()).await?;
         if info.state != PeersState::Moving || wait.is_zero() {
             return Ok(info.state);
         }
         let why = info.waits_for.into_iter().next();
-        if began.elapsed() + LOOK_INTERVAL >= wait {
+        if began.elapsed() + POLL_INTERVAL >= wait {
             let why = why.map(|why| format!(": {why}")).unwrap_or_default();
             return Err(Failure::message(format!(
-                "not all nodes speak with TLS after {}{why}; the cluster goes on with it, see `quorate security status`",
+                "not all nodes use TLS after {}{why}; the switch continues in the background, see `quorate security \
+                 status`",
                 humantime::format_duration(wait)
             )));
         }
@@ -99,18 +103,18 @@ async fn follow(context: &Context, client: &Client, wait: Duration) -> Result<Pe
             why.iter().for_each(|why| note(why));
             said = why;
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 impl View for PeersView {
     fn text(&self) -> String {
         match self.between_nodes {
-            "sealed" => "the nodes speak with TLS only, and only with nodes whose keys the cluster knows".to_owned(),
+            "sealed" => "mutual TLS between nodes is enabled; only nodes with registered keys are accepted".to_owned(),
             "moving" => {
-                "the nodes move their connections to TLS; `quorate security status` tells how far that is".to_owned()
+                "the nodes are switching to mutual TLS; `quorate security status` shows the progress".to_owned()
             }
-            _ => "the nodes speak without TLS; whoever reaches a peer port is taken for a node".to_owned(),
+            _ => "TLS between nodes is disabled; anyone who can reach a peer port is trusted as a node".to_owned(),
         }
     }
 }

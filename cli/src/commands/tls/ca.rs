@@ -10,8 +10,8 @@ use crate::output::{View, time};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The certificate is no secret. But take it from a cluster that you reach safely, on one of its machines say: whoever is in between \
-could give you another one.
+The certificate is not secret, but fetch it over a trusted connection, for example on one of the cluster's machines. A \
+man-in-the-middle could substitute another certificate.
 
 Examples:
   quorate tls ca > ca.pem
@@ -25,7 +25,7 @@ pub(super) struct AuthorityView {
     certificate: String,
     pub(super) fingerprint: String,
     pub(super) valid_until: String,
-    /// The authority before it, as long as clients may trust only that one.
+    /// The previous CA, while clients that trust only it are still served.
     pub(super) former: Option<String>,
 }
 
@@ -42,7 +42,7 @@ impl AuthorityView {
 
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let authority = context.within("asking for the certificate authority", client.certificate_authority()).await?;
+    let authority = context.within("fetching the certificate authority", client.certificate_authority()).await?;
     context.show(&AuthorityView::new(authority))
 }
 

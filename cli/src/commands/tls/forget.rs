@@ -12,8 +12,9 @@ use crate::output::{View, nodes};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each node keeps the key of the cluster's authority on its disk. If all nodes have certificates of another authority (the settings \
-tls.cert and tls.key), nobody needs that key. `quorate tls rotate-ca` makes a new authority.
+Each node stores the private key of the cluster's certificate authority (CA) on disk. The key is not needed if all \
+nodes have certificates from an external CA (the settings tls.cert and tls.key). `quorate tls rotate-ca` creates a new \
+CA.
 
 Example:
   quorate tls forget-ca --yes")]
@@ -33,20 +34,21 @@ const NOT_DONE: &str = "the certificate authority was not deleted";
 
 pub(crate) async fn run(context: &Context, args: &ForgetArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let authority = context.within("asking for the certificate authority", client.certificate_authority()).await?;
+    let authority = context.within("fetching the certificate authority", client.certificate_authority()).await?;
     let found = certificates(context, &client).await?;
     let is_needed =
         |found: &Result<quorate::CertificateInfo, String>| !found.as_ref().is_ok_and(|info| info.from_files);
     let needed: Vec<u64> = found.iter().filter(|(_, found)| is_needed(found)).map(|(node, _)| *node).collect();
     if !needed.is_empty() {
         return Err(Failure::message(format!(
-            "{NOT_DONE}, {} would have no certificate after a restart, or did not answer; set tls.cert and tls.key on all nodes first",
+            "{NOT_DONE}, {} would have no certificate after a restart, or did not respond; set tls.cert and tls.key on \
+             all nodes first",
             nodes(&needed)
         )));
     }
     let fingerprint = authority.fingerprint;
     if !args.yes {
-        confirm::ask(&format!("Delete the certificate authority {fingerprint} with its key?"), NOT_DONE)?;
+        confirm::ask(&format!("Delete the certificate authority {fingerprint} and its private key?"), NOT_DONE)?;
     }
     let context = context.renewed();
     let change = AuthorityChange::Forget { present: fingerprint };
@@ -56,6 +58,6 @@ pub(crate) async fn run(context: &Context, args: &ForgetArgs) -> Result<(), Fail
 
 impl View for ForgottenView {
     fn text(&self) -> String {
-        format!("deleted the certificate authority {}; clients must not trust it any more", self.forgotten)
+        format!("deleted the certificate authority {}; clients must no longer trust it", self.forgotten)
     }
 }

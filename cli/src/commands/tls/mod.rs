@@ -13,15 +13,15 @@ use crate::error::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Print the certificate of the cluster's authority, for clients that verify the nodes
+    /// Print the cluster's CA certificate, which clients use to verify the nodes
     Ca(ca::CaArgs),
     /// Show the certificate of each node
     Status(status::StatusArgs),
     /// Replace the cluster's certificate authority
     RotateCa(rotate::RotateArgs),
-    /// Delete the cluster's certificate authority, if all nodes have other certificates
+    /// Delete the cluster's certificate authority, if all nodes use external certificates
     ForgetCa(forget::ForgetArgs),
-    /// Make a secret for the nodes that form a new, closed cluster
+    /// Generate the shared secret for bootstrapping a secured cluster
     Secret(secret::SecretArgs),
 }
 

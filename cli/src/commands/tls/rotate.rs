@@ -11,18 +11,19 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Do this if somebody may have the key of the authority: it is on the disk of each node. Within seconds the nodes show certificates \
-of the new authority. Clients that trust only the old one are still served. Give all of them the new certificate or fingerprint, \
-and then finish the change. Until a client has the new one, it would also trust who stole the old key.
+Rotate the certificate authority (CA) if its private key, which is stored on every node's disk, may be compromised. \
+Within seconds, the nodes present certificates from the new CA. Clients that trust only the old CA are still served. \
+Distribute the new certificate or fingerprint to all clients, then run with --finish. Until a client is updated, it \
+also trusts anyone who holds the old key.
 
-If your context has the old fingerprint, --finish saves the new one there.
+If your context pins the old fingerprint, --finish replaces it with the new one.
 
 Examples:
   quorate tls rotate-ca
   quorate tls ca > new.pem && mv new.pem ca.pem
   quorate tls rotate-ca --finish")]
 pub(crate) struct RotateArgs {
-    /// Refuse clients that trust only the old authority
+    /// Stop serving clients that trust only the old CA
     #[arg(long)]
     finish: bool,
 }
@@ -31,7 +32,7 @@ pub(crate) struct RotateArgs {
 struct RotatedView {
     /// The fingerprint of the authority that clients should trust.
     fingerprint: String,
-    /// The one before it, as long as clients may trust only that one.
+    /// The previous CA, while clients that trust only it are still served.
     former: Option<String>,
 }
 
@@ -39,12 +40,12 @@ pub(crate) async fn run(context: &Context, args: &RotateArgs) -> Result<(), Fail
     let client = context.connect().await?;
     let present = match client.certificate_authority().await {
         Ok(info) => Some(info),
-        // After it was forgotten, a new one can be made. If there is another reason, the cluster refuses that, too.
+        // A new CA can be created after `forget-ca`. If the error has another cause, the change below fails too.
         Err(Error::Refused { code: ErrorCode::InvalidRequest, .. }) if !args.finish => None,
         Err(error) => return Err(error.into()),
     };
     if let Some(authority) = present.as_ref().filter(|_| args.finish) {
-        // First: the new fingerprint works already, and the change may be made even if its answer is lost.
+        // Do this first: the new fingerprint already works, and the change may be applied even if its response is lost.
         trust_successor(context, authority)?;
     }
     let change = match present.map(|info| info.fingerprint) {
@@ -52,13 +53,13 @@ pub(crate) async fn run(context: &Context, args: &RotateArgs) -> Result<(), Fail
         present => AuthorityChange::Replace { present },
     };
     context.within("changing the certificate authority", client.change_certificate_authority(change)).await?;
-    let now = context.within("asking for the certificate authority", client.certificate_authority()).await?;
+    let now = context.within("fetching the certificate authority", client.certificate_authority()).await?;
     let former = now.former.map(|former| former.to_string());
     context.show(&RotatedView { fingerprint: now.fingerprint.to_string(), former })
 }
 
-/// Saves the fingerprint of the authority in the context that is in use, if that has the former one. Other contexts stay as they are: a
-/// cluster could name the authority of another cluster as its former one.
+/// Saves the new CA fingerprint in the active context if that context pins the previous one. Other contexts are not
+/// changed: a cluster could claim another cluster's CA as its previous one.
 fn trust_successor(context: &Context, authority: &AuthorityInfo) -> Result<(), Failure> {
     let (Some(name), Some(former)) = (context.saved(), authority.former) else { return Ok(()) };
     let former = Some(Tls::pinned(former));
@@ -71,7 +72,7 @@ fn trust_successor(context: &Context, authority: &AuthorityInfo) -> Result<(), F
         }
         Ok(())
     })?;
-    note(&format!("the context {name} trusts {} from now on", authority.fingerprint));
+    note(&format!("the context {name} now trusts {}", authority.fingerprint));
     Ok(())
 }
 
@@ -80,7 +81,8 @@ impl View for RotatedView {
         let Self { fingerprint, former } = self;
         match former {
             Some(former) => format!(
-                "the certificate authority is now {fingerprint}\nclients that trust only {former} are still served; give them the new one (`quorate tls ca`), then `quorate tls rotate-ca --finish`"
+                "the certificate authority is now {fingerprint}\nclients that trust only {former} are still served; \
+                 distribute the new certificate (`quorate tls ca`), then run `quorate tls rotate-ca --finish`"
             ),
             None => format!("the certificate authority is {fingerprint}, and clients must trust it"),
         }

@@ -10,9 +10,9 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The nodes that form a new cluster prove with it that they belong together. Give all of them the same file, which only the user of the \
-node can read, and start them with --cluster-secret-file. Once the cluster has formed, the secret opens nothing any more. No cluster is \
-asked.
+The nodes of a new cluster use this secret to authenticate each other during bootstrap. Give all of them the same \
+file, readable only by the node's OS user, and start them with --cluster-secret-file. Once the cluster has formed, the \
+secret no longer grants access. This command does not contact a cluster.
 
 Example:
   (umask 077; quorate tls secret > cluster.secret)")]

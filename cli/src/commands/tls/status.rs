@@ -12,8 +12,8 @@ use crate::output::{Columns, View, time};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A client may pin the fingerprint of the cluster's authority, or that of a node's own certificate. Certificates that the nodes sign \
-by themselves are renewed every month, so pin the authority there.
+A client can pin the fingerprint of the cluster's certificate authority (CA) or of a node's certificate. Certificates \
+that the nodes issue automatically are renewed every month, so pin the CA if you use them.
 
 Example:
   quorate tls status")]
@@ -21,9 +21,9 @@ pub(crate) struct StatusArgs {}
 
 #[derive(Serialize)]
 struct StatusView {
-    /// The authority that the cluster keeps by itself.
+    /// The cluster's built-in CA.
     authority: Option<AuthorityView>,
-    /// Why there is none.
+    /// The reason why there is no CA.
     no_authority: Option<String>,
     nodes: Vec<NodeView>,
 }
@@ -32,7 +32,7 @@ struct StatusView {
 struct NodeView {
     node: u64,
     certificate: Option<CertificateView>,
-    /// Why the certificate is not known.
+    /// The reason why the certificate is unknown.
     error: Option<String>,
 }
 
@@ -51,7 +51,7 @@ pub(super) async fn certificates(
     context: &Context,
     client: &Client,
 ) -> Result<Vec<(u64, Result<CertificateInfo, String>)>, Failure> {
-    let info = context.within("asking for the nodes", client.cluster_info()).await?;
+    let info = context.within("fetching the nodes", client.cluster_info()).await?;
     let ask = |node: &NodeInfo| {
         let (id, state) = (node.id, node.state);
         async move {
@@ -62,11 +62,11 @@ pub(super) async fn certificates(
         }
     };
     context
-        .within("asking for the certificates", async { Ok::<_, Error>(join_all(info.nodes.iter().map(ask)).await) })
+        .within("fetching the certificates", async { Ok::<_, Error>(join_all(info.nodes.iter().map(ask)).await) })
         .await
 }
 
-/// What went wrong, without the words that the table has already.
+/// Returns the cause of an error, without the context that the table already shows.
 fn reason(error: &Error) -> String {
     match error {
         Error::Refused { message, .. } => message.clone(),
@@ -120,9 +120,12 @@ impl View for StatusView {
         let authority = match (&self.authority, &self.no_authority) {
             (Some(AuthorityView { fingerprint, valid_until, former, .. }), _) => {
                 let former = former.as_ref().map(|former| {
-                    format!("\nclients may still trust only the one before, {former}; `quorate tls rotate-ca --finish` ends that")
+                    format!(
+                        "\nclients that trust only the previous CA, {former}, are still served; run `quorate tls \
+                        rotate-ca --finish` to complete the rotation"
+                    )
                 });
-                format!("the cluster's authority is {fingerprint}, until {valid_until}{}", former.unwrap_or_default())
+                format!("the cluster's CA is {fingerprint}, valid until {valid_until}{}", former.unwrap_or_default())
             }
             (None, why) => why.clone().unwrap_or_default(),
         };

@@ -14,10 +14,12 @@ use crate::output::{View, fields, milliseconds};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Programs log in with the whole name and the secret, Kafka's clients as well. A token never gives more rights than its user has.
+Applications, including Kafka clients, log in with the full name (USER/TOKEN) and the secret. A token never has more \
+permissions than its user.
 
-With --certificate there is no secret: whoever has the key of the certificate is the user, with TLS and without a further login. Only the key \
-counts, so a renewed certificate with the same key goes on, and one that has expired, too. The same certificate again gets new limits.
+With --certificate, there is no secret: any TLS client that holds the certificate's private key is authenticated as \
+the user. Only the key is checked, so a renewed certificate with the same key keeps working, and so does an expired \
+one. Registering the same certificate again replaces its restrictions.
 
 Examples:
   quorate token create anna/ci
@@ -27,13 +29,13 @@ pub(crate) struct CreateArgs {
     /// The user and a name for the token, such as anna/ci
     #[arg(value_name = "USER/TOKEN")]
     token: LoginName,
-    /// After how long it opens nothing any more [default: never]
+    /// Time until the token expires [default: never]
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     expires: Option<Duration>,
-    /// Limit it to this right, such as 'read shop/*'; can be given several times
-    #[arg(long, value_name = "RIGHT")]
+    /// Restrict the token to this permission, such as 'read shop/*'; may be repeated
+    #[arg(long, value_name = "PERMISSION")]
     only: Vec<Grant>,
-    /// Use this certificate instead of a secret, a PEM file
+    /// Authenticate with the certificate in this PEM file instead of a secret
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
 }
@@ -59,7 +61,7 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     let CreateArgs { token, expires, only, certificate } = args;
     if token.credential.as_str() == PASSWORD {
         let user = &token.user;
-        return Err(Failure::Usage(format!("{user} alone is no token, write {user}/NAME, as in {user}/ci")));
+        return Err(Failure::Usage(format!("{user} is not a valid token name, use {user}/NAME, such as {user}/ci")));
     }
     let only = (!only.is_empty()).then_some(only.as_slice());
     let key = certificate.as_deref().map(key_in).transpose()?;
@@ -67,16 +69,16 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     let expires_in_ms = expires.map(milliseconds);
     if let Some(key) = key {
         let set = client.set_certificate(&token, key, expires, only);
-        context.within("making the certificate that of the user", set).await?;
+        context.within("registering the certificate", set).await?;
         return context.show(&CertificateView { token: token.to_string(), key: key.to_string(), expires_in_ms });
     }
     let secret = context.within("creating the token", client.create_token(&token, expires, only)).await?;
-    note("Keep the secret: nobody can look it up later.");
+    note("Save the secret now: it cannot be retrieved later.");
     let (token, secret) = (token.to_string(), secret.expose().to_owned());
     context.show(&CreatedView { token, secret, expires_in_ms })
 }
 
-/// The key in a certificate, by which the cluster knows it.
+/// Returns the public key of a certificate, which identifies it to the cluster.
 fn key_in(path: &Path) -> Result<ClientKey, Failure> {
     let failed = |why: String| Failure::message(format!("cannot use {} as a certificate, {why}", path.display()));
     let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;

@@ -12,7 +12,7 @@ use crate::output::View;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quorate token list\n  quorate token list anna")]
 pub(crate) struct ListArgs {
-    /// Only the tokens of this user
+    /// List only the tokens of this user
     #[arg(value_name = "USER")]
     user: Option<Name>,
 }
@@ -25,11 +25,11 @@ struct TokensView {
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let mut users = context.within("asking for the tokens", client.users()).await?;
+    let mut users = context.within("fetching the tokens", client.users()).await?;
     if let Some(wanted) = &args.user {
         users.retain(|user| user.name == *wanted);
         if users.is_empty() {
-            return Err(Failure::message(format!("there is no user {wanted}, see `quorate user list`")));
+            return Err(Failure::message(format!("user {wanted} does not exist, see `quorate user list`")));
         }
     }
     let is_token = |credential: &CredentialInfo| credential.name.as_str() != PASSWORD;

@@ -17,11 +17,11 @@ use crate::output::{Columns, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token for a program, or let a certificate log in
+    /// Create a token for an application, or register a client certificate
     Create(create::CreateArgs),
     /// List the tokens and certificates
     List(list::ListArgs),
-    /// Revoke a token or a certificate, and end its connections
+    /// Revoke a token or a certificate, and close its connections
     Revoke(revoke::RevokeArgs),
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct LoginView {
     created_at_ms: i64,
     /// `None` is never.
     expires_at_ms: Option<i64>,
-    /// The rights to which it is limited; `None` is all those of its user.
+    /// The permissions to which it is restricted; `None` means all permissions of its user.
     only: Option<Vec<String>>,
     /// The SHA-256 of the public key, for a certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,7 +50,7 @@ pub(crate) struct LoginView {
 /// The keys of certificates by their names.
 pub(crate) type Keys = BTreeMap<LoginName, ClientKey>;
 
-/// The keys of all certificates. Nodes of older builds know none.
+/// Returns the keys of all certificates. Nodes of older builds have none.
 pub(crate) async fn keys(context: &Context, client: &Client) -> Result<Keys, Failure> {
     let known = async {
         match client.client_keys().await {
@@ -58,7 +58,7 @@ pub(crate) async fn keys(context: &Context, client: &Client) -> Result<Keys, Fai
             known => known,
         }
     };
-    context.within("asking for the certificates", known).await
+    context.within("fetching the certificates", known).await
 }
 
 /// The password, the tokens and the certificates of a user.
@@ -79,12 +79,12 @@ pub(crate) fn logins(user: &UserInfo, keys: &Keys) -> Vec<LoginView> {
 impl LoginView {
     pub(crate) fn table(logins: &[Self]) -> String {
         let has_keys = logins.iter().any(|login| login.key.is_some());
-        let headers = ["LOGIN", "CREATED", "EXPIRES", "ONLY", "CERTIFICATE"];
+        let headers = ["LOGIN", "CREATED", "EXPIRES", "PERMISSIONS", "CERTIFICATE"];
         let mut columns = Columns::new(if has_keys { &headers } else { &headers[..4] });
         for login in logins {
             let (name, created) = (login.login.clone(), time(login.created_at_ms));
             let expires = login.expires_at_ms.map_or_else(|| "never".to_owned(), time);
-            let only = login.only.as_deref().map_or_else(|| "all rights of the user".to_owned(), listed);
+            let only = login.only.as_deref().map_or_else(|| "same as the user".to_owned(), listed);
             if has_keys {
                 columns.row([name, created, expires, only, login.key.clone().unwrap_or_else(|| "-".to_owned())]);
             } else {

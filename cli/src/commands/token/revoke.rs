@@ -10,7 +10,7 @@ use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The name of a user alone stands for its password.
+A user name without a token name revokes the user's password.
 
 Example:
   quorate token revoke anna/ci")]
@@ -33,6 +33,6 @@ pub(crate) async fn run(context: &Context, args: RevokeArgs) -> Result<(), Failu
 
 impl View for RevokedView {
     fn text(&self) -> String {
-        format!("revoked {}, and its connections end", self.revoked)
+        format!("revoked {}; its connections will be closed", self.revoked)
     }
 }

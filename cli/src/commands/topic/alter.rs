@@ -14,17 +14,17 @@ use crate::error::Failure;
 use crate::output::{View, count};
 use crate::progress::{follow, unfinished};
 
-/// How often the replicas are checked.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to wait for records when checking whether they have keys.
-const LOOK_AT_KEYS: Duration = Duration::from_secs(1);
+/// The interval for polling the replicas.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The time to wait for records when checking whether they have keys.
+const KEY_SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Settings that are not given stay as they are. Partitions can only be added. New records of a key may then go to another \
-partition than old ones, so that their order is lost; if records have keys, the command asks first. Replicas are \
-added and removed one after the other while producers and consumers go on. The command waits for that; if it is \
-interrupted, the cluster goes on with it.
+Settings that are not specified are unchanged. The number of partitions can only be increased. New records with a \
+given key may then go to a different partition than earlier ones, which breaks per-key ordering; if records have keys, \
+the command asks for confirmation. Replicas are added and removed one at a time while producers and consumers keep \
+running. The command waits for that to finish; if it is interrupted, the change continues in the background.
 
 Examples:
   quorate topic alter orders --retention-time 30d --retention-size unlimited
@@ -33,22 +33,22 @@ Examples:
 pub(crate) struct AlterArgs {
     #[command(flatten)]
     topic: TopicArg,
-    /// The new number of partitions; it cannot go down
+    /// The new number of partitions; it cannot be decreased
     #[arg(long, value_name = "N")]
     partitions: Option<u32>,
-    /// The number of nodes that hold each partition
+    /// The number of replicas of each partition
     #[arg(long, value_name = "N")]
     replication_factor: Option<u32>,
-    /// How long records are kept
+    /// How long records are retained
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
-    /// How much each partition keeps, on every node that holds it
+    /// How much data each replica of a partition retains
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
-    /// Do not ask for confirmation; required to add partitions if records have keys and stdin is no terminal
+    /// Do not ask for confirmation; required to add partitions if records have keys and stdin is not a terminal
     #[arg(long)]
     yes: bool,
-    /// How long to wait for replicas to be added; 0s to return at once
+    /// How long to wait for replicas to be added; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1h")]
     wait: Duration,
 }
@@ -63,8 +63,8 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
         && context.within("looking for keys", has_keys(&client, &before)).await?
     {
         let question = format!(
-            "Records of topic {name} have keys. With {partitions} partitions instead of {}, new records of a key may go to another \
-             partition than old ones. Go on?",
+            "Topic {name} has keyed records. With {partitions} partitions instead of {}, new records with a given key \
+             may go to a different partition than earlier ones. Continue?",
             before.config.partitions
         );
         confirm::ask(&question, &format!("topic {name} was not altered"))?;
@@ -99,13 +99,13 @@ async fn wait_for_replicas(
         if followed.done && all {
             return Ok(true);
         }
-        if left <= LOOK_INTERVAL {
+        if left <= POLL_INTERVAL {
             return match args.wait.is_zero() {
                 true => Ok(false),
-                false => Err(unfinished(&format!("the change of topic {name}"), args.wait, followed)),
+                false => Err(unfinished(&format!("the change to topic {name}"), args.wait, followed)),
             };
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -113,13 +113,13 @@ async fn wait_for_replicas(
 async fn has_keys(client: &Client, topic: &TopicInfo) -> Result<bool, quorate::Error> {
     let mut consumer = client.consumer(&topic.name).from(Position::First).build().await?;
     let keyed = |records: Vec<ConsumedRecord>| records.iter().any(|record| record.record.key.is_some());
-    if keyed(consumer.poll(LOOK_AT_KEYS).await?) {
+    if keyed(consumer.poll(KEY_SAMPLE_TIMEOUT).await?) {
         return Ok(true);
     }
     for (partition, end) in consumer.end_offsets().await? {
         consumer.seek(partition, Position::Offset(end.saturating_sub(1))).await?;
     }
-    Ok(keyed(consumer.poll(LOOK_AT_KEYS).await?))
+    Ok(keyed(consumer.poll(KEY_SAMPLE_TIMEOUT).await?))
 }
 
 impl AlterArgs {
@@ -138,7 +138,9 @@ impl AlterArgs {
             alteration = alteration.retention_bytes(size.map(|size| size.as_u64()));
         }
         if alteration == TopicAlteration::default() {
-            return Err(Failure::Usage("nothing is to be altered, say what, as in --retention-time 30d".to_owned()));
+            return Err(Failure::Usage(
+                "no changes specified, give at least one setting, such as --retention-time 30d".to_owned(),
+            ));
         }
         Ok(alteration)
     }
@@ -148,7 +150,7 @@ impl View for AlteredView {
     fn text(&self) -> String {
         let partitions = count(self.partitions.into(), "partition");
         let replicas = count(self.replication_factor.into(), "replica");
-        let on_the_way = if self.done { "" } else { "; replicas are on the way, see `quorate cluster tasks`" };
-        format!("topic {} has {partitions} of {replicas}{on_the_way}", self.name)
+        let on_the_way = if self.done { "" } else { "; reassignment in progress, see `quorate cluster tasks`" };
+        format!("topic {} has {partitions} with {replicas} each{on_the_way}", self.name)
     }
 }

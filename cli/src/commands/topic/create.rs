@@ -16,9 +16,9 @@ use crate::output::{View, count};
 #[command(after_help = "\
 Returns once every partition has a leader.
 
-Records are deleted once they are older than --retention-time, counted from the time at which their leader received them. The \
-oldest records are also deleted while a partition holds more than --retention-size. Only whole segments are deleted, and never \
-the one being written, so a partition may hold more; smaller segments follow the settings more closely.
+Records are deleted once they are older than --retention-time, measured from when the leader received them. The oldest \
+records are also deleted while a partition is larger than --retention-size. Only whole segments are deleted, and never \
+the active one, so a partition may exceed these limits; smaller segments make retention more precise.
 
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
@@ -30,16 +30,16 @@ pub(crate) struct CreateArgs {
     /// The number of partitions
     #[arg(long, value_name = "N", default_value_t = limits::PARTITIONS_PER_TOPIC_DEFAULT)]
     partitions: u32,
-    /// The number of nodes that hold each partition; 3 survive the loss of one node, 5 of two
+    /// The number of replicas of each partition; 3 tolerates the loss of one node, 5 of two
     #[arg(long, value_name = "N", default_value_t = limits::REPLICATION_FACTOR_DEFAULT)]
     replication_factor: u32,
-    /// The size at which a new segment file begins
+    /// The size at which a new segment file is started
     #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "256MiB")]
     segment_size: ByteSize,
-    /// How long records are kept
+    /// How long records are retained
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit, default_value = "7d")]
     retention_time: Limit<Duration>,
-    /// How much each partition keeps, on every node that holds it
+    /// How much data each replica of a partition retains
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit, default_value = "10GiB")]
     retention_size: Limit<ByteSize>,
 }
@@ -59,7 +59,7 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     let created = CreatedView::new(&info);
     if created.leaderless_partitions > 0 {
         let leaderless = count(created.leaderless_partitions as u64, "partition");
-        warn(&format!("topic {name} exists, but {leaderless} without a leader"));
+        warn(&format!("topic {name} was created, but has {leaderless} without a leader"));
     }
     context.show(&created)
 }
@@ -80,7 +80,7 @@ impl View for CreatedView {
     fn text(&self) -> String {
         let partitions = count(self.partitions.into(), "partition");
         let replicas = count(self.replication_factor.into(), "replica");
-        format!("created topic {} with {partitions} of {replicas}", self.name)
+        format!("created topic {} with {partitions} and {replicas} per partition", self.name)
     }
 }
 

@@ -14,7 +14,7 @@ use crate::output::View;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     topic: TopicArg,
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }

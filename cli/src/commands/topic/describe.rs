@@ -13,9 +13,9 @@ use crate::output::{Columns, View, fields, nodes, or_dash, time};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Prints one line per replica: its role, whether it holds all committed records, the first offset of its log, the end of the log \
-on stable storage, its lag in records behind the high watermark, and the size of its log on disk. The numbers are \
-those that the nodes reported last, up to a second ago. While records are written, a replica that keeps up may show a small lag.
+Prints one line per replica: its role, whether it has all committed records, its log start offset, its log end offset \
+on stable storage, its lag in records behind the high watermark, and its log size on disk. The values are those last \
+reported by the nodes, up to one second old. During writes, an in-sync replica may show a small lag.
 
 Examples:
   quorate topic describe orders
@@ -27,13 +27,14 @@ pub(crate) struct DescribeArgs {
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let info = context.within("asking for the topic", client.topic(&args.topic.topic)).await?;
+    let info = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
     context.show(&TopicView::new(&info))
 }
 
 fn recovery(view: &RecoveryView) -> String {
     format!(
-        "{}: partition {} went on from node {} alone, which ended at offset {}, with offsets from {} on unconfirmed; given up: {}",
+        "{}: partition {} was recovered from node {} alone, with log end offset {} and unconfirmed records from offset \
+         {}; abandoned: {}",
         time(view.decided_at_ms),
         view.partition,
         view.node,
@@ -56,7 +57,7 @@ impl View for TopicView {
     fn text(&self) -> String {
         let head = fields([
             ("Topic", self.name.clone()),
-            ("Id", self.id.to_string()),
+            ("ID", self.id.to_string()),
             ("Partitions", self.partition_count.to_string()),
             ("Replication factor", self.replication_factor.to_string()),
             ("Segment size", ByteSize(self.segment_bytes).to_string()),

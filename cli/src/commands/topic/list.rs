@@ -12,7 +12,7 @@ use crate::output::{Columns, View};
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quorate topic list --output json | jq -r '.[].name'")]
 pub(crate) struct ListArgs {
-    /// Also list the cluster's own topics
+    /// Include internal topics
     #[arg(long)]
     all: bool,
 }
@@ -25,7 +25,7 @@ struct TopicsView {
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let topics = context.within("asking for the topics", client.topics()).await?;
+    let topics = context.within("fetching the topics", client.topics()).await?;
     let shown = topics.iter().filter(|topic| args.all || !topic.name.is_system());
     context.show(&TopicsView { topics: shown.map(TopicSummaryView::new).collect() })
 }

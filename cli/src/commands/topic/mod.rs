@@ -25,7 +25,7 @@ pub(crate) enum TopicCommand {
     Describe(describe::DescribeArgs),
     /// Delete the oldest records of a partition
     Trim(trim::TrimArgs),
-    /// Recover partitions whose majority is gone for good; records are lost
+    /// Recover partitions that have permanently lost their quorum; causes data loss
     Recover(recover::RecoverArgs),
     /// Delete a topic and all of its records
     Delete(delete::DeleteArgs),

@@ -12,17 +12,18 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::output::{View, nodes};
 
-/// How often the command checks whether the partitions have leaders again.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval for checking whether the partitions have leaders again.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Only for partitions whose majority is gone for good. If one of the missing nodes can still be started, start it instead. \
-Without --accept-data-loss the command changes nothing and shows what a recovery would do to each partition. With it, each \
-partition without a majority goes on from one replica: the undamaged one with the most records, or the one on the node that \
---from names. Records that only the missing replicas had are lost, also acknowledged ones, and records that were never \
-acknowledged may stay in the partition. If missing replicas come back later, their files are kept on their nodes but never read. \
-`quorate topic describe` shows past recoveries.
+Use this only for partitions that have permanently lost a majority of their replicas. If one of the missing nodes can \
+still be started, start it instead. Without --accept-data-loss, the command is a dry run that shows the effect of a \
+recovery on each partition. With it, each partition without a majority is recovered from a single replica: the intact \
+one with the most records, or the one on the node given by --from. Records that existed only on the missing replicas \
+are lost, even if they were acknowledged, and records that were never acknowledged may remain in the partition. If \
+missing replicas come back later, their files are kept on their nodes but never read. `quorate topic describe` shows \
+past recoveries.
 
 Examples:
   quorate topic recover orders
@@ -34,10 +35,10 @@ pub(crate) struct RecoverArgs {
     /// Recover only this partition
     #[arg(long, value_name = "N")]
     partition: Option<PartitionIndex>,
-    /// Go on from the replica on this node instead of the one that is listed first
+    /// Recover from the replica on this node instead of the one listed first
     #[arg(long, value_name = "NODE", requires = "accept_data_loss")]
     from: Option<u64>,
-    /// Recover, and lose the records that only the missing replicas have
+    /// Perform the recovery, losing records that exist only on the missing replicas
     #[arg(long)]
     accept_data_loss: bool,
 }
@@ -45,7 +46,7 @@ pub(crate) struct RecoverArgs {
 pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     let name = &args.topic.topic;
-    let mut outlooks = context.within("looking at the partitions", client.outlook(name)).await?;
+    let mut outlooks = context.within("checking the partitions", client.outlook(name)).await?;
     if let Some(partition) = args.partition {
         outlooks.retain(|outlook| outlook.partition == partition);
         if outlooks.is_empty() {
@@ -58,7 +59,9 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
             !outlook.has_majority && outlook.survivors.first().is_none_or(|survivor| survivor.node.0 != node)
         };
         if let Some(OutlookInfo { partition, .. }) = outlooks.iter().find(elsewhere) {
-            return Err(Failure::message(format!("node {node} has no replica of partition {partition} to go on from")));
+            return Err(Failure::message(format!(
+                "node {node} has no replica of partition {partition} to recover from"
+            )));
         }
     }
     let mut view = RecoverView::new(name, &outlooks);
@@ -103,13 +106,13 @@ async fn wait_for_leaders(
             if !without.any(|partition| recovered(partition.index)) {
                 return Ok::<(), quorate::Error>(());
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    context.within("waiting for leaders, the recovery is decided and goes on", waiting).await
+    context.within("waiting for leaders (the recovery is committed and continues)", waiting).await
 }
 
-/// Has the partition go on from its best replica, if it needs that.
+/// Recovers the partition from its best replica, if necessary.
 async fn recover(
     context: &Context,
     client: &Client,
@@ -133,22 +136,28 @@ impl View for RecoverView {
             let missing = nodes(&view.missing_nodes);
             match &view.verdict {
                 Verdict::Healthy => {
-                    _ = writeln!(text, "partition {}: a majority of its replicas is there", view.partition)
+                    _ = writeln!(text, "partition {}: a majority of its replicas is available", view.partition)
                 }
                 Verdict::Lost => {
-                    _ = writeln!(text, "partition {}: no replica is there; it was on {missing}", view.partition);
+                    _ = writeln!(
+                        text,
+                        "partition {}: no replica is available; the replicas were on {missing}",
+                        view.partition
+                    );
                 }
                 Verdict::Recoverable { replica, node, log_end_offset, high_watermark, damaged, recovered, others } => {
                     recoverable += 1;
-                    let goes = if *recovered { "goes on" } else { "could go on" };
+                    let goes = if *recovered { "recovered" } else { "can be recovered" };
                     _ = writeln!(
                         text,
-                        "partition {}: {goes} from replica {replica} on node {node}, which ends at offset {log_end_offset}",
+                        "partition {}: {goes} from replica {replica} on node {node}, with log end offset \
+                         {log_end_offset}",
                         view.partition
                     );
                     _ = writeln!(
                         text,
-                        "  lost: records from offset {log_end_offset} on that only {missing} had, acknowledged or not"
+                        "  lost: records from offset {log_end_offset} onward that existed only on {missing}, \
+                         acknowledged or not"
                     );
                     if high_watermark < log_end_offset {
                         let last = log_end_offset - 1;
@@ -160,14 +169,16 @@ impl View for RecoverView {
                     if *damaged {
                         _ = writeln!(
                             text,
-                            "  its log is damaged: the records there are lost, too, and it stays the only replica until they are trimmed"
+                            "  its log is corrupt: the affected records are also lost, and it remains the only replica \
+                                until they are trimmed"
                         );
                     }
                     for other in others {
-                        let damage = if other.damaged { ", and its log is damaged" } else { "" };
+                        let damage = if other.damaged { ", and its log is corrupt" } else { "" };
                         _ = writeln!(
                             text,
-                            "  also there: replica {} on node {}, which ends at offset {}{damage}; choose it with --from {}",
+                            "  alternative: replica {} on node {}, with log end offset {}{damage}; select it with \
+                                --from {}",
                             other.replica, other.node, other.log_end_offset, other.node
                         );
                     }
@@ -176,8 +187,8 @@ impl View for RecoverView {
         }
         text.push_str(match (self.recovered, recoverable) {
             (true, _) => "`quorate topic describe` shows the recoveries",
-            (false, 0) => "nothing is to be recovered",
-            (false, _) => "nothing was changed; if the missing nodes are gone for good, add --accept-data-loss",
+            (false, 0) => "nothing to recover",
+            (false, _) => "nothing was changed; if the missing nodes are permanently lost, add --accept-data-loss",
         });
         text
     }

@@ -15,12 +15,13 @@ use crate::{confirm, moment};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Once the command returns, no reader sees the records any more, and they never come back. Their space on the disks is \
-freed in the background, one segment after the other.
+Once the command returns, the records are permanently invisible to all consumers. Their disk space is reclaimed in the \
+background, one segment at a time.
 
-@TIMESTAMP deletes all batches that the partition's leader received before that time. It is the time since 1970 in seconds, \
-milliseconds, microseconds or nanoseconds (@1700000000, told apart by their 10, 13, 16 or 19 digits), RFC 3339 \
-(@2026-01-31T12:00:00Z) or a time before now (@-7d). A time in the future is refused, since it would delete everything.
+@TIMESTAMP deletes all batches that the partition's leader received before that time. TIMESTAMP is a Unix time in \
+seconds, milliseconds, microseconds or nanoseconds (@1700000000; the unit follows from the length: 10, 13, 16 or 19 \
+digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time (@-7d). A time in the future is rejected, because \
+it would delete all records.
 
 Examples:
   quorate topic trim orders --partition 0 --before 5000
@@ -34,7 +35,7 @@ pub(crate) struct TrimArgs {
     /// The offset of the first record to keep, or a time
     #[arg(long, value_name = "OFFSET|@TIMESTAMP")]
     before: Before,
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
@@ -52,7 +53,7 @@ impl FromStr for Before {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.strip_prefix('@') {
             Some(time) => moment::parse(time, SystemTime::now()).map(Self::AtTime),
-            None => text.parse().map(Self::Offset).map_err(|_| format!("write an offset, or {}", moment::EXAMPLES)),
+            None => text.parse().map(Self::Offset).map_err(|_| format!("expected an offset, or {}", moment::EXAMPLES)),
         }
     }
 }
@@ -67,22 +68,23 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
         && let Some(ahead) = moment::ahead(ms, SystemTime::now())
     {
         return Err(Failure::Usage(format!(
-            "{not_done}, {ahead} and would delete all its records, correct --before, or give it the end offset if you mean that"
+            "{not_done}, {ahead} and would delete all its records, correct --before, or specify the end offset if that \
+             is intended"
         )));
     }
     let client = context.connect().await?;
-    let offset = |query| context.within("asking for the offsets", client.offset(&topic, partition, query));
+    let offset = |query| context.within("fetching the offsets", client.offset(&topic, partition, query));
     let (at, before) = match before {
         Before::Offset(offset) => (None, offset),
         Before::AtTime(ms) => (Some(ms), offset(OffsetQuery::AtTime { ms }).await?),
     };
     let (first, end) = (offset(OffsetQuery::First).await?, offset(OffsetQuery::Last).await?);
     if let Some(ms) = at.filter(|_| before <= first) {
-        note(&format!("nothing to delete: partition {partition} holds no record from before {}", time(ms)));
+        note(&format!("nothing to delete: partition {partition} has no records before {}", time(ms)));
     }
     if before > end {
         return Err(Failure::message(format!(
-            "{not_done}, {before} is above its end, {end}, use an offset up to {end}"
+            "{not_done}, {before} is beyond its end offset {end}, use an offset up to {end}"
         )));
     }
     if !yes && before > first {

@@ -9,7 +9,8 @@ use crate::error::Failure;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A user without rights can log in and sees nothing. `quorate grant` gives rights, also later.
+A user without permissions can log in but cannot see any resources. Permissions can be added later with `quorate \
+grant`.
 
 Examples:
   quorate user create anna --admin
@@ -18,11 +19,11 @@ Examples:
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     user: UserArg,
-    /// Make it an administrator, who may do everything
+    /// Make the user an administrator, with all permissions
     #[arg(long)]
     admin: bool,
-    /// A right, such as 'read shop/*'; can be given several times
-    #[arg(long, value_name = "RIGHT")]
+    /// A permission to grant, such as 'read shop/*'; may be repeated
+    #[arg(long, value_name = "PERMISSION")]
     grant: Vec<Grant>,
     #[command(flatten)]
     password: PasswordSource,

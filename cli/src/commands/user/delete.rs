@@ -14,7 +14,7 @@ use crate::output::View;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     user: UserArg,
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
@@ -27,7 +27,7 @@ struct DeletedView {
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failure> {
     let name = args.user.user;
     if !args.yes {
-        let question = format!("Delete user {name} with all of its tokens and rights?");
+        let question = format!("Delete user {name} and all of their tokens and permissions?");
         confirm::ask(&question, &format!("user {name} was not deleted"))?;
     }
     let context = context.renewed();

@@ -26,9 +26,9 @@ struct UserView {
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let name = args.user.user;
     let client = context.connect().await?;
-    let users = context.within("asking for the users", client.users()).await?;
+    let users = context.within("fetching the users", client.users()).await?;
     let Some(user) = users.iter().find(|user| user.name == name) else {
-        return Err(Failure::message(format!("there is no user {name}, see `quorate user list`")));
+        return Err(Failure::message(format!("user {name} does not exist, see `quorate user list`")));
     };
     let logins = logins(user, &keys(context, &client).await?);
     context.show(&UserView { name: name.to_string(), grants: texts(&user.grants), logins })
@@ -36,7 +36,7 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
 
 impl View for UserView {
     fn text(&self) -> String {
-        let mut rights = Columns::new(&["RIGHT"]);
+        let mut rights = Columns::new(&["PERMISSION"]);
         self.grants.iter().for_each(|right| rights.row([right.clone()]));
         let tables = [format!("user  {}", self.name), rights.text(), LoginView::table(&self.logins)];
         tables.join("\n\n")

@@ -10,7 +10,7 @@ use crate::output::{Columns, View};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The user anonymous is everybody who has not logged in.
+The user anonymous represents all unauthenticated clients.
 
 Example:
   quorate user list --output json | jq -r '.[].name'")]
@@ -32,7 +32,7 @@ struct UserView {
 
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let users = context.within("asking for the users", client.users()).await?;
+    let users = context.within("fetching the users", client.users()).await?;
     let view = |user: quorate::UserInfo| UserView {
         name: user.name.to_string(),
         grants: texts(&user.grants),
@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
 
 impl View for UsersView {
     fn text(&self) -> String {
-        let mut columns = Columns::new(&["USER", "LOGINS", "RIGHTS"]).right(&[1]);
+        let mut columns = Columns::new(&["USER", "LOGINS", "PERMISSIONS"]).right(&[1]);
         for user in &self.users {
             columns.row([user.name.clone(), user.logins.to_string(), listed(&user.grants)]);
         }

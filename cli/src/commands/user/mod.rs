@@ -19,13 +19,13 @@ use crate::secret;
 pub(crate) enum UserCommand {
     /// Create a user with a password
     Create(create::CreateArgs),
-    /// List the users and their rights
+    /// List the users and their permissions
     List(list::ListArgs),
-    /// Show a user's rights, password and tokens
+    /// Show a user's permissions, password and tokens
     Describe(describe::DescribeArgs),
-    /// Delete a user with its tokens and rights, and end its connections
+    /// Delete a user, including their tokens and permissions, and close their connections
     Delete(delete::DeleteArgs),
-    /// Give a user a new password
+    /// Change a user's password
     Password(password::PasswordArgs),
 }
 
@@ -47,26 +47,26 @@ pub(crate) struct UserArg {
     user: Name,
 }
 
-/// Where a new password comes from.
+/// The source of a new password.
 #[derive(Clone, Debug, Args)]
 struct PasswordSource {
-    /// Read the password from the first line of stdin, instead of making one up
+    /// Read the password from the first line of stdin instead of generating one
     #[arg(long)]
     password_stdin: bool,
 }
 
 impl PasswordSource {
-    /// The password that was given; `None` to make one up.
+    /// Returns the supplied password, or `None` to generate one.
     fn read(&self) -> Result<Option<Secret>, Failure> {
         if !self.password_stdin {
             return Ok(None);
         }
-        let refused = |error| Failure::message(format!("the first line of stdin is no password, {error}"));
+        let refused = |error| Failure::message(format!("the first line of stdin is not a valid password, {error}"));
         Secret::parse(secret::from_stdin()?).map(Some).map_err(refused)
     }
 }
 
-/// A user with a new password. One that was given is not shown.
+/// A user with a new password. Only a generated password is shown.
 #[derive(Serialize)]
 struct PasswordView {
     user: String,
@@ -78,7 +78,7 @@ impl PasswordView {
     fn new(user: &Name, password: &Secret, source: &PasswordSource) -> Self {
         let password = (!source.password_stdin).then(|| password.expose().to_owned());
         if password.is_some() {
-            note("Keep the password: nobody can look it up later.");
+            note("Save the password now: it cannot be retrieved later.");
         }
         Self { user: user.to_string(), password }
     }
@@ -88,17 +88,17 @@ impl View for PasswordView {
     fn text(&self) -> String {
         match &self.password {
             Some(password) => fields([("user", self.user.clone()), ("password", password.clone())]),
-            None => format!("user {} has the password that was given", self.user),
+            None => format!("password set for user {}", self.user),
         }
     }
 }
 
-/// Rights as people write them.
+/// Formats permissions in command-line syntax.
 pub(crate) fn texts(grants: &[Grant]) -> Vec<String> {
     grants.iter().map(ToString::to_string).collect()
 }
 
-/// Rights in one cell of a table.
+/// Formats permissions for a table cell.
 pub(crate) fn listed(grants: &[String]) -> String {
     if grants.is_empty() { "-".to_owned() } else { grants.join(", ") }
 }

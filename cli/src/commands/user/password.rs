@@ -9,15 +9,15 @@ use crate::error::{Failure, note};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Connections with the former password end at once. Tokens of the user stay as they are. Your own password you may change without being an \
-administrator, if you have logged in with it and not with a token.
+Connections that use the old password are closed immediately. The user's tokens are not affected. You can change your \
+own password without being an administrator, provided that you logged in with the password and not with a token.
 
 Examples:
   quorate user password
   quorate user password anna
   quorate user password anna --password-stdin < new-password.txt")]
 pub(crate) struct PasswordArgs {
-    /// The user; yourself by default
+    /// The user [default: the current user]
     #[arg(value_name = "USER")]
     user: Option<Name>,
     #[command(flatten)]
@@ -29,9 +29,10 @@ pub(crate) async fn run(context: &Context, args: PasswordArgs) -> Result<(), Fai
     let given = password.read()?;
     let context = context.renewed();
     let client = context.connect().await?;
-    let own = context.within("asking who you are", client.security()).await?.logged_in_as.map(|login| login.user);
+    let own =
+        context.within("fetching the current user", client.security()).await?.logged_in_as.map(|login| login.user);
     let user = user.or_else(|| own.clone());
-    let user = user.ok_or_else(|| Failure::Usage("you have not logged in: name the user".to_owned()))?;
+    let user = user.ok_or_else(|| Failure::Usage("you are not logged in: specify the user".to_owned()))?;
     let mut set = context.within("setting the password", client.set_password(&user, given.as_ref())).await;
     let is_own = own.as_ref() == Some(&user);
     if let Err(refused) = &set
@@ -42,7 +43,7 @@ pub(crate) async fn run(context: &Context, args: PasswordArgs) -> Result<(), Fai
     }
     let set = set?;
     if is_own {
-        note("Log in with it from now on: `quorate context add` with --login saves it in place of the former one.");
+        note("Use the new password from now on. To update a saved context, run `quorate context add` with --login.");
     }
     context.show(&PasswordView::new(&user, &set, &password))
 }
