@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                     println!("led by node {}", now.unwrap_or_default());
                 }
             }
-            println!("{sent} appended, slowest {slowest:.1?}, {duplicates} answers were lost and recovered");
+            println!("{sent} appended, slowest {slowest:.1?}, {duplicates} lost responses recovered by retries");
         }
         tokio::time::sleep(PAUSE).await;
     }

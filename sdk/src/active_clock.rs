@@ -38,7 +38,7 @@ impl Clock {
         let unseen = self.looked.map_or(Duration::ZERO, |looked| now.saturating_duration_since(looked));
         if unseen >= STOP_MIN {
             self.stopped += unseen - TICK;
-            tracing::debug!(?unseen, "the program was stopped");
+            tracing::debug!(?unseen, "the process was suspended");
         }
         self.looked = self.looked.max(Some(now));
         self.stopped

@@ -26,7 +26,7 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
     pub async fn cluster_info(&self) -> Result<ClusterInfo, Error> {
-        let call = self.call("look at the cluster");
+        let call = self.call("describe the cluster");
         let info = self.router().call_any(call, |api, context| async move { api.cluster_info(context).await }).await?;
         self.router().topology_mut().merge_cluster(&info);
         Ok(info)
@@ -38,7 +38,7 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
     pub async fn conditions(&self) -> Result<Vec<Condition>, Error> {
-        let call = self.call("ask for the conditions of the nodes");
+        let call = self.call("list the node conditions");
         let ask = |api: NodeApi, context| async move {
             if api.version < CONDITIONS_SINCE { Ok(Ok(Vec::new())) } else { api.conditions(context).await }
         };
@@ -159,7 +159,7 @@ impl Client {
             match self.one_topic(call, TopicSelector::Id(topic.id)).await {
                 Ok(newer) => topic = newer,
                 Err(error) => {
-                    tracing::debug!(%error, "the new topic could not be looked up");
+                    tracing::debug!(%error, "failed to look up the new topic");
                     break;
                 }
             }
@@ -233,7 +233,7 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time: then some may be taken back.
     pub async fn cancel_moves(&self) -> Result<u32, Error> {
-        let call = self.call("cancel the moves");
+        let call = self.call("cancel the reassignments");
         let asked = self.router().call_any_tracked(call, |api, context| async move { api.cancel_moves(context).await });
         asked.await.map_err(|(error, _)| error)
     }
@@ -244,7 +244,7 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
     pub async fn tasks(&self) -> Result<Tasks, Error> {
-        let call = self.call("ask for the tasks");
+        let call = self.call("list the background tasks");
         let index = self.router().topology().metadata_index();
         self.router().call_any(call, |api, context| async move { api.tasks(context, index).await }).await
     }
@@ -278,7 +278,7 @@ impl Client {
     /// report its replicas.
     pub async fn outlook(&self, name: &TopicName) -> Result<Vec<OutlookInfo>, Error> {
         let topic = self.topic(name).await?.id;
-        let call = self.call(format!("look at the replicas of topic {name}")).about(Place::of_topic(name));
+        let call = self.call(format!("inspect the replicas of topic {name}")).about(Place::of_topic(name));
         self.router().call_any(call, |api, context| async move { api.outlook(context, topic).await }).await
     }
 
@@ -407,7 +407,7 @@ impl Client {
             action,
             place,
             code: ErrorCode::UnknownTopic,
-            message: "there is no such topic; create it, or list the topics to see which exist".into(),
+            message: "the topic does not exist; create it, or list the existing topics".into(),
             outcome_unknown: false,
         })
     }
@@ -450,7 +450,7 @@ pub(crate) fn require_partition(topic: &TopicInfo, partition: PartitionIndex) ->
         action: format!("use partition {partition} of topic {}", topic.name),
         place: Place::of_partition(Some(&topic.name), partition),
         code: ErrorCode::UnknownPartition,
-        message: format!("its partitions are 0 to {}", topic.config.partitions.saturating_sub(1)),
+        message: format!("valid partitions are 0 to {}", topic.config.partitions.saturating_sub(1)),
         outcome_unknown: false,
     })
 }

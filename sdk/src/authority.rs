@@ -15,7 +15,7 @@ impl Client {
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the cluster has none, or a node runs an older build;
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
     pub async fn certificate_authority(&self) -> Result<AuthorityInfo, Error> {
-        let call = self.call("ask for the certificate authority");
+        let call = self.call("get the certificate authority");
         let ask = |api: NodeApi, context| async move {
             if let Err(old) = knows_certificates(&api) { Ok(Err(old)) } else { api.authority(context).await }
         };
@@ -27,7 +27,7 @@ impl Client {
     /// # Errors
     /// As [`certificate_authority`](Self::certificate_authority), and [`ErrorCode::UnknownNode`].
     pub async fn certificate(&self, node: NodeId) -> Result<CertificateInfo, Error> {
-        let call = self.call(format!("ask node {node} for its certificate"));
+        let call = self.call(format!("get the certificate of node {node}"));
         let ask = |api: NodeApi, context| async move {
             if let Err(old) = knows_certificates(&api) { Ok(Err(old)) } else { api.certificate(context).await }
         };
@@ -59,7 +59,7 @@ fn knows_certificates(api: &NodeApi) -> Result<(), ApiError> {
     if api.version >= CERTIFICATES_SINCE {
         return Ok(());
     }
-    let message = "the node runs an older build, which has no certificates; upgrade it";
+    let message = "the node runs an older build that does not support certificates; upgrade it";
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 

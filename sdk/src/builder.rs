@@ -73,7 +73,7 @@ impl ClientBuilder {
     pub async fn connect(self) -> Result<Client, Error> {
         let Self { servers, timeout, tls, login, socket } = self;
         if servers.is_empty() && socket.is_none() {
-            return Err(Error::InvalidArgument("no servers are given; name at least one node as HOST:PORT".into()));
+            return Err(Error::InvalidArgument("no servers specified; specify at least one node as HOST:PORT".into()));
         }
         let (tls, login) = Way::secured(tls, login);
         if let Some(login) = &login {

@@ -126,7 +126,7 @@ impl Connection {
             closing.closed.store(true, Ordering::Release);
             match ended {
                 Ok(()) => tracing::debug!(%peer, "connection closed"),
-                Err(error) => tracing::debug!(%peer, %error, "connection broken"),
+                Err(error) => tracing::debug!(%peer, %error, "connection lost"),
             }
         });
         let api = NodeApi { calls: new.client, version };
@@ -197,12 +197,12 @@ impl Connection {
                     self.health.closed.store(true, Ordering::Release);
                 }
                 let waited = started.elapsed();
-                Err(CallFailure::Unknown(format!("{} did not answer within {waited:.1?}", self.address)))
+                Err(CallFailure::Unknown(format!("{} did not respond within {waited:.1?}", self.address)))
             }
             // The node did not start this request: the connection already has its maximum of requests in progress.
             Ok(Err(RpcError::Server(error))) if error.kind == ErrorKind::WouldBlock => {
                 let message = format!(
-                    "{} has {REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX} requests of this client in progress, its maximum; try again",
+                    "{} is at its limit of {REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX} in-flight requests from this client; try again",
                     self.address
                 );
                 Err(CallFailure::Refused(ApiError::new(ErrorCode::Overloaded, message)))
@@ -220,7 +220,7 @@ impl Connection {
             }
             Ok(Err(error)) => {
                 self.health.closed.store(true, Ordering::Release);
-                Err(CallFailure::Unknown(format!("the connection to {} broke: {error}", self.address)))
+                Err(CallFailure::Unknown(format!("the connection to {} was lost: {error}", self.address)))
             }
         }
     }
@@ -294,7 +294,7 @@ mod tests {
         let produce = |api: NodeApi, context| async move { api.produce(context, request).await };
         let failure = connection.call(Instant::now() + TIMEOUT, produce).await.unwrap_err();
         assert_eq!((failure.code(), failure.may_have_effects()), (Some(ErrorCode::TooLarge), false), "{failure:?}");
-        assert!(failure.reason().contains("more than the 16777216 of a message"), "{failure:?}");
+        assert!(failure.reason().contains("exceed the message size limit of 16777216"), "{failure:?}");
         assert!(connection.is_usable());
         assert_eq!(ask(&connection).await.unwrap(), 7);
     }

@@ -34,7 +34,7 @@ impl Target {
         }
         let Some(rest) = text.strip_prefix(SCHEME) else {
             if text.contains('@') {
-                return Err(format!("a login belongs behind {SCHEME}, as in {SCHEME}USER:SECRET@HOST:PORT"));
+                return Err(format!("credentials require the {SCHEME} prefix, as in {SCHEME}USER:SECRET@HOST:PORT"));
             }
             let servers = Address::parse_list(text).map_err(|error| error.to_string())?;
             return Ok(Self { servers, ..Self::default() });
@@ -43,12 +43,12 @@ impl Target {
         let (user, servers) = place.rsplit_once('@').map_or((None, place), |(user, servers)| (Some(user), servers));
         let servers = servers.strip_suffix('/').unwrap_or(servers);
         let servers = Address::parse_list(servers).map_err(|error| {
-            format!("{SCHEME}… has an address that is none, {}: write {SCHEME}USER:SECRET@HOST:PORT", error.problem)
+            format!("{SCHEME}… has an invalid address ({}): use {SCHEME}USER:SECRET@HOST:PORT", error.problem)
         })?;
         let login = user.map(login).transpose()?;
         let Query { tls, certificate } = query.map(Query::parse).transpose()?.unwrap_or_default();
         if login.is_some() && certificate.is_some() {
-            return Err(format!("{SCHEME}… has a user and a certificate: keep one of them"));
+            return Err(format!("{SCHEME}… has both a user and a certificate: specify only one of them"));
         }
         Ok(Self { servers, login: login.or(certificate), tls, socket: None })
     }
@@ -57,7 +57,7 @@ impl Target {
 fn login(user: &str) -> Result<Login, String> {
     let (name, secret) = user
         .split_once(':')
-        .ok_or(format!("{SCHEME}… has a user without a secret: write {SCHEME}USER:SECRET@HOST:PORT"))?;
+        .ok_or(format!("{SCHEME}… has a user without a secret: use {SCHEME}USER:SECRET@HOST:PORT"))?;
     Ok(Login::token(&decoded(name)?, decoded(secret)?))
 }
 
@@ -76,7 +76,7 @@ impl Query {
                 Some(("ca", accepted)) => {
                     let accepted = decoded(accepted)?.parse().map_err(|error| format!("ca: {error}"))?;
                     if tls.replace(accepted).is_some() {
-                        return Err(format!("{SCHEME}… has ca twice"));
+                        return Err(format!("{SCHEME}… specifies ca twice"));
                     }
                     continue;
                 }
@@ -84,7 +84,7 @@ impl Query {
                 Some(("key", file)) => (&mut key, file),
                 _ => {
                     return Err(format!(
-                        "{SCHEME}… knows only ca, certificate and key behind the ?, as in ?ca=sha256:…&certificate=FILE&key=FILE"
+                        "{SCHEME}… accepts only ca, certificate and key as query parameters, as in ?ca=sha256:…&certificate=FILE&key=FILE"
                     ));
                 }
             };
@@ -93,7 +93,7 @@ impl Query {
         let certificate = match (certificate, key) {
             (Some(certificate), Some(key)) => Some(Login::certificate(certificate, key)),
             (None, None) => None,
-            _ => return Err(format!("{SCHEME}… needs certificate and key together, each with a PEM file")),
+            _ => return Err(format!("{SCHEME}… requires certificate and key together, each the path of a PEM file")),
         };
         Ok(Self { tls, certificate })
     }
@@ -106,10 +106,10 @@ fn decoded(text: &str) -> Result<String, String> {
     for part in parts {
         let byte = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let byte = byte.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.ok_or(format!("{SCHEME}… has a % that is not followed by two hexadecimal digits: write %25"))?);
+        bytes.push(byte.ok_or(format!("{SCHEME}… has a % that is not followed by two hexadecimal digits: encode a literal % as %25"))?);
         bytes.extend_from_slice(&part.as_bytes()[2..]);
     }
-    String::from_utf8(bytes).map_err(|_| format!("{SCHEME}… is not UTF-8 once it is decoded"))
+    String::from_utf8(bytes).map_err(|_| format!("{SCHEME}… is not valid UTF-8 after percent-decoding"))
 }
 
 #[cfg(test)]
@@ -149,16 +149,16 @@ mod tests {
     #[test]
     fn a_mistake_is_explained_without_the_secret() {
         for (text, part) in [
-            ("anna:hush@h1:7101", "belongs behind quorate://"),
+            ("anna:hush@h1:7101", "require the quorate:// prefix"),
             ("quorate://anna:hush", "the port is not a number"),
             ("quorate://anna:hush@", "the port is missing"),
             ("quorate://hush@h1:7101", "a user without a secret"),
             ("quorate://anna:hush%2@h1:7101", "two hexadecimal digits"),
             ("quorate://anna:hush%zz@h1:7101", "two hexadecimal digits"),
             ("quorate://anna:hush@h1:7101?cat=hush", "only ca"),
-            ("quorate://anna:hush@h1:7101?ca=sha256:12", "is no fingerprint"),
+            ("quorate://anna:hush@h1:7101?ca=sha256:12", "is not a valid fingerprint"),
             ("quorate://anna:hush@h1:7101?ca=system&ca=system", "ca twice"),
-            ("quorate://anna:hush@h1:7101?certificate=a.pem&key=a.key", "keep one of them"),
+            ("quorate://anna:hush@h1:7101?certificate=a.pem&key=a.key", "only one of them"),
             ("quorate://h1:7101?ca=system&certificate=a.pem", "certificate and key together"),
         ] {
             let why = Target::parse(text).unwrap_err();

@@ -90,7 +90,7 @@ impl Way {
     fn unknown_certificate(&self, error: &HandshakeError) -> Option<String> {
         let shown = self.tls.as_ref()?.shown().filter(|_| matches!(error, HandshakeError::LoginNeeded))?;
         Some(format!(
-            "the cluster does not know the certificate in {}: an administrator makes it that of a user by `quorate token create USER/NAME \
+            "the certificate in {} is not registered with the cluster: an administrator can register it for a user with `quorate token create USER/NAME \
              --certificate FILE`",
             shown.display()
         ))
@@ -232,7 +232,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_without_logins_is_refused_at_once() {
         let login = Some(Login::password("anna", "hush"));
-        for (version, part) in [(8, "does not know logins"), (VERSION_MAX, "")] {
+        for (version, part) in [(8, "does not support authentication"), (VERSION_MAX, "")] {
             let address = test_node::start(version, 8, |_| QuorateApiResponse::Rebalance(Ok(7)));
             let way = Way { login: login.clone(), ..Way::default() };
             let soon = Instant::now() + Duration::from_millis(500);

@@ -16,8 +16,7 @@ pub enum Error {
 
     /// No node could be reached, so nothing was sent.
     #[error(
-        "cannot {action}: no node could be reached within {waited:.1?} (tried {servers}; last: {reason}); check that the \
-         cluster runs and that the addresses are its client addresses"
+        "cannot {action}: no node could be reached within {waited:.1?} (tried {servers}; last: {reason}); check that the cluster is running and that these are its client addresses"
     )]
     Unreachable {
         /// What was attempted, as in "create topic orders".
@@ -49,7 +48,7 @@ pub enum Error {
 
     /// Every try failed with a temporary problem until the timeout.
     #[error(
-        "cannot {action} within {waited:.1?}{}; last problem{}: {reason}; {}",
+        "cannot {action} within {waited:.1?}{}; last error{}: {reason}; {}",
         unknown(*outcome_unknown), asked(place), advice(*code)
     )]
     TimedOut {
@@ -70,7 +69,7 @@ pub enum Error {
     /// The offset is outside the partition: its record was deleted, or it lies beyond the end.
     #[error(
         "cannot read {place} at offset {offset}: it holds offsets from {log_start_offset} to before \
-         {end_offset}{}; seek to one of these offsets, or to its first",
+         {end_offset}{}; seek to an offset in this range, or to the first offset",
         deleted(*offset, *log_start_offset)
     )]
     OffsetOutOfRange {
@@ -85,7 +84,7 @@ pub enum Error {
     },
 
     /// A node returned damaged records. The node verified them too, so suspect the network or this machine.
-    #[error("{place} is damaged at offset {offset} as received: {reason}; read it again, from another replica as well")]
+    #[error("received corrupt data from {place} at offset {offset}: {reason}; read it again, and also try another replica")]
     Corrupt {
         /// The partition.
         place: Box<Place>,
@@ -113,7 +112,7 @@ pub enum Error {
 }
 
 fn unknown(outcome_unknown: bool) -> &'static str {
-    if outcome_unknown { "; whether it took effect is unknown, check before you repeat it" } else { "" }
+    if outcome_unknown { "; the request may or may not have taken effect, so check before you retry" } else { "" }
 }
 
 /// The node that had the last problem, as text.
@@ -124,10 +123,10 @@ pub(crate) fn asked(place: &Place) -> String {
 /// What to do about a problem that outlasted the timeout.
 pub(crate) fn advice(code: Option<ErrorCode>) -> &'static str {
     match code {
-        Some(ErrorCode::DiskFull) => "free space on the disks of the nodes, or lower the retention of topics",
-        Some(ErrorCode::Overloaded) => "send less at once, or allow more time",
-        Some(ErrorCode::Storage) => "look at the log of that node: its disk may be failing",
-        _ => "see with `quorate node list` which nodes are up, or allow more time",
+        Some(ErrorCode::DiskFull) => "free up disk space on the nodes, or reduce topic retention",
+        Some(ErrorCode::Overloaded) => "reduce the load, or increase the timeout",
+        Some(ErrorCode::Storage) => "check that node's log: its disk may be failing",
+        _ => "check which nodes are up with `quorate node list`, or increase the timeout",
     }
 }
 
@@ -227,7 +226,7 @@ mod tests {
         assert_eq!(
             unreachable.to_string(),
             "cannot list topics: no node could be reached within 10.0s (tried 127.0.0.1:7101; last: connection refused); \
-             check that the cluster runs and that the addresses are its client addresses"
+             check that the cluster is running and that these are its client addresses"
         );
         let refused = Error::Refused {
             action: "create topic orders".into(),
@@ -247,8 +246,8 @@ mod tests {
         };
         assert_eq!(
             timed_out.to_string(),
-            "cannot delete topic orders within 3.0s; whether it took effect is unknown, check before you repeat it; last \
-             problem (node 2): no leader; see with `quorate node list` which nodes are up, or allow more time"
+            "cannot delete topic orders within 3.0s; the request may or may not have taken effect, so check before you retry; last \
+             problem (node 2): no leader; check which nodes are up with `quorate node list`, or increase the timeout"
         );
     }
 

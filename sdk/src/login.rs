@@ -44,7 +44,7 @@ impl Credentials {
     /// Reads `NAME:SECRET`, as one line. Errors do not show the text.
     fn parse(text: &str) -> Result<Self, String> {
         let (name, secret) =
-            text.trim_end_matches(['\r', '\n']).split_once(':').ok_or("it is not of the form NAME:SECRET")?;
+            text.trim_end_matches(['\r', '\n']).split_once(':').ok_or("expected the format NAME:SECRET")?;
         Self::new(name, secret)
     }
 }
@@ -99,7 +99,7 @@ impl Login {
             }
             // With TLS, nobody asks for them.
             Source::Certificate { .. } => {
-                Err("a login with a certificate needs TLS: say which certificates of nodes to accept".to_owned())
+                Err("certificate authentication requires TLS: specify which node certificates to trust".to_owned())
             }
         }
     }
@@ -108,7 +108,7 @@ impl Login {
 fn read(path: &Path) -> Result<Credentials, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
     let found = text.and_then(|text| Credentials::parse(&text));
-    found.map_err(|why| format!("cannot take the login from {}, {why}", path.display()))
+    found.map_err(|why| format!("cannot read credentials from {}: {why}", path.display()))
 }
 
 impl fmt::Debug for Login {

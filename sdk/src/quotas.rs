@@ -32,7 +32,7 @@ impl Client {
     /// # Errors
     /// As [`users`](Self::users).
     pub async fn anonymous_clients(&self) -> Result<AnonymousClients, Error> {
-        let action = "list the clients without a login";
+        let action = "list the unauthenticated clients";
         match self.ask_security(action, SecurityRequest::AnonymousClients).await? {
             SecurityResponse::AnonymousClients(clients) => Ok(clients),
             other => Err(unexpected(action, &other)),

@@ -124,7 +124,7 @@ impl Client {
     ) -> Result<(), Error> {
         let request =
             SecurityRequest::SetCertificate { login: login.clone(), key, lifetime, only: only.map(<[Grant]>::to_vec) };
-        self.change_security(format!("make the certificate that of {login}"), request).await
+        self.change_security(format!("register the certificate for {login}"), request).await
     }
 
     /// The keys of all certificates with which clients log in.
@@ -132,7 +132,7 @@ impl Client {
     /// # Errors
     /// As [`users`](Self::users), and [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by a node of an older build.
     pub async fn client_keys(&self) -> Result<BTreeMap<LoginName, ClientKey>, Error> {
-        const ACTION: &str = "list the certificates of clients";
+        const ACTION: &str = "list the client certificates";
         match self.ask_security(ACTION, SecurityRequest::ClientKeys).await? {
             SecurityResponse::ClientKeys(keys) => Ok(keys),
             other => Err(unexpected(ACTION, &other)),
@@ -169,7 +169,7 @@ impl Client {
     pub async fn revoke_grant(&self, user: &Name, grants: &[Grant]) -> Result<(), Error> {
         let request = SecurityRequest::Revoke { user: user.clone(), grants: grants.to_vec() };
         let is_left = |left: &UserInfo| left.name == *user && grants.iter().any(|grant| left.grants.contains(grant));
-        self.remove_security(format!("take rights from {user}"), request, is_left).await
+        self.remove_security(format!("revoke permissions from {user}"), request, is_left).await
     }
 
     /// Whether a user, or one of its tokens, has a right.
@@ -178,9 +178,9 @@ impl Client {
     /// As [`grant`](Self::grant).
     pub async fn is_granted(&self, user: &Name, token: Option<&Name>, wanted: &Grant) -> Result<bool, Error> {
         let request = SecurityRequest::Check { user: user.clone(), token: token.cloned(), wanted: wanted.clone() };
-        match self.ask_security("look at the rights", request).await? {
+        match self.ask_security("check the permission", request).await? {
             SecurityResponse::Allowed(allowed) => Ok(allowed),
-            other => Err(unexpected("look at the rights", &other)),
+            other => Err(unexpected("check the permission", &other)),
         }
     }
 
@@ -190,9 +190,9 @@ impl Client {
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by nodes of older builds; [`Error::Unreachable`] or
     /// [`Error::TimedOut`] if no node answers in time.
     pub async fn own_rights(&self) -> Result<OwnRights, Error> {
-        match self.ask_security("look at the own rights", SecurityRequest::OwnRights).await? {
+        match self.ask_security("list this client's permissions", SecurityRequest::OwnRights).await? {
             SecurityResponse::OwnRights(rights) => Ok(rights),
-            other => Err(unexpected("look at the own rights", &other)),
+            other => Err(unexpected("list this client's permissions", &other)),
         }
     }
 
@@ -201,9 +201,9 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
     pub async fn security(&self) -> Result<SecurityInfo, Error> {
-        match self.ask_security("look at the security", SecurityRequest::Status).await? {
+        match self.ask_security("get the security status", SecurityRequest::Status).await? {
             SecurityResponse::Status(info) => Ok(info),
-            other => Err(unexpected("look at the security", &other)),
+            other => Err(unexpected("get the security status", &other)),
         }
     }
 
@@ -213,7 +213,7 @@ impl Client {
     /// # Errors
     /// As [`grant`](Self::grant).
     pub async fn require_login(&self) -> Result<(), Error> {
-        self.change_security("require a login".to_owned(), SecurityRequest::RequireLogin).await
+        self.change_security("require authentication".to_owned(), SecurityRequest::RequireLogin).await
     }
 
     /// Makes everybody who reaches the cluster its administrator.
@@ -221,7 +221,7 @@ impl Client {
     /// # Errors
     /// As [`grant`](Self::grant).
     pub async fn open_to_everyone(&self) -> Result<(), Error> {
-        self.change_security("open the cluster".to_owned(), SecurityRequest::Open).await
+        self.change_security("allow unauthenticated access".to_owned(), SecurityRequest::Open).await
     }
 
     /// How the nodes speak to each other, and by which keys they know each other.
@@ -230,7 +230,7 @@ impl Client {
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by a node of an older build; [`Error::Unreachable`] or [`Error::TimedOut`]
     /// if no node answers in time.
     pub async fn peers(&self) -> Result<PeersInfo, Error> {
-        const ACTION: &str = "look at the connections between the nodes";
+        const ACTION: &str = "get the status of TLS between nodes";
         match self.ask_security(ACTION, SecurityRequest::Peers).await? {
             SecurityResponse::Peers(info) => Ok(info),
             other => Err(unexpected(ACTION, &other)),
@@ -243,7 +243,7 @@ impl Client {
     /// # Errors
     /// As [`grant`](Self::grant), and while a node runs an older build.
     pub async fn secure_peers(&self) -> Result<(), Error> {
-        self.change_security("encrypt what the nodes say".to_owned(), SecurityRequest::SecurePeers).await
+        self.change_security("enable mutual TLS between nodes".to_owned(), SecurityRequest::SecurePeers).await
     }
 
     /// Lets the nodes speak without TLS again. Then whoever reaches a peer port is taken for a node.
@@ -251,7 +251,7 @@ impl Client {
     /// # Errors
     /// As [`grant`](Self::grant).
     pub async fn open_peers(&self) -> Result<(), Error> {
-        self.change_security("let the nodes speak without TLS".to_owned(), SecurityRequest::OpenPeers).await
+        self.change_security("disable mutual TLS between nodes".to_owned(), SecurityRequest::OpenPeers).await
     }
 
     /// Makes an invitation, with which one new node may join the cluster within an hour. Returns it; nobody can look it up later.
@@ -325,21 +325,21 @@ async fn ask(
     request: SecurityRequest,
 ) -> Result<Result<SecurityResponse, ApiError>, RpcError> {
     let (since, subject) = match request {
-        SecurityRequest::Quotas | SecurityRequest::SetQuota { .. } => (QUOTAS_SINCE, "has no quotas"),
-        SecurityRequest::AnonymousClients => (QUOTAS_SINCE, "does not remember who comes without a login"),
-        SecurityRequest::SetOwnPassword { .. } => (OWN_PASSWORDS_SINCE, "lets only administrators change passwords"),
+        SecurityRequest::Quotas | SecurityRequest::SetQuota { .. } => (QUOTAS_SINCE, "does not support quotas"),
+        SecurityRequest::AnonymousClients => (QUOTAS_SINCE, "does not track unauthenticated clients"),
+        SecurityRequest::SetOwnPassword { .. } => (OWN_PASSWORDS_SINCE, "allows only administrators to change passwords"),
         SecurityRequest::Peers | SecurityRequest::SecurePeers | SecurityRequest::OpenPeers => {
-            (PEERS_SINCE, "has no encrypted connections between nodes")
+            (PEERS_SINCE, "does not support TLS between nodes")
         }
-        SecurityRequest::InviteNode { .. } => (PEERS_SINCE, "has no invitations of nodes"),
+        SecurityRequest::InviteNode { .. } => (PEERS_SINCE, "does not support node invitations"),
         SecurityRequest::SetCertificate { .. } | SecurityRequest::ClientKeys => {
-            (CERTIFICATES_SINCE, "knows no certificates of clients")
+            (CERTIFICATES_SINCE, "does not support client certificates")
         }
-        SecurityRequest::OwnRights => (OWN_RIGHTS_SINCE, "does not tell clients what they may do"),
-        _ => (LOGINS_SINCE, "has no users and rights"),
+        SecurityRequest::OwnRights => (OWN_RIGHTS_SINCE, "cannot list a client's own permissions"),
+        _ => (LOGINS_SINCE, "does not support users and permissions"),
     };
     if api.version < since {
-        let message = format!("the node runs an older build, which {subject}: upgrade all nodes first");
+        let message = format!("the node runs an older build that {subject}: upgrade all nodes first");
         return Ok(Err(ApiError::new(ErrorCode::InvalidRequest, message)));
     }
     api.security(context, request).await
@@ -364,7 +364,7 @@ pub(crate) fn unexpected(action: &str, response: &SecurityResponse) -> Error {
         action: action.to_owned(),
         place: Box::default(),
         code: ErrorCode::InvalidRequest,
-        message: format!("the node gave an unexpected answer: {response:?}"),
+        message: format!("unexpected response from the node: {response:?}"),
         outcome_unknown: false,
     }
 }

@@ -40,7 +40,7 @@ async fn write(client: &Client, topic: &TopicName, entry: &str) -> Result<(), Er
 async fn check(client: &Client, topic: &TopicName, known: Option<Known>) -> Result<(), Error> {
     match verify(client, topic, known).await? {
         Verified::Intact { entries, last } => println!("intact: {entries} entries, the last is {}", hex(&last)),
-        Verified::Replaced => return Err("the trail does not hold the entry that was kept".into()),
+        Verified::Replaced => return Err("the trail does not contain the entry with the saved hash".into()),
         Verified::Broken { offset } => return Err(format!("broken at offset {offset}").into()),
     }
     Ok(())

@@ -17,7 +17,7 @@ async fn main() -> Result<(), Error> {
     }
     producer.close().await?;
     let bridge = Bridge { source: (setup.client.clone(), from), destination: (setup.client.clone(), to) };
-    for round in ["at first", "again"] {
+    for round in ["first run", "second run"] {
         for partition in 0..2 {
             println!("{round}: {} records of partition {partition} copied", bridge.copy(partition).await?);
         }

@@ -28,7 +28,7 @@ async fn main() -> Result<(), Error> {
             records => taken += records,
         }
     }
-    println!("{taken} records taken in, in {}", path.display());
+    println!("{taken} records processed, results in {}", path.display());
     for key in ["home", "search", "cart"] {
         println!("{key}: {}", pipeline.count(key)?);
     }

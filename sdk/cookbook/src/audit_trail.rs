@@ -79,7 +79,7 @@ pub async fn append(client: &Client, topic: &TopicName, entry: &str) -> Result<(
             Err(error) => return Err(error.into()),
         }
     }
-    Err(format!("gave up after {TRIES_MAX} tries: others were always quicker").into())
+    Err(format!("gave up after {TRIES_MAX} attempts: each one conflicted with another writer").into())
 }
 
 async fn last_hash(client: &Client, topic: &TopicName, end: u64) -> Result<Hash, Error> {
@@ -126,7 +126,7 @@ pub fn unhex(text: &str) -> Result<Hash, Error> {
     let digits = |at: usize| text.get(2 * at..2 * at + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok());
     let bytes: Option<Vec<u8>> = (0..32).map(digits).collect();
     let hash = bytes.filter(|_| text.len() == 64).and_then(|bytes| bytes.try_into().ok());
-    hash.ok_or_else(|| format!("{text} is no hash: it has 64 hexadecimal digits").into())
+    hash.ok_or_else(|| format!("{text} is not a valid hash: expected 64 hexadecimal digits").into())
 }
 
 /// The hash in hexadecimal digits.

@@ -74,7 +74,7 @@ impl Bridge {
         let (to, topic) = &self.destination;
         let consumer = to.consumer(topic).partitions(vec![partition]).from(Position::Offset(last));
         let polled = consumer.build().await?.poll(READ_WAIT).await?;
-        let record = polled.iter().find(|record| record.offset == last).ok_or("the last copy could not be read")?;
+        let record = polled.iter().find(|record| record.offset == last).ok_or("the last copied record could not be read")?;
         // The last one is ours: another bridge may have marked the source's records, too.
         let header = record.record.headers.iter().rfind(|header| header.key == SOURCE_OFFSET);
         let offset = header.and_then(|header| header.value.as_deref()?.try_into().ok().map(u64::from_be_bytes));

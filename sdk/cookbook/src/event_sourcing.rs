@@ -52,7 +52,7 @@ struct Entry {
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
     /// The account has less.
-    #[error("account {account} has {cents} cents only")]
+    #[error("account {account} has only {cents} cents")]
     Overdrawn {
         /// The account.
         account: String,
@@ -60,7 +60,7 @@ pub enum Refused {
         cents: u64,
     },
     /// Other writers were always quicker.
-    #[error("gave up after {TRIES_MAX} tries: others were always quicker")]
+    #[error("gave up after {TRIES_MAX} attempts: each one conflicted with another writer")]
     Busy,
     /// The log could not be read or written.
     #[error(transparent)]
@@ -154,7 +154,7 @@ impl Accounts {
                     Err(error) => {
                         // Go back, so that no record is skipped.
                         self.consumer.seek(self.partition, Position::Offset(record.offset)).await?;
-                        return Err(format!("the record at offset {} is no event: {error}", record.offset).into());
+                        return Err(format!("the record at offset {} is not a valid event: {error}", record.offset).into());
                     }
                 }
             }

@@ -56,7 +56,7 @@ impl Pipeline {
         {
             let found = first.offset;
             return Err(
-                format!("partition {partition} goes on at {next}, not {found}: is another pipeline at work?").into()
+                format!("partition {partition} resumes at offset {next}, not {found}: is another pipeline running?").into()
             );
         }
         for record in &records {

@@ -40,13 +40,13 @@ const NO_COMMON_VERSION: u16 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The stream failed or ended.
-    #[error("the connection ended during the handshake: {0}")]
+    #[error("the connection closed during the handshake: {0}")]
     Io(#[from] io::Error),
     /// The other side did not answer in time.
     #[error("no handshake within {0:.1?}; is this the client port of a Quorate node?")]
     Timeout(Duration),
     /// Something else listens or connects there.
-    #[error("the other side does not speak Quorate's client protocol; is this the client port (7101 by default)?")]
+    #[error("the remote end does not speak Quorate's client protocol; is this the client port (7101 by default)?")]
     NotQuorate,
     /// The two sides have no common version.
     #[error("no common protocol version: ours {VERSION_MIN} to {VERSION_MAX}, theirs {theirs}; upgrade the older side")]
@@ -59,28 +59,27 @@ pub enum HandshakeError {
     TooManyConnections,
     /// Clients must log in.
     #[error(
-        "the cluster wants to know who you are: give a login, as in quorate://USER:SECRET@HOST:PORT, or save one with `quorate \
-         context add`"
+        "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save credentials with `quorate context add`"
     )]
     LoginNeeded,
     /// The login would be open to everybody on the way.
     #[error(
-        "a login needs TLS, unless it comes from the same machine: say which certificates to accept, as in \
+        "authentication requires TLS unless the client is on the same machine: specify which certificates to trust, as in \
          quorate://USER:SECRET@HOST:PORT?ca=sha256:…"
     )]
     TlsNeeded,
     /// The node cannot check a login yet.
-    #[error("the node is starting and cannot check a login yet")]
+    #[error("the node is starting and cannot authenticate clients yet")]
     NotReady,
     /// The node is too old for logins.
-    #[error("the node does not know logins (protocol {0}); upgrade it, or leave the login out")]
+    #[error("the node does not support authentication (protocol {0}); upgrade it, or connect without credentials")]
     NoLogins(u16),
     /// The login failed.
-    #[error("cannot log in, {0}")]
+    #[error("cannot log in: {0}")]
     Login(#[from] ScramError),
     /// Clients without a login have all the connections that they may have.
     #[error(
-        "clients without a login have as many connections to the node as their quota allows; close some, or log in as somebody"
+        "unauthenticated clients have reached their connection quota on this node; close some connections, or log in"
     )]
     QuotaReached,
 }
@@ -150,7 +149,7 @@ fn check(message: &[u8; SIZE]) -> io::Result<()> {
     if sealed == [0; 4] || sealed == crc32c(&message[..CHECKSUM_AT]).to_be_bytes() {
         return Ok(());
     }
-    Err(io::Error::new(io::ErrorKind::InvalidData, "it was damaged on its way"))
+    Err(io::Error::new(io::ErrorKind::InvalidData, "the message was corrupted in transit"))
 }
 
 /// The client's side, without a login: offers our versions and returns the one the node chose.

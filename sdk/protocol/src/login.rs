@@ -74,7 +74,7 @@ where
 {
     let size = usize::from(stream.read_u16().await?);
     if size > SCRAM_MESSAGE_BYTES_MAX {
-        let what = format!("a message of a login has at most {SCRAM_MESSAGE_BYTES_MAX} bytes, not {size}");
+        let what = format!("an authentication message must be at most {SCRAM_MESSAGE_BYTES_MAX} bytes, not {size}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     let mut message = vec![0; size];

@@ -138,7 +138,7 @@ impl Carrier for QuorateApiResponse {
             ($($call:ident)*) => {
                 match self {
                     Self::Topics(answer) => {
-                        let why = format!("{why}, a topic say, or use a newer client: it reads the topics in parts");
+                        let why = format!("{why}, such as a single topic, or use a newer client, which lists topics in pages");
                         *answer = Err(ApiError::new(ErrorCode::TooLarge, why));
                     }
                     $(Self::$call(answer) => *answer = Err(ApiError::new(ErrorCode::TooLarge, why)),)*

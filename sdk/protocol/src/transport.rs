@@ -113,7 +113,7 @@ impl<S, Item, SinkItem> MessageTransport<S, Item, SinkItem> {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a message was damaged on its way")
+    io::Error::new(io::ErrorKind::InvalidData, "a message was corrupted in transit")
 }
 
 fn malformed(what: &str) -> io::Error {
@@ -182,16 +182,16 @@ where
             return Poll::Ready(Err(damaged()));
         }
         if !Item::is_plausible(encoded) {
-            return Poll::Ready(Err(malformed("a deadline beyond all bounds")));
+            return Poll::Ready(Err(malformed("the deadline is out of range")));
         }
         let found = decode(encoded);
         self.buffer.advance(PREFIX + message);
         let mut message: Item = found.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if !message.take().is_empty() {
-            return Poll::Ready(Err(malformed("a payload within the message and not beside it")));
+            return Poll::Ready(Err(malformed("the payload is inline instead of following the message")));
         }
         if size > 0 && !message.put(Bytes::new()) {
-            return Poll::Ready(Err(malformed("a payload beside a message that has none")));
+            return Poll::Ready(Err(malformed("unexpected payload for this message type")));
         }
         let mut payload = BytesMut::with_capacity(size);
         let ahead = self.buffer.len().min(size);
@@ -245,7 +245,7 @@ where
     /// Waits until the other side takes more. Fails if that takes too long.
     fn poll_untaken(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.taking.poll(context));
-        let what = format!("it takes what it is sent too slowly, or not at all; {} bytes are left", self.unwritten);
+        let what = format!("the remote end reads too slowly, or not at all; {} bytes are unsent", self.unwritten);
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, what)))
     }
 
@@ -297,7 +297,7 @@ where
         let mut size = message.len() + payload.len();
         if size > this.frame_bytes_max {
             let why =
-                format!("{size} bytes are more than the {} of a message: ask for less at once", this.frame_bytes_max);
+                format!("{size} bytes exceed the message size limit of {}: request less data", this.frame_bytes_max);
             if !item.refuse(&why) {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
             }

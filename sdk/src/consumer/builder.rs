@@ -21,7 +21,7 @@ pub(crate) const OFFSETS_IN_FLIGHT_MAX: usize = 64;
 
 /// Settings of a [`Consumer`].
 #[derive(Clone, Debug)]
-#[must_use = "a builder does nothing before it is built"]
+#[must_use = "a builder does nothing until `build` is called"]
 pub struct ConsumerBuilder {
     client: Client,
     topic: TopicName,
@@ -160,7 +160,7 @@ impl FetchSettings {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let Self { bytes, max_wait, .. } = *self;
         if !(1..=FETCH_BYTES_MAX).contains(&bytes) {
-            let message = format!("fetch_bytes is {bytes}, but must lie within 1..={FETCH_BYTES_MAX}");
+            let message = format!("fetch_bytes is {bytes}, but must be between 1 and {FETCH_BYTES_MAX}");
             return Err(Error::InvalidArgument(message));
         }
         if max_wait > FETCH_WAIT_MAX {

@@ -190,7 +190,7 @@ pub(crate) fn not_read(action: &str, partition: PartitionId) -> Error {
         action: format!("{action} partition {}", partition.index),
         place: Place::of_partition(None, partition.index),
         code: ErrorCode::UnknownPartition,
-        message: "this consumer does not read it".into(),
+        message: "it is not assigned to this consumer".into(),
         outcome_unknown: false,
     }
 }

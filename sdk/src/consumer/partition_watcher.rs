@@ -52,14 +52,14 @@ async fn look(client: Client, topic: TopicId, mut known: PartitionIndex, grown: 
         let asked_at = Instant::now();
         match count(&client, topic, known).await {
             Ok(count) if count > known => {
-                tracing::info!(%topic, known, count, "the topic has more partitions");
+                tracing::info!(%topic, known, count, "the topic has new partitions");
                 known = count;
                 if grown.send(count).await.is_err() {
                     return;
                 }
             }
             Ok(_) => {}
-            Err(error) if error.is_retryable() => tracing::debug!(%topic, %error, "no node tells of new partitions"),
+            Err(error) if error.is_retryable() => tracing::debug!(%topic, %error, "failed to check for new partitions"),
             // The topic is deleted. Its consumer learns that from the partitions.
             Err(_) => return,
         }
@@ -72,7 +72,7 @@ async fn look(client: Client, topic: TopicId, mut known: PartitionIndex, grown: 
 /// Asks the leader of a random partition: the consumer is connected to it, and a node that is cut off does not lead for
 /// long.
 async fn count(client: &Client, topic: TopicId, known: PartitionIndex) -> Result<PartitionIndex, Error> {
-    let mut call = client.call(format!("look for new partitions of topic {topic}"));
+    let mut call = client.call(format!("check for new partitions of topic {topic}"));
     call.timeout += HELD_MAX;
     call.wait = HELD_MAX;
     let request = PartitionCountRequest { topic, known, max_wait: HELD_MAX };

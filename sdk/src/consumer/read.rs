@@ -138,7 +138,7 @@ impl Client {
                     action: format!("read {place} at offset {offset}"),
                     place,
                     waited: self.timeout(),
-                    reason: "its leader does not serve the record yet".to_owned(),
+                    reason: "the leader is not serving the record yet".to_owned(),
                     code: None,
                     outcome_unknown: false,
                 });

@@ -40,7 +40,7 @@ impl FetchTask {
         let first = self.client.partition_offset(self.partition, OffsetQuery::First).await?;
         let same_until = self.same_until(first, end.min(offset)).await?;
         let place = self.place();
-        tracing::warn!(partition = %self.partition, offset, same_until, end, "the partition was recovered without records that were read");
+        tracing::warn!(partition = %self.partition, offset, same_until, end, "an unsafe recovery of the partition lost records that were already read");
         match self.settings.on_truncated {
             OnTruncated::First => Ok(Chunk::moved(place, same_until)),
             OnTruncated::Last => Ok(Chunk::moved(place, end)),
@@ -51,8 +51,7 @@ impl FetchTask {
             OnTruncated::Error => Err(Error::Refused {
                 action: format!("read {place} at offset {offset}"),
                 message: format!(
-                    "it was recovered without records that were read before; from offset {same_until} on its records may \
-                     differ; continue there to miss none"
+                    "an unsafe recovery lost records that were already read; records from offset {same_until} onward may differ; resume at that offset to avoid missing any"
                 ),
                 place,
                 code: ErrorCode::OffsetOutOfRange,
@@ -90,7 +89,7 @@ impl FetchTask {
     /// The end offset and the high watermark of the surviving replica at each recovery, oldest first.
     async fn recoveries(&self) -> Result<Vec<(u64, u64)>, Error> {
         let (topic, partition) = (self.partition.topic, self.partition.index);
-        let call = self.client.call(format!("look for recoveries of {}", self.place()));
+        let call = self.client.call(format!("list the recoveries of {}", self.place()));
         let ask = |api: NodeApi, context| async move {
             api.topics(context, TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index: 0 }).await
         };

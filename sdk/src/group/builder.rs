@@ -22,7 +22,7 @@ use crate::{
 pub(super) type OnRebalance = Box<dyn FnMut(&RebalanceEvent) + Send + Sync>;
 
 /// Settings of a [`GroupConsumer`].
-#[must_use = "a builder does nothing before it is built"]
+#[must_use = "a builder does nothing until `build` is called"]
 pub struct GroupConsumerBuilder {
     client: Client,
     group: Name,
@@ -138,11 +138,11 @@ impl GroupConsumerBuilder {
         let MemberSettings { client, topics, session_timeout, rebalance_timeout, .. } = &self.member;
         let invalid = |message: String| Err(Error::InvalidArgument(message));
         if topics.is_empty() || topics.len() > SUBSCRIPTIONS_MAX {
-            return invalid(format!("a group consumer reads 1 to {SUBSCRIPTIONS_MAX} topics, not {}", topics.len()));
+            return invalid(format!("a group consumer must subscribe to between 1 and {SUBSCRIPTIONS_MAX} topics, not {}", topics.len()));
         }
         if client.len() > CLIENT_NAME_BYTES_MAX {
             return invalid(format!(
-                "client_name has {} bytes, at most {CLIENT_NAME_BYTES_MAX} are allowed",
+                "client_name is {} bytes long, but must be at most {CLIENT_NAME_BYTES_MAX} bytes",
                 client.len()
             ));
         }
@@ -152,7 +152,7 @@ impl GroupConsumerBuilder {
         ] {
             if !bounds.contains(value) {
                 let (low, high) = (bounds.start(), bounds.end());
-                return invalid(format!("{name} is {value:?}, but must lie within {low:?} and {high:?}"));
+                return invalid(format!("{name} is {value:?}, but must be between {low:?} and {high:?}"));
             }
         }
         let engine = Engine::new(self.client.clone(), self.fetch);

@@ -46,7 +46,7 @@ impl Client {
     pub(super) async fn coordinators(&self) -> Result<TopicId, Error> {
         let topic = self.router().coordinators();
         let looked_up = topic.get_or_try_init(|| {
-            let call = self.call("find the coordinators of consumer groups");
+            let call = self.call("find the group coordinators");
             self.router().call_any(call, |api, context| async move { api.consumer_groups_topic(context).await })
         });
         looked_up.await.copied()
@@ -72,7 +72,7 @@ pub(super) fn unexpected(action: &str, response: &GroupResponse) -> Error {
         action: action.to_owned(),
         place: Box::default(),
         code: quorate_protocol::ErrorCode::InvalidRequest,
-        message: format!("internal error: the coordinator answered {response:?}; report this as a bug"),
+        message: format!("internal error: unexpected response from the coordinator: {response:?}; report this as a bug"),
         outcome_unknown: true,
     }
 }

@@ -307,7 +307,7 @@ impl GroupConsumer {
         match self.settings.commit_mode {
             CommitMode::Interval(_) if self.next_commit().is_some_and(|due| due <= Instant::now()) => {
                 if let Err(error) = self.commit_processed().await {
-                    tracing::warn!(group = %self.shared().group, %error, "offsets could not be committed; it is tried again");
+                    tracing::warn!(group = %self.shared().group, %error, "failed to commit offsets; will retry");
                 }
                 Ok(())
             }
@@ -356,7 +356,7 @@ impl GroupConsumer {
                 committer: Committer::Member { member, epoch },
                 offsets: chunk.iter().map(|(partition, offset)| (*partition, Some(*offset))).collect(),
             };
-            shared.client.coordinate(&shared.group, "commit offsets of", request, Duration::ZERO).await?;
+            shared.client.coordinate(&shared.group, "commit offsets for", request, Duration::ZERO).await?;
         }
         Ok(())
     }
@@ -365,11 +365,11 @@ impl GroupConsumer {
 /// The error of a commit without an assignment, as before the first poll.
 fn no_member(group: &Name) -> Error {
     Error::Refused {
-        action: format!("commit offsets of consumer group {group}"),
+        action: format!("commit offsets for consumer group {group}"),
         place: Box::default(),
         code: ErrorCode::UnknownMember,
         message:
-            "this consumer has no partitions: the group removed it, or it has not polled yet; poll, and then commit"
+            "this consumer has no assigned partitions: it was removed from the group or has not polled yet; poll before you commit"
                 .into(),
         outcome_unknown: false,
     }

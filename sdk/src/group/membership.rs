@@ -124,7 +124,7 @@ async fn keep(shared: Arc<Shared>) {
                 // By now the coordinator has removed this member, and another one may read its partitions.
                 let is_late = heard.elapsed() >= shared.settings.session_timeout;
                 if gone || is_late {
-                    tracing::warn!(group = %shared.group, %error, "the group removed this member; it joins anew");
+                    tracing::warn!(group = %shared.group, %error, "this member was removed from the group; rejoining");
                     was = shared.told().member.or(was);
                     shared.lose(None);
                     match shared.join(was).await {
@@ -140,7 +140,7 @@ async fn keep(shared: Arc<Shared>) {
                         }
                     }
                 } else {
-                    tracing::debug!(group = %shared.group, %error, "a heartbeat failed");
+                    tracing::debug!(group = %shared.group, %error, "heartbeat failed");
                 }
             }
         }
@@ -153,10 +153,10 @@ async fn keep(shared: Arc<Shared>) {
 
 fn silence(shared: &Shared, heard: Instant) -> Error {
     Error::TimedOut {
-        action: format!("be a member of consumer group {}", shared.group),
+        action: format!("maintain membership in consumer group {}", shared.group),
         place: Box::default(),
         waited: heard.elapsed(),
-        reason: "its coordinator did not answer".to_owned(),
+        reason: "the group coordinator did not respond".to_owned(),
         code: None,
         outcome_unknown: false,
     }
@@ -225,9 +225,9 @@ impl Shared {
     async fn send(&self, heartbeat: Heartbeat) -> Result<Assignment, Error> {
         let wait = heartbeat.max_wait;
         let request = GroupRequest::Heartbeat(heartbeat);
-        match self.client.coordinate(&self.group, "be a member of", request, wait).await? {
+        match self.client.coordinate(&self.group, "maintain membership in", request, wait).await? {
             GroupResponse::Assignment(assignment) => Ok(assignment),
-            other => Err(unexpected("be a member of a consumer group", &other)),
+            other => Err(unexpected("maintain membership in a consumer group", &other)),
         }
     }
 

@@ -34,7 +34,7 @@ use crate::{
 /// covers all tries. A try whose answer was lost is sent again and does not append the records twice; with an idempotency key, as
 /// long as the partition [remembers it](Append::idempotency_key).
 #[derive(Clone, Debug)]
-#[must_use = "nothing is appended before this is awaited"]
+#[must_use = "nothing is appended until this is awaited"]
 pub struct Append {
     client: Client,
     topic: TopicName,
@@ -121,7 +121,7 @@ impl Append {
         let deadline = active_clock::now() + self.client.timeout();
         let batch = self.gather()?;
         if self.idempotency_key.as_ref().is_some_and(Vec::is_empty) {
-            return Err(self.invalid("the idempotency key is empty: take a name for what happens once"));
+            return Err(self.invalid("the idempotency key is empty: use a value that uniquely identifies this append"));
         }
         let topic = self.client.topic(&self.topic).await?;
         let partition = self.choose_partition(&topic)?;
@@ -152,14 +152,14 @@ impl Append {
             }
             if size > BATCH_BYTES_MAX {
                 let message = format!(
-                    "the {} records are more than the {BATCH_BYTES_MAX} bytes of a batch; append them in several calls",
+                    "the {} records exceed the batch size limit of {BATCH_BYTES_MAX} bytes; split them across several appends",
                     self.records.len()
                 );
                 return Err(self.refused(ErrorCode::TooLarge, message));
             }
         }
         if batch.is_empty() {
-            return Err(self.invalid("there is no record: give it one at least"));
+            return Err(self.invalid("no records specified: add at least one record"));
         }
         Ok(batch)
     }
@@ -171,14 +171,14 @@ impl Append {
         }
         let count = topic.config.partitions;
         let of_keys = partition_of_all(&self.records, count).map_err(|[one, other]| {
-            let why = format!("the keys of the records belong to partitions {one} and {other}, say");
-            self.invalid(&format!("{why}; append those of each partition in a call of its own, or name the partition"))
+            let why = format!("the record keys map to different partitions, including {one} and {other}");
+            self.invalid(&format!("{why}; use a separate append for each partition, or specify the partition"))
         })?;
         let of_keys = of_keys.or_else(|| self.idempotency_key.as_deref().map(|key| partition_of_key(key, count)));
         match of_keys {
             Some(partition) => Ok(partition),
             None if self.expected_end_offset.is_some() && count > 1 => {
-                Err(self.invalid("an end is expected, but of no partition: name the partition"))
+                Err(self.invalid("an expected end offset requires a partition: specify the partition"))
             }
             None => Ok(rand::random_range(0..count.max(1))),
         }
@@ -256,11 +256,11 @@ impl Append {
             let request = ProduceRequest { topic, partition, batch: batch.clone(), expected_end_offset, timeout };
             async move {
                 if api.version < needed {
-                    let message = "the node that leads it runs an older build, without idempotency keys; upgrade it";
+                    let message = "the leader runs an older build that does not support idempotency keys; upgrade it";
                     return Ok(Err(ApiError::new(ErrorCode::NotUpgraded, message)));
                 }
                 if may_be_forgotten(stamped_at) {
-                    let message = "the program was stopped for so long that the records could be appended twice";
+                    let message = "the process was suspended for so long that a retry could append the records twice";
                     return Ok(Err(ApiError::new(ErrorCode::UnknownProducer, message)));
                 }
                 api.produce(context, request).await

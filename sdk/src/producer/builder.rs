@@ -18,7 +18,7 @@ const BUFFER_BYTES_MAX: usize = u32::MAX as usize;
 
 /// Settings of a [`Producer`].
 #[derive(Clone, Debug)]
-#[must_use = "a builder does nothing before it is built"]
+#[must_use = "a builder does nothing until `build` is called"]
 pub struct ProducerBuilder {
     client: Client,
     topic: TopicName,
@@ -141,9 +141,7 @@ impl ProducerBuilder {
         require("buffer_bytes", buffer_bytes, BUFFER_BYTES_MIN..=BUFFER_BYTES_MAX)?;
         if idempotent && delivery_timeout > DELIVERY_TIMEOUT_MAX {
             return Err(Error::InvalidArgument(format!(
-                "delivery_timeout is {delivery_timeout:?}, but must be at most {DELIVERY_TIMEOUT_MAX:?}: a partition may forget \
-                 the producer by then, and append a retried batch twice; lower it, or set \
-                 idempotent(false)"
+                "delivery_timeout is {delivery_timeout:?}, but must be at most {DELIVERY_TIMEOUT_MAX:?}: after that, a partition may expire the producer's state and append a retried batch twice; lower it, or set idempotent(false)"
             )));
         }
         let topic = self.client.topic(&self.topic).await?;
@@ -164,7 +162,7 @@ fn require(setting: &str, value: usize, bounds: RangeInclusive<usize>) -> Result
         return Ok(());
     }
     let (min, max) = bounds.into_inner();
-    Err(Error::InvalidArgument(format!("{setting} is {value}, but must lie within {min}..={max}")))
+    Err(Error::InvalidArgument(format!("{setting} is {value}, but must be between {min} and {max}")))
 }
 
 #[cfg(test)]

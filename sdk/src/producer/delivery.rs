@@ -30,7 +30,7 @@ pub struct RecordMetadata {
 /// Dropping it does not cancel the record. The producer's next `flush` or `close` returns the error of a dropped
 /// delivery.
 #[derive(Debug)]
-#[must_use = "await it to know the record's offset, or drop it and let `flush` report errors"]
+#[must_use = "await it to get the record's offset, or drop it and let `flush` report errors"]
 pub struct Delivery {
     batch: Arc<BatchCompletion>,
     /// The record's position in its batch.

@@ -23,7 +23,7 @@ pub enum ProduceError {
     },
     /// The batch is larger than a partition takes, or than the producer's buffer; nothing was sent.
     #[error(
-        "the batch is too large: {size} bytes, the limit is {size_max}; split it or give the producer more buffer_bytes"
+        "the batch is too large: {size} bytes, the limit is {size_max}; split it or increase the producer's buffer_bytes"
     )]
     BatchTooLarge {
         /// Its records as encoded, before compression, in bytes.
@@ -32,10 +32,10 @@ pub enum ProduceError {
         size_max: usize,
     },
     /// The batch holds no record; nothing was sent.
-    #[error("the batch is empty: give it one record at least")]
+    #[error("the batch is empty: add at least one record")]
     EmptyBatch,
     /// The topic has no such partition; nothing was sent.
-    #[error("there is no {place}; its partitions are 0 to {}", partition_count.saturating_sub(1))]
+    #[error("{place} does not exist; valid partitions are 0 to {}", partition_count.saturating_sub(1))]
     UnknownPartition {
         /// The partition asked for.
         place: Box<Place>,
@@ -44,8 +44,7 @@ pub enum ProduceError {
     },
     /// The producer's buffer stayed full for the whole delivery timeout; the record was not sent.
     #[error(
-        "no room in the buffer of the producer of {place} within {waited:.1?}: the cluster takes records more slowly than they come; send \
-         more slowly or give more buffer_bytes"
+        "the producer buffer for {place} stayed full for {waited:.1?}: records are produced faster than the cluster accepts them; reduce the rate or increase buffer_bytes"
     )]
     BufferFull {
         /// The topic.
@@ -55,7 +54,7 @@ pub enum ProduceError {
     },
     /// The delivery timeout passed.
     #[error(
-        "no acknowledgement from {place} within {waited:.1?}{}; last problem{}: {reason}; {}",
+        "no acknowledgment from {place} within {waited:.1?}{}; last error{}: {reason}; {}",
         unknown(*outcome_unknown), asked(place), advice(*code)
     )]
     TimedOut {
@@ -72,8 +71,7 @@ pub enum ProduceError {
     },
     /// The answer to the record's batch was lost, and the producer is not idempotent, so the batch was not sent again.
     #[error(
-        "the answer of {place} was lost{}: {reason}; whether the records were appended is unknown; read the end of the \
-         partition, or use an idempotent producer, which sends them again safely",
+        "the response from {place} was lost{}: {reason}; the records may or may not have been appended; check the end of the partition, or use an idempotent producer, which retries safely",
         asked(place)
     )]
     AnswerLost {
@@ -83,7 +81,7 @@ pub enum ProduceError {
         reason: String,
     },
     /// The partition's leader refused the record's batch.
-    #[error("{place} refused the records: {message}{}", unknown(*outcome_unknown))]
+    #[error("{place} rejected the records: {message}{}", unknown(*outcome_unknown))]
     Refused {
         /// The partition, and the node that was asked last.
         place: Box<Place>,
@@ -96,7 +94,7 @@ pub enum ProduceError {
     },
     /// The partition does not end at the expected offset, so this try did not append the batch.
     #[error(
-        "{place} does not end at offset {expected}: {message}{}; read what was appended, then decide again",
+        "{place} does not end at offset {expected}: {message}{}; read the new records before you retry",
         unknown(*outcome_unknown)
     )]
     EndOffsetMismatch {
@@ -112,7 +110,7 @@ pub enum ProduceError {
     },
     /// An earlier batch failed, and appending this one would have left a gap.
     #[error(
-        "not sent on to {place}, because a batch before it failed{}; that batch: {reason}",
+        "delivery to {place} was aborted because an earlier batch failed{}; cause: {reason}",
         unknown(*outcome_unknown)
     )]
     EarlierBatchFailed {
@@ -127,13 +125,13 @@ pub enum ProduceError {
     #[error("the record batch could not be encoded: {0}")]
     Encode(String),
     /// The producer could not get a producer id from the cluster; the record was not sent.
-    #[error("the producer is not set up: {0}")]
+    #[error("the producer could not be initialized: {0}")]
     Setup(#[source] Error),
     /// The producer was closed; the record was not sent.
     #[error("the producer is closed; build another one to send more records")]
     Closed,
     /// The delivery task stopped, because the runtime shut down.
-    #[error("delivery to {place} stopped before an acknowledgement; close the producer before the runtime ends")]
+    #[error("delivery to {place} stopped before it was acknowledged; close the producer before the runtime shuts down")]
     Stopped {
         /// The partition, and the node that was asked last.
         place: Box<Place>,
@@ -141,7 +139,7 @@ pub enum ProduceError {
 }
 
 fn unknown(outcome_unknown: bool) -> &'static str {
-    if outcome_unknown { "; whether the records were appended is unknown" } else { "" }
+    if outcome_unknown { "; the records may or may not have been appended" } else { "" }
 }
 
 impl ProduceError {
@@ -265,8 +263,7 @@ mod tests {
         };
         assert_eq!(
             timed_out(true).to_string(),
-            "no acknowledgement from partition 3 of topic orders within 30.0s; whether the records were appended is unknown; last \
-             problem (node 2): no leader; see with `quorate node list` which nodes are up, or allow more time"
+            "no acknowledgment from partition 3 of topic orders within 30.0s; the records may or may not have been appended; last error (node 2): no leader; check which nodes are up with `quorate node list`, or increase the timeout"
         );
         let error = timed_out(false);
         assert!(!error.to_string().contains("unknown"));
@@ -285,9 +282,9 @@ mod tests {
         };
         assert_eq!(
             mismatch(false).to_string(),
-            "partition 3 of topic orders does not end at offset 42: its end offset is 43; read what was appended, then decide again"
+            "partition 3 of topic orders does not end at offset 42: its end offset is 43; read the new records before you retry"
         );
-        assert!(mismatch(true).to_string().contains("whether the records were appended is unknown"));
+        assert!(mismatch(true).to_string().contains("the records may or may not have been appended"));
         assert!(!mismatch(false).is_retryable() && mismatch(false).has_no_side_effects());
         assert!(!mismatch(true).has_no_side_effects());
         assert_eq!(mismatch(true).code(), Some(ErrorCode::EndOffsetMismatch));

@@ -318,8 +318,7 @@ impl Drop for Handle {
                 records,
                 bytes,
                 topic = %self.shared.topic_name,
-                "a producer was dropped with undelivered records; they are still sent while the runtime lives, but \
-                 errors are lost: close it first"
+                "a producer was dropped with undelivered records; they are still sent until the runtime shuts down, but errors are not reported: close the producer first"
             );
         }
     }

@@ -185,7 +185,7 @@ impl PartitionTask {
         tracing::debug!(
             partition = self.partition,
             batches = batches.len(),
-            "the partition has forgotten the producer"
+            "the producer's state has expired on the partition"
         );
         self.producer = None;
         let compression = self.shared.settings.batching.compression;
@@ -206,7 +206,7 @@ impl PartitionTask {
         let Some(first) = failed.next() else { return };
         self.producer = None;
         let error = cause(first.outcome_unknown);
-        tracing::warn!(partition = self.partition, %error, "batches failed for good");
+        tracing::warn!(partition = self.partition, %error, "batches failed permanently");
         let reason = error.to_string();
         let place = self.place(error.node());
         first.batch.pending.end(Err(error));
@@ -228,7 +228,7 @@ impl PartitionTask {
     fn timed_out(&self) -> impl FnOnce(bool) -> ProduceError + use<> {
         let (node, reason, code) = match &self.last_failure {
             Some((node, failure)) => (*node, failure.reason().to_owned(), failure.code()),
-            None => (None, "none; the partition takes records more slowly than they come".into(), None),
+            None => (None, "none; records are produced faster than the partition accepts them".into(), None),
         };
         let (place, waited) = (self.place(node), self.delivery_timeout());
         move |outcome_unknown| ProduceError::TimedOut { place, waited, reason, code, outcome_unknown }
@@ -451,7 +451,7 @@ impl PartitionTask {
         self.route = None;
         let pause = self.backoff.next();
         let deadline = self.first_deadline().map_or_else(Instant::now, active_clock::timer);
-        tracing::debug!(partition = self.partition, failure = ?self.last_failure, ?pause, "sending again");
+        tracing::debug!(partition = self.partition, failure = ?self.last_failure, ?pause, "resending");
         let until = (Instant::now() + pause).min(deadline);
         let pause = async {
             sleep_until(until.into()).await;

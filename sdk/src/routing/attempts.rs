@@ -86,7 +86,7 @@ impl Attempts {
             }
             let pause = self.backoff.next();
             if Instant::now() + pause < self.deadline() {
-                tracing::debug!(action = self.action, ?failure, ?pause, "trying again");
+                tracing::debug!(action = self.action, ?failure, ?pause, "retrying");
                 tokio::time::sleep(pause).await;
                 return Ok(());
             }

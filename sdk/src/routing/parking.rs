@@ -94,7 +94,7 @@ impl Table {
                     match answer {
                         Ok(response) => self.end(response),
                         Err(failure) if connection.is_usable() => {
-                            tracing::debug!(?failure, parked = self.parked.len(), "parked fetches are given up");
+                            tracing::debug!(?failure, parked = self.parked.len(), "abandoning parked fetches");
                             // What the node still has is unknown.
                             requests.clear();
                             self.parked.clear();

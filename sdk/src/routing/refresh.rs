@@ -98,7 +98,7 @@ impl Router {
                 }
                 Err(CallFailure::Refused(refusal)) if refusal.code == ErrorCode::UnknownTopic => unknown += 1,
                 Err(failure) => {
-                    tracing::debug!(?failure, "a node did not tell who leads");
+                    tracing::debug!(?failure, "leader lookup failed on a node");
                     continue;
                 }
             }
@@ -108,7 +108,7 @@ impl Router {
         if known == 0 && 2 * unknown > asked {
             self.topology_mut().forget_topic(topic);
             let message =
-                format!("the topic with id {topic} is gone: it was deleted, or you have no right on it any more");
+                format!("the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it");
             return Refreshed::Gone(ApiError::new(ErrorCode::TopicDeleted, message));
         }
         Refreshed::Continue

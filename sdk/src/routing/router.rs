@@ -144,13 +144,13 @@ impl Router {
         let address = self.topology().address(node);
         let mut attempts = Attempts::new(call);
         let Some(address) = address else {
-            let message = format!("there is no node {node}; see which there are with `quorate node list`");
+            let message = format!("node {node} does not exist; list the nodes with `quorate node list`");
             return Err(attempts.refused(ApiError::new(ErrorCode::UnknownNode, message)));
         };
         // A socket would answer for any address.
         if self.pool.way.socket.is_some() && self.topology().answered_by() != Some(node) {
             let message =
-                "this socket reaches only its own node: use the one of that node, or log in as a user at an address";
+                "the admin socket reaches only its own node: use the other node's socket, or connect to a client address and log in";
             return Err(attempts.refused(ApiError::new(ErrorCode::InvalidRequest, message)));
         }
         attempts.ask(Some(node));
@@ -362,14 +362,13 @@ impl Router {
 }
 
 fn no_leader(partition: PartitionIndex) -> CallFailure {
-    CallFailure::Refused(ApiError::not_leader(format!("no node says which one leads partition {partition}"), None))
+    CallFailure::Refused(ApiError::not_leader(format!("no node reports a leader for partition {partition}"), None))
 }
 
 /// The socket for administrators reaches only its own node, and others lead some partitions.
 fn out_of_reach(leader: NodeId) -> CallFailure {
     let message = format!(
-        "node {leader} leads it, and this socket reaches only its own node: use the one of node {leader}, or log in as a user at an \
-         address"
+        "the leader is node {leader}, and the admin socket reaches only its own node: use the socket of node {leader}, or connect to a client address and log in"
     );
     CallFailure::Refused(ApiError::new(ErrorCode::InvalidRequest, message))
 }

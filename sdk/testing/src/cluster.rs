@@ -29,7 +29,7 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Settings of a [`Cluster`].
 #[derive(Clone, Copy, Debug)]
-#[must_use = "a builder does nothing before it is started"]
+#[must_use = "a builder does nothing until `start` is called"]
 pub struct ClusterBuilder {
     nodes: u16,
     timeout: Duration,
@@ -175,7 +175,7 @@ impl Cluster {
     pub fn power_cut(&mut self, seed: u64) -> Result<(), TestingError> {
         let mut running = self.nodes.iter_mut().filter(|node| node.is_running()).peekable();
         if running.peek().is_none() {
-            return Err(TestingError::State { node: 1, why: "is not running, nor is any other" });
+            return Err(TestingError::State { node: 1, why: "is not running, and neither is any other node" });
         }
         let of_node = |number: u16| PowerCut::Any(SplitMix64::stream(seed, u64::from(number)).next_number());
         running.try_for_each(|node| node.kill(of_node(node.number())))
@@ -192,7 +192,7 @@ impl Cluster {
 
     async fn start_all(&mut self) -> Result<(), TestingError> {
         let starts = self.nodes.iter_mut().filter(|node| !node.is_running()).map(TestNode::start);
-        let late = |_| timed_out("all nodes have started", READY_WITHIN, "not all have");
+        let late = |_| timed_out("all nodes have started", READY_WITHIN, "some nodes are still starting");
         tokio::time::timeout(READY_WITHIN, try_join_all(starts)).await.map_err(late)??;
         Ok(())
     }
@@ -230,7 +230,7 @@ impl Cluster {
         self.node(one)?;
         self.node(other)?;
         if one == other {
-            return Err(TestingError::State { node: one, why: "cannot be cut off from itself" });
+            return Err(TestingError::State { node: one, why: "cannot be partitioned from itself" });
         }
         self.links.cut(one, other);
         Ok(())
@@ -279,7 +279,7 @@ impl Cluster {
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
-        Err(timed_out("all nodes that run are up", READY_WITHIN, &last))
+        Err(timed_out("all running nodes are up", READY_WITHIN, &last))
     }
 
     fn node(&mut self, node: u16) -> Result<&mut TestNode, TestingError> {

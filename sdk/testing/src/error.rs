@@ -6,10 +6,10 @@ use std::{io, time::Duration};
 #[derive(Debug, thiserror::Error)]
 pub enum TestingError {
     /// A cluster has 1 to 64 nodes.
-    #[error("a cluster has 1 to 64 nodes, not {0}")]
+    #[error("a cluster must have between 1 and 64 nodes, not {0}")]
     Size(u16),
     /// There is no such node.
-    #[error("there is no node {node}: they are numbered from 1 to {size}")]
+    #[error("node {node} does not exist: nodes are numbered from 1 to {size}")]
     NoSuchNode {
         /// Its number.
         node: u16,
@@ -25,10 +25,10 @@ pub enum TestingError {
         why: &'static str,
     },
     /// There are no free ports.
-    #[error("no {0} ports are free on the loopback interface; end some programs")]
+    #[error("cannot find {0} free ports on the loopback interface; stop some processes")]
     NoPorts(u16),
     /// The operating system refused a directory or threads.
-    #[error("a node cannot be made: {0}; check the limits on files and processes")]
+    #[error("cannot create a node: {0}; check the limits on open files and processes")]
     Io(#[from] io::Error),
     /// A node did not start.
     #[error("node {node} did not start: {reason}")]

@@ -102,8 +102,8 @@ async fn until_closed(address: &str) -> Result<(), TestingError> {
             Err(error) => return Err(error.into()),
         }
     }
-    let last = "it takes clients without one".to_owned();
-    Err(TestingError::TimedOut { what: format!("{address} wants a login"), waited: STEP_MAX, last })
+    let last = "it still accepts unauthenticated clients".to_owned();
+    Err(TestingError::TimedOut { what: format!("{address} requires authentication"), waited: STEP_MAX, last })
 }
 
 #[cfg(test)]

@@ -64,13 +64,13 @@ impl ScramClient {
         let mut parts = challenge.split(',');
         let nonce = attribute(&mut parts, "r", "the challenge has no nonce")?;
         let salt = attribute(&mut parts, "s", "the challenge has no salt")?;
-        let iterations = attribute(&mut parts, "i", "the challenge has no iterations")?;
+        let iterations = attribute(&mut parts, "i", "the challenge has no iteration count")?;
         // The node must have added something of its own, else an old answer would do.
         if !is_nonce(nonce) || nonce.len() <= self.nonce.len() || !nonce.starts_with(&self.nonce) {
-            return Err(ScramError::Malformed("the nonce is not ours and the node's"));
+            return Err(ScramError::Malformed("the server nonce does not extend the client nonce"));
         }
         let salt = of_base64(salt, "the salt is not Base64")?;
-        let iterations = iterations.parse().map_err(|_| ScramError::Malformed("the iterations are no number"))?;
+        let iterations = iterations.parse().map_err(|_| ScramError::Malformed("the iteration count is not a number"))?;
         if !(ITERATIONS_GENERATED..=ITERATIONS_MAX).contains(&iterations) {
             return Err(ScramError::Iterations(iterations));
         }

@@ -4,32 +4,32 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScramError {
     /// A message is not as RFC 5802 wants it.
-    #[error("malformed login: {0}")]
+    #[error("malformed authentication message: {0}")]
     Malformed(&'static str),
     /// The client insists on an extension, and there are none.
-    #[error("the login needs an extension of SCRAM, and there is none")]
+    #[error("the login requires a SCRAM extension, but none are supported")]
     Extension,
     /// The login was made for another connection, or for none.
-    #[error("the login is not bound to this connection: somebody may be in between")]
+    #[error("channel binding failed: the login is not bound to this connection, which may indicate a man-in-the-middle attack")]
     Binding,
     /// The name or the secret is wrong. Which of them is told to nobody.
-    #[error("the name or the secret is wrong")]
+    #[error("invalid user name or secret")]
     WrongSecret,
     /// The secret is right, but counts no longer.
     #[error("the password or token has expired; ask an administrator for a new one")]
     Expired,
     /// After several wrong secrets for this name from one address, it has to wait.
-    #[error("too many wrong secrets for this name came from this address; try again in {0} s")]
+    #[error("too many failed logins for this name from this address; try again in {0} s")]
     TooManyTries(u64),
     /// The node wants fewer rounds than are safe, or so many that the client would be busy for long.
-    #[error("the node wants {0} iterations: that is no Quorate node, or somebody is in between")]
+    #[error("the node requested {0} SCRAM iterations: it is not a Quorate node, or this is a man-in-the-middle attack")]
     Iterations(u32),
     /// The node did not prove that it knows the verifier of the secret.
-    #[error("the node did not prove that it belongs to the cluster: somebody may be in between")]
+    #[error("the node did not prove that it belongs to the cluster: this may be a man-in-the-middle attack")]
     FalseNode,
     /// The secret is right, and the user has all the connections that it may have.
     #[error(
-        "the user has {0} connections to the node already, all that its quota allows; close some, or ask for a higher quota"
+        "the user has reached their quota of {0} connections to this node; close some, or ask for a higher quota"
     )]
     QuotaReached(u64),
     /// The secret is right, and there is no room for another connection of this user.
@@ -77,7 +77,7 @@ impl ScramError {
             | "server-does-support-channel-binding"
             | "unsupported-channel-binding-type" => Self::Binding,
             "invalid-proof" | "unknown-user" => Self::WrongSecret,
-            _ => Self::Malformed("the node did not understand it"),
+            _ => Self::Malformed("the node could not parse it"),
         }
     }
 }

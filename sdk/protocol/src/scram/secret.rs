@@ -20,11 +20,11 @@ pub enum SecretError {
     #[error("the secret is empty")]
     Empty,
     /// The text is too long.
-    #[error("the secret has more than {BYTES_MAX} characters: use a shorter one")]
+    #[error("the secret is longer than {BYTES_MAX} characters: use a shorter one")]
     TooLong,
     /// The text has a character that not all clients would send alike.
     #[error(
-        "the secret has a character that is not printable ASCII: use letters without accents, digits and punctuation"
+        "the secret contains a character that is not printable ASCII: use letters without accents, digits and punctuation"
     )]
     Character,
 }

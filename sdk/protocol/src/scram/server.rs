@@ -57,7 +57,7 @@ impl ClientFirst {
         // Nobody acts for others here.
         let acts_for = identity.strip_prefix("a=").map(unescape).transpose()?;
         if acts_for.as_ref().is_some_and(|other| *other != name) || (acts_for.is_none() && !identity.is_empty()) {
-            return Err(ScramError::Malformed("one can log in only for oneself"));
+            return Err(ScramError::Malformed("logging in on behalf of another user is not supported"));
         }
         let header = &message.as_bytes()[..message.len() - bare.len()];
         let bound = [header, binding.unwrap_or_default()].concat();
@@ -101,14 +101,14 @@ impl Challenge {
         }
         // Until 2024 librdkafka sent its own part twice, which Kafka allows, too. Both sides sign what was sent.
         if !nonce.ends_with(&self.nonce) {
-            return Err(ScramError::Malformed("the nonce is not the one of this login"));
+            return Err(ScramError::Malformed("the nonce does not match this login"));
         }
         let Verifier { hash: algorithm, stored_key, server_key, .. } = &self.verifier;
         let exchange = format!("{},{without_proof}", self.exchange);
         let proof = of_base64(proof, "the proof is not Base64")?;
         let signature = mac(*algorithm, stored_key, exchange.as_bytes());
         if proof.len() != signature.len() {
-            return Err(ScramError::Malformed("the proof has another size"));
+            return Err(ScramError::Malformed("the proof has the wrong length"));
         }
         let client_key = xor(&proof, &signature);
         if hash(*algorithm, &client_key).ct_eq(stored_key).into() {

@@ -18,17 +18,17 @@ pub struct NodeCertificate(Arc<CertifiedKey>);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateProblem {
     /// There is no certificate.
-    #[error("there is no certificate in it: it must be PEM, and the certificates of authorities come last")]
+    #[error("no certificate found: the file must be in PEM format, with CA certificates last")]
     NoCertificate,
     /// There is no private key.
-    #[error("there is no private key in it that can be read: it must be PEM, without a password")]
+    #[error("no readable private key found: the key must be in PEM format and not password-protected")]
     NoKey,
     /// The key belongs to another certificate.
-    #[error("the key does not belong to the first certificate")]
+    #[error("the key does not match the first certificate")]
     Unmatched,
     /// The certificate is of a version that has gone out of use.
     #[error(
-        "the certificate is of X.509 version 1, as `openssl x509 -req` makes it without -extfile: make it anew with extensions, such as \
+        "the certificate is X.509 version 1, which `openssl x509 -req` creates without -extfile: reissue it with extensions, such as \
          basicConstraints=CA:FALSE"
     )]
     Outdated,

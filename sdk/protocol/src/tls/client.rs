@@ -169,7 +169,7 @@ fn authorities(tls: &Tls) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         Trust::Pinned(_) => Ok(Vec::new()),
         Trust::CaFile(path) => {
             let text = std::fs::read(path).map_err(|error| unusable(path, &error))?;
-            certificates(&text).ok_or_else(|| unusable(path, &"it holds none, or a damaged one"))
+            certificates(&text).ok_or_else(|| unusable(path, &"it contains no certificate, or a corrupt one"))
         }
         Trust::System => {
             let found = rustls_native_certs::load_native_certs().certs;

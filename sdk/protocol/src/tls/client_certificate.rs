@@ -127,7 +127,7 @@ impl ClientCertVerifier for AnyClient {
         let size = certificate.len() + others.iter().map(|other| other.len()).sum::<usize>();
         if size > CHAIN_BYTES_MAX {
             let why = format!(
-                "the certificate of a client has {size} bytes with its authorities, the most are {CHAIN_BYTES_MAX}"
+                "the client certificate chain is {size} bytes, the limit is {CHAIN_BYTES_MAX}"
             );
             return Err(Error::General(why));
         }

@@ -10,7 +10,7 @@ use super::trust::{Tls, Trust};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsError {
     /// The file with the trusted authorities cannot be used.
-    #[error("{path} cannot be used, {why}; it must hold certificates in PEM, as `quorate tls ca` prints them", path = .path.display())]
+    #[error("{path} cannot be used: {why}; it must contain PEM certificates, as printed by `quorate tls ca`", path = .path.display())]
     CaFile {
         /// The file.
         path: PathBuf,
@@ -26,18 +26,18 @@ pub enum TlsError {
         why: String,
     },
     /// This computer has no certificates of authorities.
-    #[error("this computer trusts no certificate authority; install the package ca-certificates, or name a file")]
+    #[error("the system trust store has no certificate authority; install the ca-certificates package, or specify a CA file")]
     NoSystemAuthorities,
     /// The node has no certificate yet.
     #[error(
-        "the node has no certificate for TLS yet; it gets one once all nodes of the cluster are up and run a build that knows TLS"
+        "the node has no TLS certificate yet; one is issued when all nodes of the cluster are up and run a build that supports TLS"
     )]
     NoCertificate,
     /// The other side does not speak TLS.
-    #[error("the other side does not answer with TLS; nodes of older builds do not know it")]
+    #[error("the remote end did not respond with TLS; nodes that run older builds do not support it")]
     NotTls,
     /// The certificate of the node is not accepted.
-    #[error("the certificate of the node is not accepted: {0}")]
+    #[error("the node's certificate is not trusted: {0}")]
     Untrusted(String),
     /// Anything else.
     #[error("no TLS connection: {0}")]
@@ -67,22 +67,22 @@ impl TlsError {
 fn untrusted(problem: &CertificateError, tls: &Tls, host: &str) -> String {
     match problem {
         CertificateError::UnknownIssuer => match &tls.0 {
-            Trust::Pinned(fingerprint) => format!("neither it nor one of its authorities is {fingerprint}"),
-            Trust::CaFile(path) => format!("no authority in {} has signed it", path.display()),
-            Trust::System => "no authority that this computer trusts has signed it".to_owned(),
+            Trust::Pinned(fingerprint) => format!("no certificate in its chain has the fingerprint {fingerprint}"),
+            Trust::CaFile(path) => format!("it is not signed by a CA in {}", path.display()),
+            Trust::System => "it is not signed by a CA in the system trust store".to_owned(),
         },
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("it does not name {host}; connect to a name that it has, see `quorate tls status`")
+            format!("it is not valid for {host}; connect to one of its names, which `quorate tls status` lists")
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "it has expired, or the clock of this computer is wrong".to_owned()
+            "it has expired, or this machine's clock is wrong".to_owned()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "it is not valid yet, or the clock of this computer is wrong".to_owned()
+            "it is not valid yet, or this machine's clock is wrong".to_owned()
         }
         // `openssl req -x509` makes such ones. rustls has no error of its own for them, only the name in the library behind it.
         CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
-            "it is that of an authority and not of a node; pin its fingerprint, or make it with basicConstraints=CA:FALSE".to_owned()
+            "it is a CA certificate, not a node certificate; pin its fingerprint, or reissue it with basicConstraints=CA:FALSE".to_owned()
         }
         other => Error::InvalidCertificate(other.clone()).to_string(),
     }

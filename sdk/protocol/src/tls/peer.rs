@@ -108,7 +108,7 @@ impl PeerTls {
 
 fn secured<Data>(connection: &ConnectionCommon<Data>) -> io::Result<Secured> {
     let shown = connection.peer_certificates().and_then(<[_]>::first);
-    let shown = shown.ok_or_else(|| io::Error::other("the other side has shown no key"))?;
+    let shown = shown.ok_or_else(|| io::Error::other("the peer did not present a key"))?;
     let peer_key = key_of(shown).map_err(io::Error::other)?;
     let binding = connection.export_keying_material([0; 32], BINDING_LABEL, None).map_err(io::Error::other)?;
     Ok(Secured { peer_key, binding })

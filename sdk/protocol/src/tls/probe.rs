@@ -41,7 +41,7 @@ where
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     connected.map_err(|error| TlsError::of_handshake(&error, &Tls::system(), NODE_NAME))?;
     let authority = *curious.judge.0.lock();
-    let why = "the cluster has not made the certificate of the node itself; say which authority has signed it: --ca FILE or --ca system";
+    let why = "the node's certificate was not issued by the cluster's built-in CA; specify the CA that signed it with --ca FILE or --ca system";
     authority.ok_or_else(|| TlsError::Untrusted(why.to_owned()))
 }
 

@@ -17,7 +17,7 @@ pub struct Fingerprint([u8; 32]);
 
 /// A text that is no fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no fingerprint: it is sha256: and 64 hexadecimal digits, see `quorate tls status`")]
+#[error("{0:?} is not a valid fingerprint: expected sha256: followed by 64 hexadecimal digits; see `quorate tls status`")]
 pub struct FingerprintError(String);
 
 impl Fingerprint {

@@ -80,7 +80,7 @@ impl Arriving {
             return Poll::Pending;
         }
         ready!(self.timer.poll(context));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "a message began, and its rest came too slowly")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while receiving the rest of a message")))
     }
 
     /// The message is complete.

@@ -64,7 +64,7 @@ impl GroupConsumer {
             // The partitions already started are read meanwhile.
             match taken_up {
                 Err(error) if self.engine.partitions().next().is_none() => return Err(error),
-                Err(error) => tracing::warn!(group = %shared.group, %error, "a partition cannot be read yet"),
+                Err(error) => tracing::warn!(group = %shared.group, %error, "cannot start reading an assigned partition yet"),
                 Ok(()) => {}
             }
         }
@@ -98,7 +98,7 @@ impl GroupConsumer {
             && self.settings.commit_mode != CommitMode::Manual
             && let Err(error) = self.send_commit(&offsets).await
         {
-            tracing::warn!(group = %shared.group, %error, "the processed records of revoked partitions could not be committed");
+            tracing::warn!(group = %shared.group, %error, "failed to commit offsets for revoked partitions");
         }
         for partition in &leaving {
             self.processed.remove(partition);

@@ -34,7 +34,7 @@ impl PartitionTask {
             if api.version < SINCE { Ok(Ok(())) } else { api.release_producer(context, request).await }
         });
         if let Err(failure) = released.await {
-            tracing::debug!(partition, reason = failure.reason(), "the partition was not told to forget the producer");
+            tracing::debug!(partition, reason = failure.reason(), "failed to release the producer id");
         }
     }
 }
