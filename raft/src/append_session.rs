@@ -1,4 +1,4 @@
-//! The receiving side of replication: one session of AppendEntries of a leader.
+//! The receiving side of replication: one AppendEntries session from a leader.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -16,21 +16,21 @@ use crate::{
     types::Entry,
 };
 
-/// Maximum requests of one session that wait for Raft: as many as a leader sends without an answer.
+/// Maximum requests of one session that wait for Raft. Equal to the leader's limit of requests in flight.
 const SESSION_REQUESTS_MAX: usize = IN_FLIGHT_REQUESTS_MAX;
 
-/// Takes the answers of a session to the leader. It is dropped when the session ends.
+/// Delivers the responses of a session to the leader. It is dropped when the session ends.
 pub trait Answers: Send + 'static {
-    /// Takes the next answer. Returns false if the leader cannot be reached any more.
+    /// Sends the next response. Returns false if the leader is no longer reachable.
     fn take(&self, answer: Bytes) -> impl Future<Output = bool> + Send;
 }
 
 impl RaftReplica {
-    /// Serves a peer's session of AppendEntries: requests go in, answers come out, both in order. The session ends
-    /// when the sender is dropped, when nobody takes answers any more, when a request is malformed, or when it brings
+    /// Serves a peer's AppendEntries session. Requests and responses keep their order. The session ends when the sender
+    /// is dropped, when responses can no longer be delivered, when a request is malformed, or when a request contains
     /// batches while the disk is full.
     ///
-    /// The `C` of each request, for example a claim on a memory budget, is dropped once the request is answered.
+    /// The `C` of each request, for example a claim on a memory budget, is dropped once the response is sent.
     #[must_use]
     pub fn append_session<C: Send + 'static>(&self, answers: impl Answers) -> Sender<(Bytes, C)> {
         let (sender, receiver) = queue::<(Bytes, C)>(SESSION_REQUESTS_MAX);
@@ -44,7 +44,11 @@ impl RaftReplica {
                 let request = match codec::decode_append(request, PAYLOAD_BYTES_MAX) {
                     Ok(request) => request,
                     Err(error) => {
-                        tracing::warn!(%replica, %error, "a peer sent a malformed AppendEntries; its session ends");
+                        tracing::warn!(
+                            %replica,
+                            %error,
+                            "a peer sent a malformed AppendEntries request; closing its session"
+                        );
                         return None;
                     }
                 };
@@ -52,7 +56,7 @@ impl RaftReplica {
                 // A new leader may send entries that this replica already has.
                 let news = |entry: &Entry| is_batch(entry) && !store.holds(entry.log_id);
                 if bytes > 0 && space.is_exhausted() && request.entries.iter().any(news) {
-                    tracing::debug!(%replica, "the disk is full: this replica refuses the leader's batches");
+                    tracing::debug!(%replica, "the disk is full: this replica is rejecting batches from the leader");
                     return None;
                 }
                 space.take(bytes);

@@ -1,12 +1,12 @@
-//! Limits how fast a node sends old entries to lagging replicas, over all its partitions together. Otherwise catching
-//! up would starve new appends.
+//! A node-wide rate limit for sending old entries to lagging replicas. Without it, catch-up traffic would starve new
+//! appends.
 
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// What may be sent at once after a pause, as time at the configured rate.
+/// The burst allowed after a pause, expressed as time at the configured rate.
 const BURST: Duration = Duration::from_millis(250);
 /// Minimum bytes per step.
 const STEP_MIN: usize = 16 << 10;
@@ -14,20 +14,21 @@ const STEP_MIN: usize = 16 << 10;
 /// A rate limit that all clones share.
 #[derive(Clone, Debug)]
 pub struct CatchUp {
-    /// Bytes a second; 0 for no bound.
+    /// Bytes per second; 0 for no limit.
     rate: u64,
-    /// When the limit allows the next bytes.
+    /// The time at which the limit allows the next bytes.
     paid: Arc<Mutex<Option<Instant>>>,
 }
 
 impl CatchUp {
-    /// At most this many bytes a second, over all clones together; 0 for no bound.
+    /// Creates a limit in bytes per second, shared by all clones; 0 for no limit.
     #[must_use]
     pub fn new(bytes_per_second: u64) -> Self {
         Self { rate: bytes_per_second, paid: Arc::default() }
     }
 
-    /// How many bytes to send at once: at most `wanted`, and so few that no step takes much longer than a quarter of a second.
+    /// Returns the size of the next step: at most `wanted`, and small enough that no step takes much longer than a
+    /// quarter of a second.
     pub(crate) fn step(&self, wanted: usize) -> usize {
         match self.rate {
             0 => wanted,

@@ -1,7 +1,8 @@
-//! The replicas of a node that have changed, so that its loops need not ask all of them all the time.
+//! Change tracking for the replicas of a node, so that its background loops need not poll every replica.
 //!
-//! Each watcher has a set of its own. A change is noted after it has happened. A watcher takes its set first and looks at the
-//! replicas then, so it sees each change or finds the replica in its next set. A set holds no replica twice, which bounds it.
+//! Each watcher has its own set of changed replicas. A change is recorded after it has happened, and a watcher takes
+//! its set before it inspects the replicas. So it either sees the change or finds the replica in its next set. A set
+//! contains each replica at most once, which bounds its size.
 
 use std::{
     collections::BTreeSet,
@@ -14,14 +15,14 @@ use std::{
 use parking_lot::Mutex;
 use quorate_cluster_config::ReplicaId;
 
-/// Who follows the replicas of a node.
+/// A background loop that watches the replicas of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watcher {
     /// Reports their statuses.
     Status,
-    /// Does their regular work.
+    /// Runs their periodic maintenance.
     Upkeep,
-    /// Elects their leaders. Records do not concern it.
+    /// Elects their leaders. It ignores changes to records.
     Elections,
 }
 
@@ -33,10 +34,10 @@ impl Watcher {
     }
 }
 
-/// What has changed.
+/// The kind of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// The end of the log, how far it is durable or committed, or where it starts.
+    /// A change of the log's end, durable position, committed position or start.
     Records,
     /// Anything else.
     Role,
@@ -48,20 +49,20 @@ pub struct Changes(Arc<[Mutex<Noted>; WATCHERS.len()]>);
 
 #[derive(Debug, Default)]
 struct Noted {
-    /// The replicas that noted a change themselves.
+    /// The replicas that recorded a change themselves.
     own: Vec<Arc<Flags>>,
-    /// The replicas for which the node noted one.
+    /// The replicas for which the node recorded a change.
     others: BTreeSet<ReplicaId>,
 }
 
-/// The watchers whose sets hold this replica. So a busy replica takes no lock for each of its records.
+/// The watchers whose sets contain this replica. With these flags, a busy replica need not take a lock for each record.
 #[derive(Debug)]
 struct Flags {
     replica: ReplicaId,
     noted: AtomicU8,
 }
 
-/// Notes the changes of one replica.
+/// Records the changes of one replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Notes {
     changes: Changes,
@@ -69,7 +70,7 @@ pub(crate) struct Notes {
 }
 
 impl Changes {
-    /// Notes that a replica has changed in a way that it does not note itself, as when it is started or removed.
+    /// Records a change that the replica does not record itself, such as its start or removal.
     pub fn note(&self, replica: ReplicaId) {
         for noted in &*self.0 {
             noted.lock().others.insert(replica);
@@ -102,7 +103,7 @@ impl Notes {
     pub(crate) fn note(&self, change: Change) {
         let concerned = |watcher: &Watcher| change == Change::Role || *watcher != Watcher::Elections;
         let bits = WATCHERS.iter().filter(|watcher| concerned(watcher)).map(|watcher| watcher.bit()).sum::<u8>();
-        // Also if all flags are set: this write is what a watcher that clears them reads from.
+        // Written even if all flags are set: a watcher that clears them synchronizes with this write.
         let new = bits & !self.flags.noted.fetch_or(bits, AcqRel);
         for watcher in WATCHERS.iter().filter(|watcher| new & watcher.bit() != 0) {
             self.changes.0[*watcher as usize].lock().own.push(self.flags.clone());

@@ -1,19 +1,20 @@
-//! The state that a replica derives from its log, saved where a segment begins: an open reads the log from there on only.
+//! Checkpoints: the state that a replica derives from its log, saved at a segment boundary. Recovery reads the log only
+//! from a checkpoint onward.
 //!
 //! ```text
-//!  0  version u8 = 2       1  what follows u8: 0 nothing, 1 a partition's state, 2 the metadata,
+//!  0  version u8 = 2       1  state kind u8: 0 nothing, 1 a partition's state, 2 the metadata,
 //!                            3 the state of a partition with idempotency keys
 //!  2  log id of the membership (see the codec)      19  bytes of the membership u32, and the membership
 //!  …  the partition's end offset u64                 …  its log start offset u64        …  producers u32
 //!  …  each producer, ascending by id: id i64, epoch i16, leader time of its last batch i64, batches u8 (plus 128
-//!     if the producer is one of Kafka's clients); each batch, oldest first: first sequence i32, last sequence i32, base offset u64,
-//!     log index u64
-//!  …  with idempotency keys, their number u32, and each, oldest first: the hash of the key i64, that of the records i16 and i32, base
+//!     if the producer is a Kafka client); each batch, oldest first: first sequence i32, last sequence i32,
+//!     base offset u64, log index u64
+//!  …  with idempotency keys, their count u32, and each, oldest first: key hash i64, record hash i16 and i32, base
 //!     offset u64
 //!  …  or the metadata: bincode of its rows
 //! ```
-//! Little-endian. The log engine writes each checkpoint to its own file, with a checksum. The applied metadata are in
-//! the keyed store, which is never ahead of the log; apart from that, only snapshots hold them.
+//! Little-endian. The log engine writes each checkpoint to its own file, with a checksum. The applied metadata is in
+//! the key-value store, which is never ahead of the log; apart from that, only snapshots contain it.
 
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ pub(crate) struct Checkpoint {
 /// The result of all entries before the checkpoint, as far as the checkpoint holds it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum GroupState {
-    /// Not in the checkpoint: the keyed store has it.
+    /// The state is in the key-value store, not in the checkpoint.
     #[default]
     Elsewhere,
     /// A partition's offsets, producers and idempotency keys.
@@ -84,7 +85,7 @@ impl Checkpoint {
     pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         codec::need(&bytes, 2)?;
         if bytes.get_u8() != VERSION {
-            return Err(DecodeError::Malformed("checkpoint: this build does not know its version"));
+            return Err(DecodeError::Malformed("checkpoint: its version is not supported by this build"));
         }
         let code = bytes.get_u8();
         let id = codec::get_log_id(&mut bytes)?;
@@ -135,7 +136,7 @@ mod tests {
     /// Producer ids from here on stand for idempotency keys.
     const KEYS: i64 = 1 << 62;
 
-    /// The state after these appends: (producer, epoch, sequence). What a producer may not write changes nothing.
+    /// Returns the state after these appends: (producer, epoch, sequence). Rejected appends change nothing.
     fn state(script: &[(i64, i16, i32)]) -> PartitionState {
         let mut builder = BatchBuilder::new(Compression::None);
         builder.push(&Record::new("value", 1));
@@ -172,7 +173,8 @@ mod tests {
         assert_eq!(Checkpoint::decode(bytes).unwrap(), checkpoint);
     }
 
-    /// Written by the last build before idempotency keys: two records of producer 1, and one of producer 2, which is one of Kafka's.
+    /// Written by the last build before idempotency keys: two records of producer 1, and one of producer 2, which is a
+    /// Kafka client.
     const WITHOUT_KEYS: &str = "020100000000000000000000000000000000000000000003000000000000000000000000000000020000000100000000000000000007000000000000000200000000000000000000000000000000000000000000000001000000010000000100000000000000010000000000000002000000000000000000070000000000000081000000000000000002000000000000000200000000000000";
 
     #[test]

@@ -1,14 +1,15 @@
-//! The clocks. Tests replace them to inject faults. Safety never depends on the time of day.
+//! Wall and monotonic clocks, which tests replace to inject faults. Safety never depends on the wall clock.
 
 use std::{
     fmt::Debug,
     time::{Instant, SystemTime, UNIX_EPOCH},
 };
 
-/// How far clocks may be apart that nobody synchronizes, in milliseconds. If two times differ by more, one clock is wrong.
+/// The maximum expected skew between unsynchronized clocks, in milliseconds. If two times differ by more, one clock is
+/// wrong.
 pub const CLOCKS_APART_MAX_MS: i64 = 300_000;
 
-/// Tells the time of day.
+/// A source of wall-clock time.
 pub trait WallClock: Debug + Send + Sync + 'static {
     /// Milliseconds since 1970 UTC.
     fn now_ms(&self) -> i64;
@@ -30,7 +31,8 @@ pub trait WallClock: Debug + Send + Sync + 'static {
 pub struct AgreedTime {
     /// Milliseconds since 1970 UTC.
     pub now_ms: i64,
-    /// Since when there is an agreed time. Earlier entries have the time of a single clock, which may have been wrong.
+    /// The time since which there has been an agreed time. Earlier entries carry the time of a single clock, which may
+    /// have been wrong.
     pub since_ms: i64,
 }
 

@@ -1,5 +1,5 @@
-//! Our own encoding of what Raft sends and keeps: votes, log ids, memberships, AppendEntries and its replies.
-//! All integers are little-endian. Decoding checks every length before it allocates.
+//! The binary encoding of Raft's messages and persistent state: votes, log ids, memberships, and AppendEntries requests
+//! and responses. All integers are little-endian. Decoding checks every length before it allocates.
 
 pub(crate) mod bytes;
 mod calls;
@@ -26,11 +26,11 @@ use crate::{
     types::{Entry, LogId, Membership, Proposal, TypeConfig, Vote, log_id},
 };
 
-/// Most configurations of a joint membership, and most members of one.
+/// Maximum configurations of a joint membership, and maximum members of a configuration.
 const CONFIGS_MAX: usize = 2;
 const MEMBERS_MAX: usize = 64;
 
-/// Greatest term and log index a message may name: far beyond any real one, and far from an overflow.
+/// The greatest term and log index allowed in a message: far above any real value, and far from an overflow.
 const TERM_MAX: u64 = i64::MAX as u64;
 const INDEX_MAX: u64 = i64::MAX as u64;
 
@@ -102,7 +102,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> Result<Membership, DecodeEr
     Membership::new(configs, nodes).map_err(|_| DecodeError::Malformed("membership"))
 }
 
-/// An entry as a frame. Stamp and next offset are for the log store to fill in.
+/// Converts an entry to a frame. The log store fills in the stamp and the next offset.
 pub(crate) fn frame_of(entry: &Entry) -> Frame {
     let (kind, leader_time_ms, expected_end_offset, payload) = match &entry.payload {
         EntryPayload::Blank => (FrameKind::Blank, 0, None, Bytes::new()),
@@ -126,7 +126,7 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
         | FrameKind::Command
         | FrameKind::Trim
         | FrameKind::ProducerExpiry => {
-            // Refuse malformed payloads before they reach the log: they are about to change its state.
+            // Reject malformed payloads before they reach the log: they are about to change its state.
             match frame.kind {
                 FrameKind::Trim => drop(decode_trim(frame.payload.clone())?),
                 FrameKind::ProducerExpiry => drop(decode_expiry(frame.payload.clone())?),
@@ -142,13 +142,13 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
             })
         }
         FrameKind::Vote | FrameKind::Start => {
-            return Err(DecodeError::Malformed("entry: frames of this kind hold no entry"));
+            return Err(DecodeError::Malformed("entry: frames of this kind do not contain an entry"));
         }
     };
     Ok(Entry { log_id, payload })
 }
 
-/// An AppendEntries request as the parts to be sent one after the other, and their size together. Batches are shared,
+/// Encodes an AppendEntries request as consecutive parts, and returns them with their total size. Batches are shared,
 /// not copied.
 pub(crate) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> (Vec<Bytes>, usize) {
     let mut heads = BytesMut::with_capacity(64 + request.entries.len() * 96);
@@ -174,7 +174,7 @@ pub(crate) fn decode_append(
     need(&bytes, 4)?;
     let count = bytes.get_u32_le();
     let mut entries = Vec::new();
-    // Entries out of order must not reach the log: it would take them for a bug and stop.
+    // Out-of-order entries must not reach the log, which would treat them as a bug and stop.
     let (mut term, mut index) = prev_log_id.map_or((0, 0), |id| (id.leader_id.term, id.index + 1));
     for _ in 0..count {
         let frame = Frame::decode_from_wire(&mut bytes, payload_bytes_max)?;
@@ -220,9 +220,9 @@ pub(crate) fn decode_reply(mut bytes: Bytes) -> Result<StreamAppendResult<TypeCo
             Err(StreamAppendError::Conflict(id))
         }
         HIGHER_VOTE => Err(StreamAppendError::HigherVote(get_vote(&mut bytes)?)),
-        _ => return Err(DecodeError::Malformed("reply to AppendEntries")),
+        _ => return Err(DecodeError::Malformed("AppendEntries response")),
     };
-    end(&bytes, "reply to AppendEntries")?;
+    end(&bytes, "AppendEntries response")?;
     Ok(reply)
 }
 

@@ -5,20 +5,21 @@ use std::sync::Arc;
 use quorate_log_engine::{ColdRead, Frame, ReadError, TimeLookup, TimeLookupStep};
 use tokio::sync::Semaphore;
 
-/// Maximum disk reads that a node runs for consumers at once; further ones wait. It is a fraction of the runtime's 512 blocking
-/// threads, so that many readers of old records leave enough threads to Raft, the store and the opening of logs.
+/// Maximum concurrent disk reads that a node runs for consumers; further ones wait. It is a fraction of the runtime's
+/// 512 blocking threads, so that many readers of old records leave enough threads to Raft, the store and the opening of
+/// logs.
 const COLD_READS_MAX: usize = 64;
 /// Maximum lookups by timestamp among them. The first one in a partition reads much, and each may decompress a batch.
 const LOOKUPS_MAX: usize = 4;
 
-/// Why records could not be read.
+/// An error while reading records.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The disk failed, or the log is damaged there.
     #[error(transparent)]
     Log(#[from] ReadError),
     /// The read did not finish: it panicked, or the node is stopping.
-    #[error("the read was broken off: {0}")]
+    #[error("the read was aborted: {0}")]
     BrokenOff(String),
 }
 
@@ -30,7 +31,7 @@ pub struct ColdReads {
 }
 
 impl Default for ColdReads {
-    /// 64 at once, among them 4 lookups by timestamp.
+    /// Allows 64 concurrent reads, including 4 lookups by timestamp.
     fn default() -> Self {
         let [all, lookups] = [COLD_READS_MAX, LOOKUPS_MAX].map(|max| Arc::new(Semaphore::new(max)));
         Self { all, lookups }
@@ -43,7 +44,8 @@ impl ColdReads {
         self.blocking(move || read.run()).await?.map_err(FetchError::Log)
     }
 
-    /// Runs one step of a lookup off the async threads. It is planned once it is its turn, because a plan needs memory.
+    /// Runs one step of a lookup off the async threads. The step is planned only when it has a slot, because a plan
+    /// needs memory.
     pub(crate) async fn look_up(&self, plan: impl FnOnce() -> TimeLookup) -> Result<TimeLookupStep, FetchError> {
         let turn = self.lookups.clone().acquire_owned().await;
         let turn = turn.map_err(|closed| FetchError::BrokenOff(closed.to_string()))?;
@@ -59,7 +61,7 @@ impl ColdReads {
         let broken_off = |error: &dyn std::error::Error| FetchError::BrokenOff(error.to_string());
         let permit = self.all.clone().acquire_owned().await.map_err(|closed| broken_off(&closed))?;
         let run = move || {
-            // Released by the thread itself, which goes on even if nobody waits for it any more.
+            // Released by the thread itself, which keeps running even if the caller stops waiting.
             let _permit = permit;
             work()
         };

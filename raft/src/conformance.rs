@@ -1,8 +1,8 @@
-//! Runs openraft's own test suite for stores on the real stores.
+//! Runs openraft's storage conformance suite against the production stores.
 //!
-//! The suite does three things that our stores refuse. It begins a log anywhere, applies entries that no log has, and
-//! takes a snapshot of whatever is applied (in production that would purge the whole log). The wrappers here allow
-//! them. All else is the production code.
+//! The suite does three things that the stores reject: it starts a log at an arbitrary index, applies entries that are
+//! in no log, and takes a snapshot at the last applied entry (in production that would purge the whole log). The
+//! wrappers in this module allow them. Everything else is production code.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,8 +1,9 @@
-//! The free space on a node's disk. A reserve is kept for what must always be possible: votes, memberships, and the
-//! trims that free space again.
+//! Tracks the free space on a node's disk. A reserve is kept for writes that must always succeed: votes, memberships,
+//! and the trims that free space.
 //!
-//! Two thresholds: below the whole reserve a leader takes no further batches; below half of it a replica takes none
-//! from its leader either. So batches that a leader has accepted still fit on its followers.
+//! There are two thresholds. When free space falls below the reserve, a leader rejects new batches. Below half of the
+//! reserve, a follower also rejects batches from its leader. So batches that a leader has accepted still fit on its
+//! followers.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +25,7 @@ struct Inner {
     taken: AtomicU64,
     /// Replicas that were not started for lack of disk space or open files.
     postponed: Mutex<BTreeMap<ReplicaId, Shortage>>,
-    /// How many replicas have stopped for lack of disk space or open files.
+    /// The number of replicas that have stopped for lack of disk space or open files.
     stopped: AtomicU64,
 }
 
@@ -33,7 +34,7 @@ struct Inner {
 pub struct DiskSpace(Arc<Inner>);
 
 impl DiskSpace {
-    /// Refuses nothing before the free space is first read, or with a reserve of 0.
+    /// Creates a tracker that rejects nothing before the free space is first read, or with a reserve of 0.
     #[must_use]
     pub fn new(reserve: u64) -> Self {
         let (available, taken) = (AtomicU64::new(u64::MAX), AtomicU64::new(0));
@@ -52,7 +53,8 @@ impl DiskSpace {
         self.0.available.load(Relaxed).saturating_sub(self.0.taken.load(Relaxed))
     }
 
-    /// Notes the free space read just now. Returns whether batches are refused from now on, or `None` if that has not changed.
+    /// Records the current free space. Returns whether batches are rejected from now on, or `None` if that has not
+    /// changed.
     pub fn saw(&self, available: u64) -> Option<bool> {
         let before = self.is_low();
         self.0.available.store(available, Relaxed);
@@ -66,7 +68,7 @@ impl DiskSpace {
         self.0.taken.fetch_add(bytes, Relaxed);
     }
 
-    /// Notes that a replica was not started for lack of disk space or open files.
+    /// Records that a replica was not started for lack of disk space or open files.
     pub fn postpone(&self, replica: ReplicaId, shortage: Shortage) {
         self.0.postponed.lock().insert(replica, shortage);
     }
@@ -77,36 +79,37 @@ impl DiskSpace {
         self.0.postponed.lock().clone()
     }
 
-    /// Forgets that a replica has to be started: it runs, is refused for another reason, or is not wanted any more.
+    /// Removes a replica from the postponed set: it is running, has failed for another reason, or is no longer needed.
     pub fn forget_postponed(&self, replica: ReplicaId) {
         self.0.postponed.lock().remove(&replica);
     }
 
-    /// Notes how many replicas have stopped for lack of disk space or open files.
+    /// Records how many replicas have stopped for lack of disk space or open files.
     pub fn saw_stopped(&self, replicas: u64) {
         self.0.stopped.store(replicas, Relaxed);
     }
 
-    /// The replicas not started for lack of disk space, plus all that have stopped. A quota may be used up on a disk with room.
+    /// The replicas not started for lack of disk space, plus all that have stopped. A disk quota can be exhausted even
+    /// if the disk has free space.
     #[must_use]
     pub fn without_room(&self) -> u64 {
         let postponed = self.0.postponed.lock().values().filter(|shortage| **shortage == Shortage::Room).count();
         self.0.stopped.load(Relaxed) + postponed as u64
     }
 
-    /// Whether a leader refuses batches.
+    /// Returns true if a leader must reject batches.
     #[must_use]
     pub fn is_low(&self) -> bool {
         self.available() < self.0.reserve
     }
 
-    /// Whether there is room for the metadata. They take little, and without them nobody can delete anything.
+    /// Returns true if there is space for the metadata. It needs little space, and nothing can be deleted without it.
     #[must_use]
     pub fn has_some(&self) -> bool {
         self.available() >= self.0.reserve / 16
     }
 
-    /// Whether a replica refuses batches of its leader.
+    /// Returns true if a follower must reject batches from its leader.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
         self.available() < self.0.reserve / 2

@@ -1,9 +1,10 @@
-//! Elections of partitions without election timers. The node notices lost leaders for all its partitions together, and
-//! makes the replica with the most complete log stand.
+//! Partition elections without election timers. The node detects lost leaders for all its partitions together, and
+//! starts an election on the replica with the most complete log.
 //!
-//! *Safety* is Raft's own: a leader needs the votes of a majority whose logs do not go beyond its own. Only one rule is
-//! set aside: that a voter refuses candidates while it has heard from its leader lately. That rule prevents needless
-//! elections, not data loss. A replica stands only if its vote has not changed since the [`Ballot`] was taken.
+//! *Safety* follows from Raft: a leader needs the votes of a majority whose logs are not ahead of its own. Only one
+//! rule is waived: that a voter rejects candidates if it has recently heard from its leader. That rule prevents
+//! unnecessary elections, not data loss. A replica starts an election only if its vote has not changed since the
+//! [`Ballot`] was read.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -21,15 +22,15 @@ use crate::{
     types::{LogId, Members, Vote},
 };
 
-/// How long a replica may take to bring its own vote to stable storage before it stands.
+/// Timeout for a replica to persist its own vote before it starts an election.
 const VOTE_SAVED_WITHIN: Duration = Duration::from_millis(500);
 
-/// How long Raft may take to accept a command: its queue is full when its disk hangs.
+/// Timeout for Raft to accept a command. Its queue fills up when the disk hangs.
 const TRIGGER_MAX: Duration = Duration::from_millis(100);
-/// How long the first try of a restarted leader may take.
+/// Timeout for the first election attempt of a restarted leader.
 const FIRST_TRY: Duration = Duration::from_millis(250);
 
-/// How far a log goes. A replica may vote for a candidate whose log goes as far as its own or further.
+/// The end of a log. A replica may vote for a candidate whose log is at least as up to date as its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogTail {
     /// The term of the last entry.
@@ -38,19 +39,19 @@ pub struct LogTail {
     pub end: u64,
 }
 
-/// What a replica knows about its leader, read at one moment.
+/// A snapshot of a replica's vote and membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ballot {
     vote: Vote,
     /// The log id of the membership that the voters are from.
     membership: Option<LogId>,
-    /// What the replica is doing.
+    /// The replica's role.
     pub role: Role,
     /// The voters. During a change: those before it and those after it.
     pub voters: Members,
     /// The sets of voters that each need a majority: one set, or two during a change.
     pub quorums: Vec<Members>,
-    /// Whether this replica must not stand: its log is damaged and there are other voters.
+    /// True if this replica must not start an election: its log is damaged and there are other voters.
     pub unfit: bool,
     leader_node: Option<NodeId>,
 }
@@ -68,12 +69,12 @@ impl Ballot {
         *RaftLeaderId::node_id(self.vote.leader_id())
     }
 
-    /// Whether a replica is the only voter.
+    /// Returns true if a replica is the only voter.
     fn is_alone(&self, replica: ReplicaId) -> bool {
         self.voters.len() == 1 && self.voters.contains_key(&replica)
     }
 
-    /// Whether the [`Ballot::candidate`] was elected, as far as the replica knows.
+    /// Returns true if the [`Ballot::candidate`] was elected, in this replica's view.
     #[must_use]
     pub fn is_elected(&self) -> bool {
         RaftVote::is_committed(&self.vote)
@@ -87,7 +88,7 @@ impl Ballot {
 }
 
 impl RaftReplica {
-    /// Whether a ballot is still up to date; cheaper than taking a new one.
+    /// Returns true if a ballot is still up to date; cheaper than taking a new one.
     #[must_use]
     pub fn is_current(&self, ballot: &Ballot) -> bool {
         let metrics = self.raft().server_metrics();
@@ -101,7 +102,7 @@ impl RaftReplica {
         if self.store().log().failure().is_some() { Role::Stopped } else { self.role_in(state, term) }
     }
 
-    /// What this replica knows about its leader.
+    /// Returns this replica's current vote and membership.
     #[must_use]
     pub fn ballot(&self) -> Ballot {
         let metrics = self.raft().server_metrics();
@@ -127,7 +128,7 @@ impl RaftReplica {
         Ballot { unfit, ..ballot }
     }
 
-    /// How far this replica's log goes.
+    /// Returns the end of this replica's log.
     #[must_use]
     pub fn log_tail(&self) -> LogTail {
         let metrics = self.raft().data_metrics();
@@ -135,11 +136,12 @@ impl RaftReplica {
         last.map_or_else(LogTail::default, |id| LogTail { term: id.leader_id.term, end: id.index + 1 })
     }
 
-    /// Stands for leader, if this replica's vote is still the one in the ballot. Returns once the votes are requested.
+    /// Starts an election, if this replica's vote is still the one in the ballot. Returns once the votes are requested.
     pub async fn stand(&self, ballot: &Ballot) {
         if ballot.is_elected() && ballot.candidate() == self.id() {
-            // This replica led before it restarted, and its saved vote still says so. Voters that did not restart have heard from
-            // their leader lately, so they refuse the first try. The second try is a leadership transfer, which they accept.
+            // This replica led before it restarted, and its saved vote still says so. Voters that did not restart have
+            // heard from their leader lately, so they reject the first attempt. The second attempt is a leadership
+            // transfer, which they accept.
             drop(tokio::time::timeout(TRIGGER_MAX, self.raft().trigger().elect(false)).await);
             tokio::time::sleep(FIRST_TRY).await;
             let now = self.ballot();
@@ -155,29 +157,30 @@ impl RaftReplica {
         let request = TransferLeaderRequest::new(ballot.vote, self.id(), None);
         let standing = tokio::time::timeout(VOTE_SAVED_WITHIN, self.raft().handle_transfer_leader(request)).await;
         if !matches!(standing, Ok(Ok(Ok(())))) {
-            tracing::debug!(replica = %self.id(), ?standing, "did not stand for leader");
+            tracing::debug!(replica = %self.id(), ?standing, "failed to start an election");
         }
     }
 
-    /// As the leader, sends a heartbeat: followers learn how far the log is committed, and the leader learns who answers.
+    /// As the leader, sends a heartbeat: followers learn how far the log is committed, and the leader learns which
+    /// followers respond.
     pub async fn heartbeat(&self) {
         drop(tokio::time::timeout(TRIGGER_MAX, self.raft().trigger().heartbeat()).await);
     }
 
-    /// Makes this replica refuse proposals while it leads without reaching a majority, or accept them again.
+    /// Makes this replica reject proposals while it leads without reaching a majority, or accept them again.
     pub fn mute(&self, muted: bool) {
         if self.muted().swap(muted, Relaxed) != muted {
-            tracing::info!(replica = %self.id(), muted, "whether this leader reaches a majority has changed");
+            tracing::info!(replica = %self.id(), muted, "this leader has lost or regained contact with a majority");
         }
     }
 
-    /// Whether this replica leads without reaching a majority: the others may have elected a new leader.
+    /// Returns true if this replica leads without reaching a majority: the others may have elected a new leader.
     #[must_use]
     pub fn is_muted(&self) -> bool {
         self.muted().load(Relaxed)
     }
 
-    /// As the leader, retries unreachable replicas at once instead of after their backoff.
+    /// As the leader, retries unreachable replicas immediately instead of after their backoff.
     pub async fn retry(&self, replicas: Vec<ReplicaId>) {
         let metrics = self.raft().server_metrics();
         if metrics.borrow_watched().state == ServerState::Leader {

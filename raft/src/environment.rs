@@ -1,4 +1,4 @@
-//! What all replicas of a node share: disk, store, network, clock and settings.
+//! The resources that all replicas of a node share: disk, store, network, clock and settings.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,13 +15,13 @@ use crate::{
     store::KvStore, transport::PeerTransport,
 };
 
-/// Longest payload of a frame: a record batch with some room for commands and memberships.
+/// Longest payload of a frame: a record batch with a margin for commands and memberships.
 pub(crate) const PAYLOAD_BYTES_MAX: u64 = limits::BATCH_BYTES_MAX as u64 + limits::FRAME_OVERHEAD_BYTES_MAX as u64;
 /// Maximum entries in one AppendEntries request. The log read bounds the bytes.
 const ENTRIES_PER_REQUEST_MAX: u64 = 4096;
-/// The first pause between replication requests after a session has failed. It doubles up to a second, until a request
-/// is answered. It must be short: connections may break again and again, and entries have to get through between two
-/// breaks. While a peer is unreachable, `network` pauses as well.
+/// The first pause between replication requests after a session has failed. It doubles up to a second, until a response
+/// arrives. It must be short: connections may fail repeatedly, and entries have to get through between two failures.
+/// While a peer is unreachable, `network` pauses as well.
 const APPEND_BACKOFF: &str = "10ms";
 /// Maximum proposals queued for the core of one replica. Further proposers wait.
 const PROPOSALS_QUEUED_MAX: u64 = 1024;
@@ -29,23 +29,23 @@ const PROPOSALS_QUEUED_MAX: u64 = 1024;
 /// Disk, store, network and clock of a node, shared by its replicas.
 #[derive(Clone, Debug)]
 pub struct Environment {
-    /// The cluster, which every log names as its owner. A log of another cluster is refused.
+    /// The cluster, which every log names as its owner. A log of another cluster is rejected.
     pub cluster: ClusterId,
     /// The directory with one subdirectory per replica.
     pub directory: PathBuf,
     /// The file system.
     pub vfs: Arc<dyn Vfs>,
-    /// The keyed store.
+    /// The key-value store.
     pub store: Arc<dyn KvStore>,
-    /// What all logs share: threads, caches, the scrubber.
+    /// The resources that all logs share: threads, caches, the scrubber.
     pub engine: Arc<LogEngine>,
     /// Bounds the reads of old records.
     pub cold_reads: ColdReads,
     /// Bounds how fast lagging replicas catch up.
     pub catch_up: CatchUp,
-    /// Whether the disk has room.
+    /// The free disk space.
     pub space: DiskSpace,
-    /// Which replicas have changed.
+    /// The replicas that have changed.
     pub changes: Changes,
     /// The network between replicas.
     pub transport: Arc<dyn PeerTransport>,
@@ -53,24 +53,25 @@ pub struct Environment {
     pub clock: Arc<dyn WallClock>,
     /// Raft's intervals and timeouts.
     pub raft: RaftConfig,
-    /// Who starts elections of partitions. The metadata group always uses its own timers.
+    /// The component that starts partition elections. The metadata group always uses its own timers.
     pub elections: Elections,
     /// The metadata levels that this build understands.
     pub levels: Levels,
 }
 
-/// Who notices that a partition has no leader.
+/// The component that detects that a partition has no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Elections {
-    /// The partition's replicas: the leader sends heartbeats, and a follower that receives none stands for leader.
+    /// The partition's replicas: the leader sends heartbeats, and a follower that receives none starts an election.
     Timers,
     /// The node, for all its partitions together: it calls [`RaftReplica::stand`](crate::RaftReplica::stand). In an
     /// idle partition only [`RaftReplica::heartbeat`](crate::RaftReplica::heartbeat) sends anything.
     Node,
 }
 
-/// The leader lease of partitions without timers: it never expires. Its expiry would stop a leader that reaches no majority from
-/// taking proposals; the node does that instead, with [`RaftReplica::mute`](crate::RaftReplica::mute). Reads never rely on it.
+/// The leader lease of partitions without timers: it never expires. Its expiry would stop a leader that reaches no
+/// majority from accepting proposals; the node does that instead, with [`RaftReplica::mute`](crate::RaftReplica::mute).
+/// Reads never rely on it.
 const ENDLESS_LEASE_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The directory of a log in the directory of all logs.
@@ -104,8 +105,8 @@ impl Environment {
             // A leader that sends but receives nothing must step down: otherwise its heartbeats keep the others from electing.
             quorum_loss_probe_interval: timers.then(|| 3 * ms(self.raft.election_timeout_max)),
             enable_pre_vote: Some(true),
-            // A leader sends entries before its own disk has them. If it crashed, lost the tail of its log and led on
-            // in the same term, two entries would get one log id.
+            // A leader sends entries before its own disk has them. If it crashed, lost the tail of its log and
+            // continued to lead in the same term, two entries would get one log id.
             enable_leader_restore: Some(false),
             // A follower's disk may lose acknowledged entries without a trace in its log. Without this the follower would not get
             // them again until another leader is elected. Entries on a majority stay committed. `network` logs the loss.

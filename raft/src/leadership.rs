@@ -20,20 +20,20 @@ use crate::{
     types::{LogId, TypeConfig},
 };
 
-/// How long a leader waits for a follower to catch up before it hands over.
+/// Timeout for a follower to catch up before a leadership transfer.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
-/// How long it then waits until another replica leads.
+/// Timeout for another replica to become leader after a transfer.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
-/// How long the successor may take to bring its log to stable storage.
+/// Timeout for the successor to sync its log.
 const TAKE_UP_MAX: Duration = Duration::from_millis(500);
 /// Interval between checks of the followers' progress, which openraft reports only in its metrics.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl RaftReplica {
-    /// As the leader, hands over to the voter with the most complete log, if there is one that keeps up. Returns
-    /// whether another replica is known to lead by then; waits four seconds at most.
+    /// Transfers leadership to the voter with the most complete log, if one is caught up. Returns true if another
+    /// replica is known to lead afterward. Waits at most four seconds.
     ///
-    /// The leader takes no proposals during the transfer: their proposers are told to retry.
+    /// The leader accepts no proposals during the transfer; proposers receive a retryable error.
     pub async fn hand_over(&self) -> bool {
         match self.successor(None, CATCH_UP_MAX).await {
             Some(to) => self.hand_over_to(to).await,
@@ -49,14 +49,15 @@ impl RaftReplica {
         }
     }
 
-    /// As [`RaftReplica::hand_over`], but to this voter at once, without waiting for it to catch up.
+    /// As [`RaftReplica::hand_over`], but to this voter immediately, without waiting for it to catch up.
     pub async fn hand_over_to(&self, to: ReplicaId) -> bool {
         let handed_over = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone()).await;
         self.notes().note(Change::Role);
         handed_over
     }
 
-    /// How many committed entries a voter lacks, as this leader knows; `None` if this replica does not lead.
+    /// Returns the number of committed entries that a voter lacks, in this leader's view; `None` if this replica is not
+    /// the leader.
     #[must_use]
     pub fn lag_of(&self, voter: ReplicaId) -> Option<u64> {
         let metrics = self.raft().metrics();
@@ -70,11 +71,11 @@ impl RaftReplica {
         self.raft().metrics().borrow_watched().state == ServerState::Leader
     }
 
-    /// The best voter to hand over to, or `only` that one. Waits for a voter with the whole log as of this call; when
-    /// `patience` is over, a voter with all committed entries will do.
-    async fn successor(&self, only: Option<ReplicaId>, patience: Duration) -> Option<ReplicaId> {
+    /// Selects the best successor, or the voter `only`. Waits for a voter that has the whole log as of this call. After
+    /// `timeout`, a voter with all committed entries is sufficient.
+    async fn successor(&self, only: Option<ReplicaId>, timeout: Duration) -> Option<ReplicaId> {
         let end = self.store().log().next_index();
-        let until = tokio::time::Instant::now() + patience;
+        let until = tokio::time::Instant::now() + timeout;
         loop {
             if !self.leads() {
                 return None;
@@ -102,7 +103,8 @@ impl RaftReplica {
         }
     }
 
-    /// Accepts a leadership transfer, or says why not. All replicas get the request, so that they vote for the successor.
+    /// Accepts a leadership transfer, or returns the reason for rejecting it. All replicas get the request, so that
+    /// they vote for the successor.
     pub(crate) async fn accept_transfer(
         &self,
         request: TransferLeaderRequest<TypeConfig>,
@@ -113,13 +115,13 @@ impl RaftReplica {
             return Ok(Err(format!("its log is damaged: {damage}")));
         }
         let taking = tokio::time::timeout(TAKE_UP_MAX, self.raft().handle_transfer_leader(request)).await;
-        let Ok(taken) = taking else { return Ok(Err("its log did not reach stable storage in time".to_owned())) };
+        let Ok(taken) = taking else { return Ok(Err("its log was not synced to disk in time".to_owned())) };
         Ok(taken.map_err(io::Error::other)?.map_err(|error| error.to_string()))
     }
 }
 
-/// Hands leadership over; returns whether another replica is known to lead by then. openraft takes no proposals from
-/// this leader for the rest of its term, even if the transfer fails. In that case the term is noted in `abdicated`.
+/// Transfers leadership; returns whether another replica is known to lead by then. openraft accepts no proposals from
+/// this leader for the rest of its term, even if the transfer fails. In that case the term is recorded in `abdicated`.
 pub(crate) async fn transfer(
     raft: Raft<TypeConfig, StateMachine>,
     us: ReplicaId,
@@ -145,7 +147,12 @@ pub(crate) async fn transfer(
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     if metrics.state == ServerState::Leader && metrics.current_term == term {
-        tracing::warn!(replica = %us, %to, term, "the leadership transfer failed; another replica has to stand for leader");
+        tracing::warn!(
+            replica = %us,
+            %to,
+            term,
+            "the leadership transfer failed; another replica must start an election"
+        );
         abdicated.store(term, Relaxed);
     }
     false

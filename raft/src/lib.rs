@@ -1,9 +1,10 @@
-//! Raft groups: the only crate that knows openraft.
+//! Raft groups. This is the only crate that depends on openraft.
 //!
-//! The log of a Raft group is a segment log of the log engine; small keyed state is in RocksDB; the network is a trait. The outcome
-//! of a partition's entry is decided when it is appended (`partition`), that of a metadata command when it is applied (`metadata`).
+//! The log of a Raft group is a segment log of the log engine, small key-value state is in RocksDB, and the network is
+//! a trait. The outcome of a partition entry is decided when it is appended (`partition`); the outcome of a metadata
+//! command is decided when it is applied (`metadata`).
 //!
-//! Not here: sockets, clients, and which replicas a node should run.
+//! Out of scope: sockets, clients, and deciding which replicas a node runs.
 
 mod append_session;
 mod catch_up;

@@ -1,6 +1,7 @@
-//! openraft's log storage over the segment log. Only `save_vote` waits for the disk, as Raft demands.
+//! openraft's log storage, implemented on the segment log. Only `save_vote` waits for the disk, as Raft requires.
 //!
-//! When a segment begins, a checkpoint keeps the replica's state up to there. An open then reads the log from a checkpoint on.
+//! At the start of each segment, a checkpoint saves the replica's state. Recovery reads the log from a checkpoint
+//! onward.
 
 mod range;
 mod read;
@@ -34,11 +35,11 @@ use crate::{
     types::{Claim, Entry, LogId, StoredMembership, TypeConfig, Vote, log_id},
 };
 use range::bounds;
-use rolling::Stretches;
+use rolling::TimeWindows;
 
 /// Bytes of entries read for one AppendEntries request or one step of applying.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How often a read is retried after a trim, a truncation or a repair removed its file.
+/// Maximum retries of a read whose file was removed by a trim, a truncation or a repair.
 pub(crate) const OUTDATED_READS_MAX: usize = 8;
 
 /// The log of one replica, shared by Raft, the state machine and readers.
@@ -59,18 +60,18 @@ struct Shared {
     scanned_from: u64,
     committed: Mutex<Option<LogId>>,
     memberships: Mutex<Memberships>,
-    /// How often the log was truncated. A checkpoint from before a truncation may not fit the entries after it.
+    /// The number of truncations of the log. A checkpoint from before a truncation may not fit the entries after it.
     truncations: Mutex<u64>,
     snapshots: Snapshots,
     catch_up: CatchUp,
-    stretches: Mutex<Stretches>,
+    windows: Mutex<TimeWindows>,
     durable_end: watch::Sender<DurableEnd>,
 }
 
 /// Resolves when entries are on stable storage.
 pub(crate) type Forced = oneshot::Receiver<Result<(), LogFailure>>;
 
-/// One past the greatest log index on stable storage, or why the log takes no more writes.
+/// One past the greatest log index on stable storage, or the failure that stopped writes to the log.
 pub(crate) type DurableEnd = Result<u64, LogFailure>;
 
 impl Shared {
@@ -108,7 +109,7 @@ impl LogStore {
         memberships.settle(committed);
         let shared = Arc::new(Shared {
             durable_end: watch::Sender::new(durable_end(&log)),
-            stretches: Mutex::new(Stretches::behind(log.newest_time_ms())),
+            windows: Mutex::new(TimeWindows::behind(log.newest_time_ms())),
             log,
             order: Mutex::new(()),
             partition,
@@ -161,12 +162,12 @@ impl LogStore {
         &self.0.snapshots
     }
 
-    /// Whether the log has exactly this entry, or it is the last one that was trimmed away.
+    /// Returns true if the log has exactly this entry, or it is the last one that was trimmed away.
     pub(crate) fn holds(&self, id: LogId) -> bool {
         self.0.log.term_of(id.index) == Some(id.leader_id.term)
     }
 
-    /// Whether the entry at this log index is old: no longer in memory.
+    /// Returns true if the entry at this log index is old: no longer in memory.
     pub(crate) fn is_old(&self, index: u64) -> bool {
         matches!(self.0.log.plan_read(ReadStart::Index(index), index + 1, 0), ReadPlan::Cold(_))
     }
@@ -181,7 +182,7 @@ impl LogStore {
     ) -> io::Result<oneshot::Receiver<io::Result<()>>> {
         if self.0.log.next_index() > last.index + 1 {
             // Raft has truncated the entries that conflict with the snapshot.
-            return Err(io::Error::other(format!("the log contradicts the snapshot that ends at {last}")));
+            return Err(io::Error::other(format!("the log conflicts with the snapshot that ends at {last}")));
         }
         let (done, durable) = oneshot::channel();
         let offset = match state {
@@ -337,8 +338,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     /// The last log id of each term. openraft 0.10.0-alpha.37 documents the first of each term, but its own
-    /// implementation returns the last, and its callers rely on that. Given the first ones, a leader would take entries
-    /// to be of a later term than they are, and its followers would refuse them for ever.
+    /// implementation returns the last, and its callers rely on that. Given the first ones, a leader would attribute
+    /// entries to a later term than their own, and its followers would reject them forever.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
         let starts = self.0.log.term_starts(range.start().index..=range.end().index);
         let ends = starts.windows(2).filter(|pair| pair[0].0 != pair[1].0).map(|pair| (pair[0].0, pair[1].1 - 1));
@@ -421,8 +422,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Deletes the entries up to `last`, which the current snapshot replaces. The start of the log moves at once; files
-    /// are deleted in the background, once the new start is durable.
+    /// Deletes the entries up to `last`, which the current snapshot replaces. The start of the log moves immediately;
+    /// files are deleted in the background, once the new start is durable.
     ///
     /// Only whole segments are deleted, since a recovery begins at a checkpoint. If `last` is inside a segment, as
     /// after a leader's snapshot that ends within this log, that segment stays.
@@ -430,7 +431,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let log = &self.0.log;
         if log.next_index() <= last.index {
             let reason =
-                format!("refused to purge to {last}, beyond the end of the log: no such snapshot is installed");
+                format!("cannot purge up to {last}, which is beyond the end of the log: no such snapshot is installed");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let segments = log.segments();
@@ -441,7 +442,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         let term = log.term_of(segment.base_index - 1).unwrap_or(0);
         let start = LogStart { index: segment.base_index, term, offset: segment.base_offset };
-        // No callback needed: a log that fails says so itself, and takes no further writes.
+        // No callback is needed: a failed log reports the failure itself, and accepts no further writes.
         log.trim_prefix(start, Box::new(|_| ()));
         Ok(())
     }
@@ -456,7 +457,7 @@ fn unless_told_early(callback: IOFlushed<TypeConfig>) -> Option<IOFlushed<TypeCo
     None
 }
 
-/// About as many bytes as the entry takes on the wire.
+/// Returns the approximate size of the entry on the wire.
 fn bytes_of(entry: &Entry) -> u64 {
     match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.payload.len() as u64 + FRAME_HEADER_SIZE as u64,

@@ -36,12 +36,12 @@ use pipeline::{Pipeline, Rpc, Way, unreachable};
 const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A snapshot waits until its receiver has it on stable storage.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A transfer of leadership is taken up at once or not at all.
+/// A leadership transfer is accepted immediately or not at all.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Replies<'a> = Pin<Box<dyn Stream<Item = Result<StreamAppendResult<TypeConfig>, Rpc>> + Send + 'a>>;
 
-/// Whether the entry at a log index is no longer in memory. Such entries are sent on the bulk lane.
+/// True if the entry at a log index is no longer in memory. Such entries are sent on the bulk lane.
 pub(crate) type IsOld = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
 /// Connects one replica to its peers.
@@ -95,7 +95,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
             Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => Ok(AppendEntriesResponse::HigherVote(vote)),
             Some(Err(error)) => Err(error),
-            None => Err(unreachable(io::Error::other("the session ended without an answer"))),
+            None => Err(unreachable(io::Error::other("the session closed without a response"))),
         }
     }
 
@@ -166,7 +166,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let answer = self.transport.call(self.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
         match codec::decode_transfer_response(answer).map_err(unreachable)? {
             Ok(()) => Ok(Ok(())),
-            Err(reason) => Err(unreachable(io::Error::other(format!("the transfer was refused: {reason}")))),
+            Err(reason) => {
+                Err(unreachable(io::Error::other(format!("the leadership transfer was rejected: {reason}"))))
+            }
         }
     }
 }

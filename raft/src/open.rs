@@ -1,4 +1,4 @@
-//! Opening a replica's log: what the disk and the keyed store say must agree, or the replica is refused.
+//! Opens a replica's log. The files on disk and the key-value store must agree, or the replica is not started.
 
 use bytes::Bytes;
 use quorate_cluster_config::ReplicaId;
@@ -15,13 +15,13 @@ use crate::{
     types::{LogId, StoredMembership, log_id},
 };
 
-/// Why a replica was not started.
+/// An error that prevented a replica from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaOpenError {
     /// The log is damaged, lost or unreadable, or it contradicts itself or the store. It was left as it is.
     #[error(transparent)]
     Log(#[from] OpenError),
-    /// The keyed store failed.
+    /// The key-value store failed.
     #[error(transparent)]
     Store(#[from] KvError),
     /// The log contradicts itself or the store. This showed only once the log was open.
@@ -43,7 +43,8 @@ pub enum ReplicaOpenError {
 }
 
 impl ReplicaOpenError {
-    /// What the system lacked, disk space or open files, if that is the cause: the replica can then be started later.
+    /// Returns the exhausted resource, disk space or open files, if that is the cause. The replica can then be started
+    /// later.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
         match self {
@@ -71,9 +72,9 @@ impl OpenedLog {
     }
 }
 
-/// Checks the contents of a log while it is opened, and refuses them before anything is changed.
+/// Checks the contents of a log while it is opened, and rejects them before anything is changed.
 struct LogRecovery<'a> {
-    /// Whether the replica was never started: then the log must be empty.
+    /// True if the replica was never started: then the log must be empty.
     new: bool,
     committed: Option<LogId>,
     /// Only for partitions.
@@ -81,10 +82,11 @@ struct LogRecovery<'a> {
     memberships: Memberships,
 }
 
-const FROM_ANOTHER_LIFE: &str = "its directory holds a log although the replica is new; move that directory away";
+const FROM_ANOTHER_LIFE: &str =
+    "the replica is new, but its directory already contains a log; move that directory elsewhere";
 
 fn other_entry(committed: LogId) -> String {
-    format!("the entry at {committed} was committed, and the log holds another one there")
+    format!("the entry at {committed} was committed, but the log contains a different entry there")
 }
 
 impl LogRecovery<'_> {
@@ -104,7 +106,7 @@ impl Recovery for LogRecovery<'_> {
             _ => return Err("its checkpoint is of the wrong kind (partition or metadata)".to_owned()),
         }
         if checkpoint.membership.log_id().as_ref().is_some_and(|id| id.index >= next_index) {
-            return Err("its checkpoint names a membership that comes after it".to_owned());
+            return Err("its checkpoint refers to a membership that is newer than the checkpoint".to_owned());
         }
         if checkpoint.membership.log_id().is_some() {
             self.memberships.push(checkpoint.membership);
@@ -131,8 +133,9 @@ impl Recovery for LogRecovery<'_> {
 
 /// Opens or creates the log of a replica. Blocks.
 ///
-/// `applied` is the last entry that the keyed store has applied; `partition` receives the entries of a partition's log. A failure
-/// for lack of disk space or open files is noted for a later retry: see [`DiskSpace::postponed`](crate::DiskSpace::postponed).
+/// `applied` is the last entry that the key-value store has applied; `partition` receives the entries of a partition's
+/// log. A failure for lack of disk space or open files is recorded for a later retry: see
+/// [`DiskSpace::postponed`](crate::DiskSpace::postponed).
 pub(crate) fn open_log(
     environment: &Environment,
     record: &ReplicaRecord,
@@ -196,7 +199,10 @@ fn open(
     let committed = committed.max(trimmed);
     let log_start_offset = partition.as_ref().map_or(0, |partition| partition.log_start_offset());
     if let Some(end_offset) = partition.map(|partition| partition.end_offset()).filter(|end| *end != log.end_offset()) {
-        return inconsistent(format!("its state ends at offset {end_offset}, and the log at {}", log.end_offset()));
+        return inconsistent(format!(
+            "its state ends at offset {end_offset}, but the log ends at {}",
+            log.end_offset()
+        ));
     }
     // The recovery does not see the vote. Raft runs only on a log that is recorded as created, so a new one has none.
     if !created && log.vote().is_some() {

@@ -1,5 +1,6 @@
-//! Quarantine of a replica whose log is damaged, while its last entries and its vote are sound. It votes and appends as
-//! always, but it does not lead: other replicas can serve the damaged records. `repair` fetches these from its peers.
+//! Quarantine of a replica whose log is damaged but whose last entries and vote are intact. It votes and appends as
+//! usual, but does not lead, because other replicas can serve the damaged records. `repair` fetches those from its
+//! peers.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -13,15 +14,18 @@ use crate::{
 };
 
 impl RaftReplica {
-    /// Stops a replica with a damaged log from standing for leader, and makes it hand over if it leads. It may stand
-    /// again once the log is repaired. Until then it refuses leadership transfers to itself.
+    /// Prevents a replica with a damaged log from starting elections, and transfers leadership if it leads. It becomes
+    /// eligible again once the log is repaired. Until then it rejects leadership transfers to itself.
     ///
-    /// A lone voter goes on leading: no other replica has its records.
+    /// A sole voter continues to lead, because no other replica has its records.
     pub(crate) fn heed_damage(&self) {
         let damage = self.store().damage();
         let Some(damage) = damage else {
             if self.damaged().swap(false, Relaxed) {
-                tracing::info!(replica = %self.id(), "the log of this replica is repaired: it may lead again");
+                tracing::info!(
+                    replica = %self.id(),
+                    "the log of this replica has been repaired: it is eligible for leadership again"
+                );
                 self.raft().runtime_config().elect(true);
             }
             return;
@@ -39,7 +43,7 @@ impl RaftReplica {
         let others = voters.iter().filter(|voter| **voter != self.id());
         let found = matched.and_then(|matched| successor(others, matched, metrics.local_committed));
         let Some((to, _)) = found else { return };
-        tracing::warn!(replica = %self.id(), %to, damage, "the log of this leader is damaged: it hands leadership over");
+        tracing::warn!(replica = %self.id(), %to, damage, "the log of this leader is damaged: transferring leadership");
         let (transfer, notes) =
             (transfer(self.raft().clone(), self.id(), to, self.abdicated().clone()), self.notes().clone());
         tokio::spawn(async move {

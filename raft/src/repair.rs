@@ -1,5 +1,5 @@
-//! Repairs a damaged log: fetches the unreadable entries from other replicas, by log index, and puts them back in
-//! place. The segment log checks each fetched entry against what it still knows of the original.
+//! Repairs a damaged log: fetches the unreadable entries from other replicas by log index, and restores them in place.
+//! The segment log validates each fetched entry against the information that remains about the original.
 
 use std::{io, ops::Range, time::Duration};
 
@@ -18,9 +18,9 @@ use crate::{
     transport::Route,
 };
 
-/// Bytes of entries asked for at once: an answer of that size plus the longest entry fits a peer's message.
+/// Maximum bytes of entries per request. A response of that size plus the longest entry fits in a peer message.
 const ENTRIES_BYTES_MAX: u32 = 4 << 20;
-/// How long a peer may take for one answer.
+/// Timeout for one response from a peer.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of a round of repair.
@@ -55,7 +55,7 @@ impl RaftReplica {
             };
             return Ok(codec::encode_entries(&frames));
         }
-        Err(io::Error::other("the log changes faster than it is read"))
+        Err(io::Error::other("the log is changing faster than it can be read"))
     }
 
     /// Repairs all damaged segments, one after the other. If the active segment is damaged, it is only sealed: the next
@@ -82,7 +82,12 @@ impl RaftReplica {
                     mended.entries += report.entries;
                 }
                 Some(Err(error)) => {
-                    tracing::warn!(replica = %self.id(), segment = number, %error, "a damaged segment is not repaired yet");
+                    tracing::warn!(
+                        replica = %self.id(),
+                        segment = number,
+                        %error,
+                        "a damaged segment could not be repaired yet"
+                    );
                     mended.left += 1;
                 }
                 None => mended.left += 1,

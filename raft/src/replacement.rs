@@ -1,11 +1,13 @@
-//! Replaces one replica of a Raft group by another, step by step. The members of a running group change in no other way.
+//! Replaces one replica of a Raft group with another, in steps. This is the only way to change the membership of a
+//! running group.
 //!
-//! The leader takes each step, and a step that is already done does nothing. So a step can be repeated after a crash of the leader,
-//! of the node that asks for the step, or of both. A joint membership that a dead leader left behind is completed first.
+//! The leader executes each step, and steps are idempotent. So a step can be repeated after a crash of the leader, of
+//! the requesting node, or of both. A joint membership left by a failed leader is completed first.
 //!
-//! *Safety.* Raft's joint consensus (Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapter 4), made by openraft. A
-//! change is proposed on the condition that the membership is still the one it was derived from and that this leader still
-//! leads. Replica ids are never used twice, so a replica that was removed is never taken for a member again.
+//! *Safety.* Changes use Raft's joint consensus (Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapter 4),
+//! as implemented by openraft. A change is proposed on the condition that the membership is still the one it was
+//! derived from and that this replica is still the leader. Replica ids are never reused, so a removed replica is never
+//! mistaken for a member.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,11 +30,11 @@ use crate::{
 /// A learner becomes a voter once it lacks at most this many committed entries. It gets them before the change is
 /// committed, and uncommitted entries are on their way to all replicas.
 const LAG_MAX: u64 = 64;
-/// A replica that has not answered for this long may be dead: several heartbeats.
+/// A replica that has not responded for this long may be dead: several heartbeats.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
-/// How long to wait for answers from a majority of the new voters before a change.
+/// Timeout for responses from a majority of the new voters before a change.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(1);
-/// How long a step waits for a majority before its outcome is called unknown.
+/// Timeout for a step to reach a majority. After it, the outcome is unknown.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A replica to add, a replica to remove, or both.
@@ -77,7 +79,7 @@ impl From<MoveStep> for ReplacementStep {
     }
 }
 
-/// How far a step has come.
+/// The progress of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StepProgress {
     /// The step is done and committed.
@@ -89,11 +91,11 @@ pub enum StepProgress {
         /// One past the last log index of the leader.
         end: u64,
     },
-    /// The new replica votes already: the replacement can no longer be taken back.
+    /// The new replica is already a voter, so the replacement can no longer be rolled back.
     TooLate,
 }
 
-/// Why a step was not taken.
+/// An error that prevented a step.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StepError {
     /// This replica does not lead, or it has just handed over leadership because it is to be removed. Ask the new leader.
@@ -105,7 +107,8 @@ pub enum StepError {
     /// The step does not fit the current membership.
     #[error("{0}")]
     Refused(String),
-    /// Another change is under way, or no majority answers. Ask again to learn whether the step was taken.
+    /// Another change is in progress, or no majority responds. Repeat the request to learn whether the step was
+    /// executed.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
     /// The replica has stopped.
@@ -130,9 +133,9 @@ pub struct GroupMembers {
     pub voters: Members,
     /// The replicas that receive the log without a vote. During a change: also those that lose their vote.
     pub learners: Members,
-    /// Whether a change is under way: then decisions need a majority of the voters before it and of those after it.
+    /// True if a change is under way: then decisions need a majority of the voters before it and of those after it.
     pub joint: bool,
-    /// Whether this membership is committed.
+    /// True if this membership is committed.
     pub committed: bool,
 }
 
@@ -153,7 +156,7 @@ impl GroupMembers {
     }
 }
 
-/// What the leader knows at one moment.
+/// A snapshot of the leader's state.
 struct View {
     members: GroupMembers,
     membership: Option<LogId>,
@@ -162,7 +165,7 @@ struct View {
     /// One past the last committed log index.
     committed_end: u64,
     matched: BTreeMap<ReplicaId, Option<LogId>>,
-    /// For each replica, when the last request that it has answered was sent.
+    /// For each replica, the send time of the last request that it has responded to.
     answered: BTreeMap<ReplicaId, InstantOf<TypeConfig>>,
 }
 
@@ -180,7 +183,7 @@ impl View {
 }
 
 impl RaftReplica {
-    /// The members as this replica knows them.
+    /// Returns the members in this replica's view.
     #[must_use]
     pub fn members(&self) -> GroupMembers {
         let metrics = self.raft().metrics();
@@ -204,7 +207,7 @@ impl RaftReplica {
         };
         tokio::time::timeout(STEP_TIMEOUT, taking)
             .await
-            .map_err(|_| StepError::Unknown(format!("no majority answered within {STEP_TIMEOUT:?}")))?
+            .map_err(|_| StepError::Unknown(format!("no majority responded within {STEP_TIMEOUT:?}")))?
     }
 
     fn view(&self) -> Result<View, StepError> {
@@ -277,7 +280,7 @@ impl RaftReplica {
     async fn step_catch_up(&self, replacement: Replacement) -> Result<StepProgress, StepError> {
         let view = self.committed_view().await?;
         let Some((replica, _)) = replacement.add else { return Ok(StepProgress::Done) };
-        // In an idle partition only the answer to a heartbeat shows that the new replica is there.
+        // In an idle partition only the response to a heartbeat shows that the new replica is alive.
         self.heartbeat().await;
         if view.members.voters.contains_key(&replica) {
             return Ok(StepProgress::Done);
@@ -324,7 +327,7 @@ impl RaftReplica {
         self.change(&view, ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
-    /// Whether a majority of these replicas answers now.
+    /// Returns true if a majority of these replicas responds now.
     async fn hears_majority_of(&self, voters: &BTreeSet<ReplicaId>) -> Result<bool, StepError> {
         let asked = InstantOf::<TypeConfig>::now();
         self.heartbeat().await;

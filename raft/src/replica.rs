@@ -1,4 +1,4 @@
-//! A running replica of any Raft group: start and stop, requests of peers, proposals, linearizable reads.
+//! A running replica of any Raft group: startup and shutdown, peer requests, proposals, linearizable reads.
 
 use std::{
     io,
@@ -36,10 +36,10 @@ use crate::{
     types::{Applied, FnResponder, LogId, Members, Proposal, TypeConfig},
 };
 
-/// How long a replica may take to shut down before we stop waiting for it.
+/// Timeout for a replica to shut down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a proposal has no result.
+/// An error that left a proposal without a result.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProposeError {
     /// This replica does not lead, or cannot prove it. Nothing was proposed.
@@ -70,7 +70,7 @@ pub struct Proposed {
 /// The result of a proposal, once it is known.
 pub type ProposalResult = oneshot::Receiver<Result<Proposed, ProposeError>>;
 
-/// What a replica is doing.
+/// The role of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It leads.
@@ -79,7 +79,7 @@ pub enum Role {
     Follower,
     /// It receives the log but has no vote, or has not heard of any membership.
     Learner,
-    /// It stands for election.
+    /// It is a candidate in an election.
     Candidate,
     /// It has stopped; see [`RaftStatus::failure`].
     Stopped,
@@ -108,11 +108,11 @@ pub struct RaftStatus {
     pub leader: Option<ReplicaId>,
     /// The leader's node, if known.
     pub leader_node: Option<NodeId>,
-    /// Why it has stopped.
+    /// The reason why it has stopped.
     pub failure: Option<String>,
-    /// Whether it stopped for lack of disk space or open files. If so, it can be started again once there are some.
+    /// True if it stopped for lack of disk space or open files. If so, it can be started again once there are some.
     pub storage_full: bool,
-    /// The damaged part of its log. The replica still votes and appends, but it stands for leader only if it is the
+    /// The damaged part of its log. The replica still votes and appends, but it starts an election only if it is the
     /// only voter, and it serves no read across the damage.
     pub damage: Option<String>,
 }
@@ -127,15 +127,15 @@ pub struct RaftReplica {
     marked: Mutex<Option<LogId>>,
     transport: Arc<dyn PeerTransport>,
     space: DiskSpace,
-    /// Whether the log was damaged at the last [`RaftReplica::heed_damage`].
+    /// True if the log was damaged at the last [`RaftReplica::heed_damage`].
     damaged: AtomicBool,
-    /// Whether it refuses proposals because it reaches no majority: see [`RaftReplica::mute`].
+    /// True if it rejects proposals because it reaches no majority: see [`RaftReplica::mute`].
     muted: AtomicBool,
     /// The term in which a leadership transfer failed. openraft takes no more proposals from this leader in that term,
     /// so we report it as a follower and the others elect.
     abdicated: Arc<AtomicU64>,
-    /// How long a read waits for a majority.
-    read_patience: Duration,
+    /// Timeout for a read to reach a majority.
+    read_timeout: Duration,
     notes: Notes,
 }
 
@@ -188,7 +188,7 @@ impl RaftReplica {
         let marks = CommittedMarks(environment.store.clone());
         let space = environment.space.clone();
         let damaged = AtomicBool::new(false);
-        let read_patience = environment.raft.election_timeout_max;
+        let read_timeout = environment.raft.election_timeout_max;
         let id = record.group;
         let muted = AtomicBool::new(false);
         let abdicated = Arc::default();
@@ -206,7 +206,7 @@ impl RaftReplica {
             damaged,
             muted,
             abdicated,
-            read_patience,
+            read_timeout,
             notes,
         };
         group.heed_damage();
@@ -271,7 +271,7 @@ impl RaftReplica {
         &self.raft
     }
 
-    /// Whether the role in this replica's status is that of the leader.
+    /// Returns true if the role in this replica's status is that of the leader.
     pub(crate) fn is_leader(&self) -> bool {
         let runs = self.store.log().failure().is_none() && self.raft.metrics().borrow_watched().running_state.is_ok();
         let metrics = self.raft.server_metrics();
@@ -279,7 +279,7 @@ impl RaftReplica {
         runs && self.role_in(metrics.state, metrics.vote.leader_id.term) == Role::Leader
     }
 
-    /// What this replica is doing.
+    /// Returns the status of this replica.
     #[must_use]
     pub fn status(&self) -> RaftStatus {
         let log_failure = self.store.log().failure();
@@ -289,7 +289,7 @@ impl RaftReplica {
             (None, Err(fatal)) => Some(fatal.to_string()),
             (None, Ok(())) => None,
         };
-        // What `note_changes` watches: openraft renews its other metrics a moment later.
+        // These are the metrics that `note_changes` watches. openraft updates its other metrics slightly later.
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let term = metrics.vote.leader_id.term;
@@ -302,7 +302,7 @@ impl RaftReplica {
         RaftStatus { role, term, leader, leader_node, failure, storage_full, damage: self.store.damage() }
     }
 
-    /// Whether this replica knows of any membership of its Raft group.
+    /// Returns true if this replica knows of any membership of its Raft group.
     ///
     /// # Errors
     /// When the replica has stopped.
@@ -338,10 +338,11 @@ impl RaftReplica {
         }
     }
 
-    /// Proposes an entry. Returns once Raft's core has taken it, so that consecutive proposals keep their order. The
+    /// Proposes an entry. Returns once Raft's core has accepted it, so that consecutive proposals keep their order. The
     /// result comes when the entry is applied. Dropping the result does not cancel the proposal.
     ///
-    /// `claim`, for example on a memory budget, is dropped once Raft has answered, even if nobody waits for the result.
+    /// `claim`, for example on a memory budget, is dropped once Raft has responded, even if nothing waits for the
+    /// result.
     ///
     /// # Errors
     /// When the replica has stopped.
@@ -395,9 +396,9 @@ impl RaftReplica {
     /// confirms its leadership (ReadIndex); no clock is trusted.
     ///
     /// # Errors
-    /// When this replica does not lead, or no majority answers.
+    /// When this replica does not lead, or no majority responds.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(self.read_patience);
+        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(self.read_timeout);
         match self.raft.ensure_linearizable(read_index).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
@@ -410,10 +411,10 @@ impl RaftReplica {
         }
     }
 
-    /// Answers a peer's call.
+    /// Handles an RPC from a peer.
     ///
     /// # Errors
-    /// When the call is malformed or refused, or the replica has stopped.
+    /// When the request is malformed or rejected, or the replica has stopped.
     pub async fn call(&self, request: Bytes) -> Result<Bytes, io::Error> {
         let answer = match codec::decode_call(request).map_err(io::Error::other)? {
             Call::Vote(request) => {
@@ -436,7 +437,10 @@ impl RaftReplica {
                 let through = snapshot.meta.last_log_id.map(|last| last.index);
                 let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
                 if response.vote == vote {
-                    tracing::info!(replica = %self.id(), through, "took a snapshot: the leader has purged the entries before it");
+                    tracing::info!(
+                        replica = %self.id(), through,
+                        "installed a snapshot: the leader has purged the entries before it"
+                    );
                 }
                 codec::encode_snapshot_response(&response)
             }
@@ -483,7 +487,7 @@ impl RaftReplica {
     }
 }
 
-/// Notes each change of a replica's vote, role, leader or members, until it stops.
+/// Records each change of a replica's vote, role, leader or members, until it stops.
 async fn note_changes(mut server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>, notes: Notes) {
     while server.changed().await.is_ok() {
         notes.note(Change::Role);

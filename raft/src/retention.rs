@@ -1,11 +1,15 @@
-//! Decides which records of a partition to delete: a pure function of its segments and of the time that the cluster's clocks share.
+//! The retention policy: a pure function of a partition's segments and the agreed cluster time that selects the records
+//! to delete.
 //!
-//! A segment is as old as the greatest leader time up to its end. This holds as long as leaders stamp entries with the
-//! shared time. Entries from older builds have the time of a single clock, which may have been wrong:
+//! The age of a segment is determined by the greatest leader timestamp up to its end. This is correct as long as
+//! leaders stamp entries with the agreed time. Entries from older builds carry the time of a single clock, which may
+//! have been wrong:
 //!
-//! * A clock that was ahead makes all later segments look new. Then the own times of later entries give a minimum age.
-//! * A clock that was behind makes new records look old. So records that were overdue when this cluster first had a shared time are
-//!   kept as if written at that moment: leaders of older builds have deleted what was too old by their clocks.
+//! * A clock that was ahead makes all later segments look new. The individual timestamps of later entries then give a
+//!   minimum age.
+//! * A clock that was behind makes new records look old. So records that were already overdue when the cluster first
+//!   had an agreed time are retained as if written at that moment: leaders of older builds had already deleted the
+//!   records that were too old by their clocks.
 
 use std::time::Duration;
 
@@ -13,7 +17,7 @@ use quorate_log_engine::SegmentInfo;
 
 use crate::clock::{AgreedTime, CLOCKS_APART_MAX_MS};
 
-/// What is kept at least; whole segments beyond it are deleted. `None` keeps everything.
+/// The minimum to retain; whole segments beyond it are deleted. `None` retains everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// Records younger than this.
@@ -22,7 +26,7 @@ pub struct Retention {
     pub bytes: Option<u64>,
 }
 
-/// What retention needs to know of a log.
+/// The properties of a log that retention depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogView<'a> {
     /// Oldest first; the last one is the active one.
@@ -56,7 +60,7 @@ pub(crate) enum Decision {
     /// Look up the own leader time of the first entry of the segment at this position, then decide again. The position
     /// after the last segment stands for the last entry of the log.
     LookAt(usize),
-    /// Nothing in the log tells how old a segment is. Append an entry with the right time.
+    /// The age of a segment cannot be determined from the log. Append an entry with the right time.
     Unknown,
 }
 
@@ -64,7 +68,7 @@ fn ms(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Whether to delete records whose newest was written at `ended_ms`.
+/// Returns true if records are due for deletion, given that the newest was written at `ended_ms`.
 fn is_due(ended_ms: i64, kept: Duration, time: AgreedTime) -> bool {
     let due_ms = ended_ms.saturating_add(ms(kept));
     let was_overdue = due_ms.saturating_add(ms(kept / 10)) < time.since_ms;

@@ -1,9 +1,10 @@
-//! Snapshots of a partition: its state where a segment begins, which replaces all entries before. Snapshots of the
-//! metadata are made on demand: see `state_machine`.
+//! Partition snapshots: the state at a segment boundary, which replaces all earlier entries. Metadata snapshots are
+//! built on demand: see `state_machine`.
 //!
-//! A trim entry only says which records are deleted. Each replica then deletes whole segments by itself. It takes its newest
-//! committed checkpoint whose end offset is at or below the log start offset, makes Raft take a snapshot there, and Raft purges the
-//! log up to it. So a snapshot is small, and a new replica that installs one receives the whole retained log after it.
+//! A trim entry only marks records as deleted. Each replica then deletes whole segments independently. It selects its
+//! newest committed checkpoint whose end offset is at or below the log start offset and triggers a Raft snapshot there,
+//! after which Raft purges the log up to that point. So a snapshot is small, and a new replica that installs one
+//! receives the whole retained log after it.
 //!
 //! *Architecture invariant:* only entries that the current snapshot replaces are purged.
 
@@ -81,7 +82,7 @@ impl Snapshots {
             snapshot.meta.last_log_id.is_some_and(|last| last.index + 1 == base_index).then_some(snapshot)
         };
         let found = could_be.map(|segment| segment.base_index).find_map(begins_there);
-        let found = found.ok_or_else(|| format!("it has no sound checkpoint where its log starts, at {start}"))?;
+        let found = found.ok_or_else(|| format!("it has no valid checkpoint at the start of its log, at {start}"))?;
         Ok(Self { current: Mutex::new(Some(Current::OnDisk(found.meta))), next: Mutex::default() })
     }
 

@@ -1,4 +1,4 @@
-//! openraft's state machine trait over the machines of partitions and of the metadata group.
+//! openraft's state machine trait, implemented for partitions and for the metadata group.
 
 use std::{io, sync::Arc};
 
@@ -15,7 +15,7 @@ use crate::{
     metadata::MetadataMachine,
     partition::PartitionMachine,
     snapshots::{Snapshot, SnapshotMeta},
-    store::once_there_is_room,
+    store::retry_on_shortage,
     types::{Applied, Entry, LogId, StoredMembership, TypeConfig},
 };
 
@@ -26,7 +26,7 @@ pub(crate) enum Machine {
     Metadata(Arc<MetadataMachine>),
 }
 
-/// A [`Machine`] and what openraft asks about it.
+/// A [`Machine`] with the state that openraft queries.
 ///
 /// A snapshot of a partition is one of its checkpoints. A snapshot of the metadata group is its applied state.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl StateMachine {
         let checkpoint = Checkpoint::decode(data).map_err(|error| error.to_string())?;
         match (&self.machine, &checkpoint.state) {
             _ if checkpoint.membership != meta.last_membership => {
-                Err("its membership differs from the one it is announced with".to_owned())
+                Err("its membership differs from the one in its header".to_owned())
             }
             (Machine::Partition(_), GroupState::Partition(_)) => Ok(checkpoint.state),
             (Machine::Metadata(machine), GroupState::Metadata(state)) => {
@@ -121,7 +121,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     /// Continues from a snapshot, once it is on stable storage. If the log has the snapshot's last entry, the log stays as it is.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Bytes) -> Result<(), io::Error> {
-        let malformed = |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot: {reason}"));
+        let malformed =
+            |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid snapshot: {reason}"));
         let Some(last) = meta.last_log_id else {
             return Err(malformed("it covers no entry".to_owned()));
         };
@@ -181,7 +182,7 @@ impl MetadataSnapshot {
 pub(crate) enum SnapshotBuilder {
     /// Of a partition: one of its checkpoints.
     Made(Option<Snapshot>),
-    /// Of the metadata: the applied state, which the keyed store may still have to flush.
+    /// Of the metadata: the applied state, which the key-value store may still have to flush.
     OfMetadata(MetadataSnapshot, Arc<MetadataMachine>),
 }
 
@@ -194,7 +195,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             Self::OfMetadata(snapshot, machine) => {
                 let (snapshot, machine) = (snapshot.clone(), machine.clone());
                 let build = move || machine.flush().map(|()| snapshot.clone().encode());
-                once_there_is_room(build).await.map_err(io::Error::other)
+                retry_on_shortage(build).await.map_err(io::Error::other)
             }
         }
     }

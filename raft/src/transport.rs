@@ -1,6 +1,7 @@
-//! How replicas reach each other: the seam between Raft and the network.
+//! The transport between replicas: the interface between Raft and the network.
 //!
-//! Messages are opaque bytes here; the transport carries them, in order within a session, and says when it cannot.
+//! Messages are opaque bytes at this level. The transport delivers them in order within a session, and reports
+//! failures.
 
 use std::{fmt::Debug, future::Future, pin::Pin, time::Duration};
 
@@ -28,7 +29,7 @@ pub struct Route {
 /// The ordered stream between two nodes that a session uses. Heartbeats have their own, so that they never wait behind entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// One small request and its answer.
+    /// One small request and its response.
     Heartbeat,
     /// Entries.
     Append,
@@ -41,12 +42,12 @@ pub enum Lane {
 #[error("{0}")]
 pub struct PeerUnreachable(pub String);
 
-/// An ordered stream of requests to one replica. The transport numbers sessions, so that answers to an earlier session
-/// of the same route never arrive here. Dropping a session ends it on the other side, too.
+/// An ordered stream of requests to one replica. The transport numbers sessions, so that responses to an earlier
+/// session of the same route never arrive here. Dropping a session ends it on the other side, too.
 pub struct Session {
     /// Sends requests.
     pub requests: Box<dyn SessionSender>,
-    /// Answers, in the order of the requests. Closed when the stream broke.
+    /// Responses, in the order of the requests. Closed when the stream broke.
     pub answers: Receiver<Bytes>,
 }
 
@@ -61,6 +62,6 @@ pub trait PeerTransport: Debug + Send + Sync + 'static {
     /// Opens a session.
     fn open_session(&self, route: Route, lane: Lane) -> BoxFuture<'_, Result<Session, PeerUnreachable>>;
 
-    /// Asks once, within `deadline`.
+    /// Sends one request and waits for the response, at most for `deadline`.
     fn call(&self, route: Route, request: Bytes, deadline: Duration) -> BoxFuture<'_, Result<Bytes, PeerUnreachable>>;
 }

@@ -53,7 +53,8 @@ impl Queue {
         Queued { queue: self.clone(), producer_id }
     }
 
-    /// Whether a batch of this producer is on its way into the log. If so, the log does not show the producer's last sequence yet.
+    /// Returns true if a batch of this producer is on its way into the log. If so, the log does not show the producer's
+    /// last sequence yet.
     #[must_use]
     pub fn has(&self, producer_id: i64) -> bool {
         self.lock().contains_key(&producer_id)
@@ -98,7 +99,7 @@ impl PartialEq for Queued {
 
 impl Eq for Queued {}
 
-/// What a leader puts into the log.
+/// An entry that a leader proposes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     /// A kind of batch, [`FrameKind::Trim`] or [`FrameKind::ProducerExpiry`] in a partition, [`FrameKind::Command`] elsewhere.
@@ -109,9 +110,9 @@ pub struct Proposal {
     pub expected_end_offset: Option<u64>,
     /// A record batch, an encoded command, or the payload of a trim or an expiry.
     pub payload: Bytes,
-    /// Counts the batch on the leader until its log has the entry or the entry is refused.
+    /// Counts the batch on the leader until its log has the entry or the entry is rejected.
     pub queued: Option<Queued>,
-    /// Held on the leader until the entry is on its stable storage or refused.
+    /// Held on the leader until the entry is on its stable storage or rejected.
     pub claim: Option<Claim>,
 }
 
@@ -132,13 +133,13 @@ impl fmt::Display for Proposal {
 pub enum Applied {
     /// No result: the entry was one of Raft's own.
     Nothing,
-    /// What a partition's entry did.
+    /// The outcome of a partition entry.
     Partition(Outcome),
     /// A command's encoded reply.
     Reply(Bytes),
 }
 
-/// Answers a proposal by calling a closure. This saves a task and a channel for each proposal.
+/// Completes a proposal by calling a closure. This saves a task and a channel for each proposal.
 pub(crate) struct FnResponder<T>(pub(crate) Box<dyn FnOnce(T) + Send>);
 
 impl<T: Send + 'static> Responder<TypeConfig, T> for FnResponder<T> {
@@ -147,8 +148,8 @@ impl<T: Send + 'static> Responder<TypeConfig, T> for FnResponder<T> {
     }
 }
 
-/// Standard Raft: one leader a term, so a log id is (term, index). openraft's node id is our replica id, its node
-/// our node id; addresses come from the registry.
+/// Standard Raft: one leader per term, so a log id is (term, index). openraft's node id is our replica id, its node our
+/// node id; addresses come from the registry.
 ///
 /// Written by hand, since `declare_raft_types!` takes no generic `Responder`.
 #[derive(Debug, Clone, Copy, Default, Eq, PartialEq, Ord, PartialOrd)]

@@ -1,13 +1,14 @@
-//! Unsafe recovery: a Raft group goes on from one replica alone, after its majority is lost for good.
+//! Unsafe recovery: a Raft group continues from a single replica after its majority is permanently lost.
 //!
-//! The replica is stopped meanwhile. Its log gets a new last entry, a membership with this replica as the only voter, in a term
-//! later than all it knows. Its vote is set to match. When the replica starts again it elects itself, and that commits its whole
-//! log. Entries that only the lost replicas had are lost, and entries that were never acknowledged may become permanent.
+//! The replica is stopped during the recovery. A membership entry with this replica as the only voter is appended to
+//! its log, in a term later than any it has seen, and its vote is set to match. When the replica restarts it elects
+//! itself, which commits its whole log. Entries that only the lost replicas had are lost, and entries that were never
+//! acknowledged may become permanent.
 //!
-//! *Safety.* This breaks one promise on purpose, that entries on a majority are never lost, and no other: offsets and
-//! duplicates are decided as always. A partition goes on under a new replica id, so that lost replicas that come back
-//! cannot reach it. A node that comes back starts no replica before it has the current metadata. The metadata group
-//! keeps its replica ids; the entry before the membership declares its lost nodes dead, and nobody talks to them.
+//! *Safety.* This deliberately breaks exactly one guarantee: that entries on a majority are never lost. Offsets and
+//! duplicates are decided as usual. A partition continues under a new replica id, so that lost replicas cannot reach it
+//! if they return. A returning node starts no replica until it has the current metadata. The metadata group keeps its
+//! replica ids; the entry before the membership declares its lost nodes dead, and no node communicates with them.
 
 use std::{collections::BTreeSet, sync::mpsc, time::Duration};
 
@@ -27,8 +28,8 @@ use crate::{
     types::{Entry, LogId, Members, Membership, Proposal, log_id},
 };
 
-/// How long to wait for the disk.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for disk operations.
+const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Gives a partition's stopped replica a new id and makes it the only voter. Blocks.
 ///
@@ -59,13 +60,13 @@ pub fn go_on_alone(
 /// The contents of a stopped metadata replica.
 #[derive(Clone, Debug)]
 pub struct MetadataRemains {
-    /// The metadata as it has applied them.
+    /// The metadata as it has applied it.
     pub state: MetadataState,
     /// The term and the log index of its last entry. The replica with the greatest pair has the most complete log.
     pub last: Option<(u64, u64)>,
     /// The log index of the last entry it has applied.
     pub applied: Option<u64>,
-    /// The voters, as it knows.
+    /// The voters, in its view.
     pub voters: Members,
     /// The sets of voters that each need a majority: one set, or two during a change.
     pub quorums: Vec<Members>,
@@ -171,7 +172,13 @@ fn force(
     let entries = (index..).zip(payloads).map(entry).collect();
     let forced = store.force(entries, Vote { term, voted_for: leader.0, committed: true });
     let forced = forced.map_err(|error| refused(error.to_string()))?;
-    tracing::warn!(%replica, as_replica = %leader, term, index, "goes on alone: entries that only the lost replicas had are lost");
+    tracing::warn!(
+        %replica,
+        as_replica = %leader,
+        term,
+        index,
+        "unsafe recovery: continuing from this replica alone; entries that only the lost replicas had are lost"
+    );
     match forced.blocking_recv() {
         Ok(Ok(())) => Ok(()),
         Ok(Err(failure)) => Err(refused(failure.to_string())),
@@ -184,5 +191,5 @@ fn close(replica: ReplicaId, store: LogStore) -> Result<(), ReplicaOpenError> {
     let (done, drained) = mpsc::channel();
     store.log().barrier(move || _ = done.send(()));
     let late = |_| ReplicaOpenError::Inconsistent { replica, reason: "its log could not be closed in time".to_owned() };
-    drained.recv_timeout(PATIENCE).map_err(late)
+    drained.recv_timeout(DISK_TIMEOUT).map_err(late)
 }

@@ -1,5 +1,5 @@
-//! The keyed store in a process that runs out of open files for a while. It is a test program of its own, since the
-//! limit is per process.
+//! The key-value store in a process that temporarily runs out of file descriptors. This is a separate test binary,
+//! because the limit is per process.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -13,7 +13,7 @@ use quorate_log_engine::Shortage;
 use quorate_raft::{KvBatch, KvStore, RocksStore};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn limit_files(current: u64) {
     setrlimit(Resource::Nofile, Rlimit { current: Some(current), ..getrlimit(Resource::Nofile) }).unwrap();
@@ -43,7 +43,7 @@ fn the_keyed_store_goes_on_without_files_and_is_whole_when_there_are_some() {
         {
             break error;
         }
-        assert!(begun.elapsed() < PATIENCE, "it needs no files");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "it needs no files");
     };
     assert_eq!(refused.shortage(), Some(Shortage::Files), "{refused}");
     store.write(KvBatch::default().delete(key(0))).unwrap();
@@ -57,7 +57,7 @@ fn the_keyed_store_goes_on_without_files_and_is_whole_when_there_are_some() {
     assert!(store.flush().is_err(), "nothing is called durable that is not");
     limit_files(before);
     while let Err(error) = store.flush() {
-        assert!(begun.elapsed() < PATIENCE, "{error}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{error}");
         std::thread::sleep(Duration::from_millis(10));
     }
     holds_all(&store);

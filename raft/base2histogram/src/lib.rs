@@ -1,33 +1,34 @@
-//! Takes the place of the crate of this name, from which openraft has its histograms.
+//! A no-op replacement for the crate of the same name, which provides openraft's histograms.
 //!
-//! openraft counts in them how many messages and entries it handles at a time. It does so several times for each message and each
-//! group, nobody here reads the counts, and no setting turns them off. With hundreds of busy partitions, these counters are never
-//! in the processor's caches: a twelfth of a node's time went into them, and some 30 KiB of memory for each replica.
+//! openraft uses the histograms to count how many messages and entries it handles at a time. It updates them several
+//! times per message and group, Quorate never reads them, and no setting disables them. With hundreds of busy
+//! partitions, these counters are never in the CPU caches: they cost a twelfth of a node's CPU time, and about 30 KiB
+//! of memory per replica.
 //!
-//! Here are the parts that openraft uses. They count nothing.
+//! This crate provides only the parts that openraft uses. They record nothing.
 
 use std::fmt;
 
-/// Would hold the distribution of some values.
+/// A histogram that records nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram<T = ()>(std::marker::PhantomData<T>);
 
 impl Histogram {
-    /// An empty one.
+    /// Creates an empty histogram.
     #[must_use]
     pub const fn new() -> Self {
         Self(std::marker::PhantomData)
     }
 
-    /// Forgets a value.
+    /// Discards a value.
     #[inline]
     pub const fn record(&mut self, _: u64) {}
 
-    /// Forgets a value that came several times.
+    /// Discards a repeated value.
     #[inline]
     pub const fn record_n(&mut self, _: u64, _: u64) {}
 
-    /// The percentiles of no values.
+    /// Returns all-zero percentiles.
     #[must_use]
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats::default()
@@ -55,24 +56,24 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// A drawing of some histograms; empty.
+/// An empty chart of histograms.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AsciiChart;
 
 impl AsciiChart {
-    /// An empty one.
+    /// Creates an empty histogram.
     #[must_use]
     pub const fn new() -> Self {
         Self
     }
 
-    /// Leaves out a histogram.
+    /// Ignores the histogram.
     #[must_use]
     pub fn add(self, _: &str, _: Histogram) -> Self {
         self
     }
 
-    /// As it is.
+    /// Returns the chart unchanged.
     #[must_use]
     pub const fn detailed(self) -> Self {
         self

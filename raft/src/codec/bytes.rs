@@ -1,4 +1,4 @@
-//! What all decoders share: the error, and checks of the length.
+//! The error type and length checks that all decoders share.
 
 use bytes::Buf;
 use quorate_log_engine::FrameError;
@@ -8,7 +8,7 @@ use quorate_metadata::DecodeMetadataError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DecodeError {
     /// The message ends too early.
-    #[error("the message is cut short")]
+    #[error("the message is truncated")]
     Short,
     /// A field has an impossible value.
     #[error("malformed {0}")]

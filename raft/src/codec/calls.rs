@@ -1,4 +1,4 @@
-//! What replicas ask each other outside of replication: votes, snapshots, transfers of leadership, old entries.
+//! RPCs between replicas other than replication: votes, snapshots, leadership transfers, and fetches of old entries.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::{
@@ -13,14 +13,14 @@ use super::{
 };
 use crate::types::{StoredMembership, TypeConfig, Vote};
 
-/// What a replica asks another outside of replication.
+/// An RPC between replicas other than replication.
 #[derive(Debug)]
 pub(crate) enum Call {
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
     /// Install this state and begin the log after it.
     Snapshot(Vote, SnapshotOf<TypeConfig, Bytes>),
-    /// Stand for leader now.
+    /// Start an election now.
     Transfer(TransferLeaderRequest<TypeConfig>),
     /// Send committed entries, to repair a damaged log.
     Entries {
@@ -149,7 +149,7 @@ pub(crate) fn decode_vote_response(mut bytes: Bytes) -> Result<VoteResponse<Type
     let last_log_id = get_log_id(&mut bytes)?;
     need(&bytes, 1)?;
     let response = VoteResponse { vote, last_log_id, vote_granted: bytes.get_u8() != 0 };
-    end(&bytes, "answer to a vote")?;
+    end(&bytes, "vote response")?;
     Ok(response)
 }
 
@@ -161,11 +161,11 @@ pub(crate) fn encode_snapshot_response(response: &SnapshotResponse<TypeConfig>) 
 
 pub(crate) fn decode_snapshot_response(mut bytes: Bytes) -> Result<SnapshotResponse<TypeConfig>, DecodeError> {
     let vote = get_vote(&mut bytes)?;
-    end(&bytes, "answer to a snapshot")?;
+    end(&bytes, "snapshot response")?;
     Ok(SnapshotResponse { vote })
 }
 
-/// Whether the transfer was accepted. If not, the reason, for the log.
+/// Encodes whether the transfer was accepted and, if not, the reason, for logging.
 pub(crate) fn encode_transfer_response(response: &Result<(), String>) -> Bytes {
     let reason = response.as_ref().err().map_or("", String::as_str);
     let mut buffer = BytesMut::with_capacity(1 + reason.len());
@@ -198,7 +198,7 @@ pub(crate) fn encode_entries(frames: &[Frame]) -> Bytes {
     buffer.freeze()
 }
 
-/// The opposite of [`encode_entries`]; every frame and batch is checked on the way.
+/// The inverse of [`encode_entries`]. Validates every frame and batch.
 pub(crate) fn decode_entries(mut bytes: Bytes, payload_bytes_max: u64) -> Result<Vec<Frame>, DecodeError> {
     need(&bytes, 4)?;
     let count = bytes.get_u32_le();

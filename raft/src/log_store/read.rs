@@ -1,4 +1,4 @@
-//! Reading entries for Raft.
+//! Reads log entries for Raft.
 
 use std::{io, time::Duration};
 

@@ -1,8 +1,8 @@
-//! Finishing segments by age, so that old records can leave the disk while new ones keep coming.
+//! Time-based segment rolling, so that retention can delete old records while new ones keep arriving.
 //!
-//! Time is divided into stretches of equal length, and no segment holds records of two stretches: it is finished right
-//! before the first entry of the next stretch. The leader times in the log decide that, so all replicas finish their
-//! segments at the same entries. No clock is read: an idle partition begins no segment.
+//! Time is divided into windows of equal length, and no segment contains records from two windows: the active segment
+//! is sealed just before the first entry of the next window. The decision uses the leader timestamps in the log, so all
+//! replicas seal their segments at the same entries. No clock is read, so an idle partition starts no new segment.
 
 use std::time::Duration;
 
@@ -11,26 +11,27 @@ use quorate_log_engine::{Completion, Frame};
 use super::LogStore;
 use crate::clock::CLOCKS_APART_MAX_MS;
 
-/// The stretches of time of one log.
+/// The time windows of one log.
 #[derive(Debug)]
-pub(super) struct Stretches {
-    /// `None` if segments are not finished by age.
+pub(super) struct TimeWindows {
+    /// `None` if segments are not sealed by age.
     length_ms: Option<i64>,
-    /// Where the first stretch begins. It differs between partitions, so that they do not all finish segments at once.
+    /// The start of the first window. It differs between partitions, so that they do not all seal segments at the same
+    /// time.
     phase_ms: i64,
-    /// The leader time that decides the stretch of the last entry; 0 if there is none.
+    /// The leader time that decides the window of the last entry; 0 if there is none.
     last_ms: i64,
 }
 
-impl Stretches {
+impl TimeWindows {
     /// For a log whose greatest leader time is `last_ms`.
     pub(super) fn behind(last_ms: i64) -> Self {
         Self { length_ms: None, phase_ms: 0, last_ms }
     }
 
-    /// Whether an entry with this leader time begins another stretch.
+    /// Returns true if an entry with this leader time starts a new window.
     fn begins_at(&mut self, time_ms: i64) -> bool {
-        // Leader times go back a little between two entries that were proposed at once. If they go back further, a
+        // Leader times go back a little between two entries that were proposed concurrently. If they go back further, a
         // clock was wrong before or is wrong now: then the two entries should not share a segment.
         let went_back = time_ms < self.last_ms.saturating_sub(CLOCKS_APART_MAX_MS);
         if time_ms == 0 || (time_ms <= self.last_ms && !went_back) {
@@ -43,7 +44,7 @@ impl Stretches {
         })
     }
 
-    /// Splits the frames, in order, where another stretch begins. The first part may be empty.
+    /// Splits the frames, in order, at window boundaries. The first part may be empty.
     fn cut(&mut self, frames: Vec<Frame>) -> Vec<Vec<Frame>> {
         let mut parts = vec![Vec::new()];
         for frame in frames {
@@ -58,13 +59,13 @@ impl Stretches {
 }
 
 impl LogStore {
-    /// From now on no segment holds records of more than a stretch of this length. `seed` is the same on all replicas
-    /// of a partition and differs between partitions.
+    /// Limits each segment to one time window of this length from now on. `seed` is the same on all replicas of a
+    /// partition and differs between partitions.
     pub(crate) fn finish_by_age(&self, stretch: Option<Duration>, seed: u64) {
         let length_ms = stretch.map(|length| i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1));
         let phase_ms = length_ms.map_or(0, |length| (seed % length.unsigned_abs()).cast_signed());
-        let mut stretches = self.0.stretches.lock();
-        (stretches.length_ms, stretches.phase_ms) = (length_ms, phase_ms);
+        let mut windows = self.0.windows.lock();
+        (windows.length_ms, windows.phase_ms) = (length_ms, phase_ms);
     }
 
     /// Begins a new segment, with a checkpoint.
@@ -75,10 +76,10 @@ impl LogStore {
         }
     }
 
-    /// Appends frames, and finishes the active segment where its stretch ends. Called with `order` held.
+    /// Appends frames, and seals the active segment where its window ends. Called with `order` held.
     pub(super) fn append_by_age(&self, frames: Vec<Frame>, done: Completion) {
         let log = &self.0.log;
-        let mut parts = self.0.stretches.lock().cut(frames);
+        let mut parts = self.0.windows.lock().cut(frames);
         let last = parts.pop().unwrap_or_default();
         let mut begun = Vec::new();
         for part in parts {
@@ -100,8 +101,8 @@ mod tests {
     use super::*;
 
     fn begins(length_ms: Option<i64>, times_ms: &[i64]) -> Vec<i64> {
-        let mut stretches = Stretches { length_ms, phase_ms: 3, last_ms: 1_000_000 };
-        times_ms.iter().copied().filter(|time_ms| stretches.begins_at(*time_ms)).collect()
+        let mut windows = TimeWindows { length_ms, phase_ms: 3, last_ms: 1_000_000 };
+        times_ms.iter().copied().filter(|time_ms| windows.begins_at(*time_ms)).collect()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Applying metadata commands: to memory and, in one batch, to the keyed store.
+//! The metadata state machine. It applies commands to memory and, in one batch, to the key-value store.
 //!
 //! ```text
 //! key    'm' 'a'                         value  term u64  log index u64, then the membership with its log id
@@ -24,7 +24,7 @@ use crate::{
     codec,
     log_store::DurableEnd,
     snapshots::SnapshotMeta,
-    store::{KvBatch, KvError, KvStore, family, once_there_is_room},
+    store::{KvBatch, KvError, KvStore, family, retry_on_shortage},
     types::{Applied, Entry, LogId, StoredMembership},
 };
 
@@ -37,7 +37,7 @@ pub(crate) struct MetadataMachine {
     store: Arc<dyn KvStore>,
     /// The metadata levels that this build understands.
     levels: Levels,
-    /// Why this build does not understand the metadata any more.
+    /// The reason why this build no longer supports the metadata.
     not_understood: OnceLock<String>,
     state: RwLock<Arc<MetadataState>>,
     /// One past the last applied log index.
@@ -91,17 +91,17 @@ impl MetadataMachine {
         self.applied_end.subscribe()
     }
 
-    /// Why this build does not understand the metadata any more.
+    /// The reason why this build no longer supports the metadata.
     pub(crate) fn not_understood(&self) -> Option<&str> {
         self.not_understood.get().map(String::as_str)
     }
 
-    /// Refuses metadata that this build does not understand, before anything is changed.
+    /// Rejects metadata that this build does not understand, before anything is changed.
     pub(crate) fn check(&self, state: &MetadataState) -> Result<(), String> {
         state.check_understood(self.levels).inspect_err(|reason| _ = self.not_understood.set(reason.clone()))
     }
 
-    /// Brings what was applied to stable storage. Blocks.
+    /// Flushes the applied state to stable storage. Blocks.
     pub(crate) fn flush(&self) -> Result<(), KvError> {
         self.store.flush()
     }
@@ -112,7 +112,7 @@ impl MetadataMachine {
         self.wait_durable(last.index).await?;
         let (machine, meta, state) = (self.clone(), meta.clone(), state.clone());
         let install = move || machine.replace_all(last, &meta.last_membership, state.clone());
-        once_there_is_room(install).await.map_err(io::Error::other)
+        retry_on_shortage(install).await.map_err(io::Error::other)
     }
 
     /// Replaces all metadata by this state. Blocks.
@@ -172,7 +172,7 @@ impl MetadataMachine {
 }
 
 fn malformed(what: &str) -> KvError {
-    KvError(format!("the metadata store holds a malformed {what}"))
+    KvError(format!("the metadata store contains a malformed {what}"))
 }
 
 /// The last entry that a store has applied, and the last membership up to there.

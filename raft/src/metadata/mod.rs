@@ -1,4 +1,4 @@
-//! The Raft group that replicates the cluster's metadata. The metadata and their commands are in `quorate-metadata`.
+//! The Raft group that replicates the cluster's metadata. The metadata and its commands are in `quorate-metadata`.
 
 mod machine;
 mod replica;

@@ -25,14 +25,14 @@ use crate::{
     types::{Applied, Proposal},
 };
 
-/// Why a metadata command has no reply.
+/// An error that left a metadata command without a response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum MetadataError {
     /// See [`ProposeError`].
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// Command or reply could not be encoded.
-    #[error("malformed command or reply: {0}")]
+    #[error("malformed command or response: {0}")]
     Codec(String),
 }
 
@@ -43,7 +43,8 @@ pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log) -> Result<(), String> {
     if start <= loaded.applied.map_or(0, |id| id.index + 1) {
         return Ok(());
     }
-    let refused = || format!("its log starts at {start}, and the store holds less: restore both or neither");
+    let refused =
+        || format!("its log starts at {start}, but the key-value store is behind that: restore both or neither");
     let snapshot = snapshots::of_checkpoint(log, start).ok_or_else(refused)?;
     let checkpoint = Checkpoint::decode(snapshot.snapshot).map_err(|error| error.to_string())?;
     let (GroupState::Metadata(state), Some(last)) = (checkpoint.state, snapshot.meta.last_log_id) else {
@@ -64,8 +65,8 @@ pub struct MetadataReplica {
     record: ReplicaRecord,
 }
 
-/// The replica from one start to the next: if it stopped for lack of disk space or open files, it is started again.
-/// Earlier lives are kept, stopped, since there may still be references to them.
+/// One incarnation of the replica: if it stopped for lack of disk space or open files, it is started again. Earlier
+/// incarnations are kept, stopped, since there may still be references to them.
 #[derive(Debug)]
 struct Life {
     raft: RaftReplica,
@@ -101,7 +102,7 @@ impl MetadataReplica {
         Ok(last.next.set(Box::new(Life { raft, next: OnceLock::new() })).is_ok())
     }
 
-    /// The newest life.
+    /// Returns the current incarnation.
     fn life(&self) -> &Life {
         let mut life = &self.life;
         while let Some(next) = life.next.get() {
@@ -130,8 +131,8 @@ impl MetadataReplica {
         let (loaded, opened) = tokio::task::spawn_blocking(open).await.map_err(failed)??;
         let store = LogStore::new(opened, None, environment.catch_up.clone());
         loaded.machine.follow(store.durable_end());
-        // The keyed store may be behind the committed mark, and behind the checkpoint at which the log was opened. Raft
-        // applies the entries in between again, from the log.
+        // The key-value store may be behind the committed mark, and behind the checkpoint at which the log was opened.
+        // Raft applies the entries in between again, from the log.
         let applied = (loaded.applied, loaded.membership);
         let state_machine = StateMachine::new(Machine::Metadata(loaded.machine.clone()), store.clone(), applied);
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
@@ -156,7 +157,8 @@ impl MetadataReplica {
         self.machine.applied_end()
     }
 
-    /// [`RaftReplica::tick`] of the metadata group, which also purges finished segments whose entries are all applied. Blocks.
+    /// [`RaftReplica::tick`] of the metadata group, which also purges sealed segments whose entries are all applied.
+    /// Blocks.
     ///
     /// # Errors
     /// When the store fails.
@@ -174,7 +176,7 @@ impl MetadataReplica {
         self.raft().tick()
     }
 
-    /// Why this build does not understand the metadata any more: the node must stop and be upgraded.
+    /// Returns the reason why this build no longer supports the metadata. The node must then stop and be upgraded.
     #[must_use]
     pub fn not_understood(&self) -> Option<&str> {
         self.machine.not_understood()
@@ -186,10 +188,10 @@ impl MetadataReplica {
         self.raft().store().log().start().index
     }
 
-    /// Waits until the entry of this log index is applied; false if that takes longer than `patience`.
-    pub async fn wait_applied(&self, index: u64, patience: Duration) -> bool {
+    /// Waits until the entry of this log index is applied; false if that takes longer than `timeout`.
+    pub async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
         let mut applied = self.applied_end();
-        matches!(tokio::time::timeout(patience, applied.wait_for(|end| *end > index)).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout(timeout, applied.wait_for(|end| *end > index)).await, Ok(Ok(_)))
     }
 
     /// Proposes a command at the leader and waits for its reply and its log index.
@@ -208,7 +210,7 @@ impl MetadataReplica {
         };
         let result = self.raft().propose(proposal, ()).await?;
         let proposed =
-            result.await.map_err(|_| ProposeError::Unknown("the replica stopped before it answered".to_owned()))??;
+            result.await.map_err(|_| ProposeError::Unknown("the replica stopped before it responded".to_owned()))??;
         let Applied::Reply(reply) = proposed.applied else {
             return Err(MetadataError::Codec("the entry was not a command".to_owned()));
         };

@@ -1,4 +1,4 @@
-//! One session of AppendEntries to a peer: requests go out while answers come in.
+//! A pipelined AppendEntries session to one peer: requests are sent without waiting for earlier responses.
 
 use std::{
     collections::VecDeque,
@@ -27,19 +27,19 @@ use crate::{
     types::{LogId, TypeConfig},
 };
 
-/// Maximum unanswered bytes of one session. Above it no further request is taken from Raft.
+/// Maximum bytes in flight in one session. Above this limit, no further request is taken from Raft.
 const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
-/// Maximum unanswered requests of one session.
+/// Maximum requests in flight in one session.
 pub(crate) const IN_FLIGHT_REQUESTS_MAX: usize = 256;
 /// A session on the bulk lane returns to the append lane after this many requests in a row whose entries were in
 /// memory. Each change of lane costs a round trip.
 pub(super) const CAUGHT_UP_AFTER: u32 = 16;
-/// A session is closed if an answer is due and none came for this long.
+/// A session is closed if a response is outstanding and none has arrived for this long.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a session could not be opened.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
-/// How long the news that entries are committed waits for further entries to carry it.
-const COMMIT_PATIENCE: Duration = Duration::from_millis(100);
+/// Maximum time that a commit notification waits to be piggybacked on further entries.
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) type Rpc = RPCError<TypeConfig>;
 
@@ -47,7 +47,7 @@ pub(super) fn unreachable(error: impl std::error::Error + Send + Sync + 'static)
     RPCError::Unreachable(Unreachable::new(&io::Error::other(error.to_string())))
 }
 
-/// Opens sessions, and tells which lane a request belongs on.
+/// Opens sessions, and selects the lane for each request.
 pub(super) struct Way {
     pub(super) transport: Arc<dyn PeerTransport>,
     pub(super) route: Route,
@@ -69,7 +69,7 @@ impl Way {
                 let Route { kind, to: replica, node, .. } = self.route;
                 tracing::error!(
                     %replica, %node, ?kind, log_index = at.index,
-                    "a replica has lost entries it had acknowledged as durable; they are sent again: check its disk"
+                    "a replica has lost entries that it had acknowledged as durable; resending them: check its disk"
                 );
             }
             Err(_) => {}
@@ -90,11 +90,11 @@ impl Way {
     }
 }
 
-/// One session of AppendEntries: requests go out while answers come in. Both are polled by the same future, so that
-/// dropping the replies drops the request stream, and the lock it holds, at once.
+/// One AppendEntries session, which sends requests while it receives responses. Both are polled by the same future, so
+/// that dropping the responses immediately drops the request stream and the lock it holds.
 ///
-/// Entries that are no longer in memory go on the bulk lane, so that new appends do not wait behind them. The lane
-/// changes only when all earlier requests are answered: requests keep their order within a lane, not across lanes.
+/// Entries that are no longer in memory use the bulk lane, so that new appends do not wait behind them. The lane
+/// changes only when no request is in flight: requests keep their order within a lane, not across lanes.
 pub(super) struct Pipeline<S> {
     session: Session,
     way: Way,
@@ -104,35 +104,36 @@ pub(super) struct Pipeline<S> {
     /// A request that waits for the lane to change.
     held: Option<AppendEntriesRequest<TypeConfig>>,
     input: Option<S>,
-    /// The requests without an answer, oldest first.
+    /// The requests in flight, oldest first.
     in_flight: VecDeque<InFlight>,
     /// The bytes of these requests.
     bytes: usize,
-    /// When the last answer came.
+    /// The time of the last response.
     answered: Instant,
-    /// Runs out when an answer may be overdue. It is set again only then: a timer for each answer costs more than the answer.
+    /// Fires when a response may be overdue. It is reset only then, because resetting a timer for each response costs
+    /// more than the response.
     silence: Pin<Box<Sleep>>,
-    /// Answers that came while a request was being sent; at most as many as there are requests in flight.
+    /// Responses that arrived while a request was being sent; at most as many as there are requests in flight.
     answers: VecDeque<Bytes>,
     /// The last entry of the last request that was sent. `None` before the first one.
     sent: Option<Option<LogId>>,
-    /// What the peer is told only if no request comes that tells it, too.
-    news: Option<News>,
-    /// Where the last news ended that were never sent by themselves. openraft believes they were.
-    untold: Option<LogId>,
-    /// Runs out when news may have waited for too long, if it is `armed`.
-    patience: Pin<Box<Sleep>>,
+    /// A pending commit notification. It is sent only if no other request carries the same information.
+    notice: Option<CommitNotice>,
+    /// The end of the last commit notification that was never sent separately. openraft assumes that it was.
+    unsent_notice: Option<LogId>,
+    /// Fires when a commit notification may have waited too long, if `armed` is set.
+    notice_timer: Pin<Box<Sleep>>,
     armed: bool,
 }
 
-/// The news that all entries which the peer was sent are committed. The next request tells it, too. So a busy partition sends
-/// one message less for each record. Only reads of followers wait for it.
-struct News {
+/// A notification that all entries sent to the peer are committed. The next request carries the same information, so a
+/// busy partition saves one message per record. Only follower reads wait for it.
+struct CommitNotice {
     request: AppendEntriesRequest<TypeConfig>,
     due: Instant,
 }
 
-/// What is remembered of a request until it is answered.
+/// The state kept for a request until its response arrives.
 struct InFlight {
     bytes: usize,
     previous: Option<LogId>,
@@ -141,7 +142,8 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Whether the answer can belong to this request. Raft trusts it for what the peer has on stable storage.
+    /// Returns true if the response can belong to this request. Raft relies on it to determine which entries are
+    /// durable on the peer.
     fn fits(&self, answer: &StreamAppendResult<TypeConfig>) -> bool {
         match answer {
             Ok(matched) => self.previous <= *matched && *matched <= self.last,
@@ -166,9 +168,9 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             silence: Box::pin(sleep(ANSWER_TIMEOUT)),
             answers: VecDeque::new(),
             sent: None,
-            news: None,
-            untold: None,
-            patience: Box::pin(sleep(COMMIT_PATIENCE)),
+            notice: None,
+            unsent_notice: None,
+            notice_timer: Box::pin(sleep(COMMIT_NOTICE_DELAY)),
             armed: false,
         })
     }
@@ -194,8 +196,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                 continue;
             }
             if self.input.is_none()
-                && let Some(news) = self.news.take()
-                && let Err(error) = self.send(&news.request).await
+                && let Some(notice) = self.notice.take()
+                && let Err(error) = self.send(&notice.request).await
             {
                 return Some(Err(error));
             }
@@ -214,7 +216,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                 biased;
                 answer = self.session.answers.next(), if waiting => {
                     let Some(answer) = answer else {
-                        return Some(Err(unreachable(io::Error::other("the stream to the peer broke"))));
+                        return Some(Err(unreachable(io::Error::other("the stream to the peer was disconnected"))));
                     };
                     self.answers.push_back(answer);
                 }
@@ -223,25 +225,25 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                         self.input = None;
                         continue;
                     };
-                    if let Some(news) = self.news.take()
+                    if let Some(notice) = self.notice.take()
                         && !request.entries.is_empty()
                     {
-                        self.untold = news.request.prev_log_id;
+                        self.unsent_notice = notice.request.prev_log_id;
                     }
                     if self.lane_for(&request) != self.lane {
                         self.held = Some(request);
-                    } else if self.is_news(&request) {
+                    } else if self.is_commit_notice(&request) {
                         self.keep(request);
                     } else if let Err(error) = self.send(&request).await {
                         return Some(Err(error));
                     }
                 }
-                () = self.patience.as_mut(), if self.armed => {
+                () = self.notice_timer.as_mut(), if self.armed => {
                     self.armed = false;
-                    if let Some(news) = self.news.take() {
-                        if news.due > Instant::now() {
-                            self.keep_until(news);
-                        } else if let Err(error) = self.send(&news.request).await {
+                    if let Some(notice) = self.notice.take() {
+                        if notice.due > Instant::now() {
+                            self.keep_until(notice);
+                        } else if let Err(error) = self.send(&notice.request).await {
                             return Some(Err(error));
                         }
                     }
@@ -249,7 +251,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                 () = self.silence.as_mut(), if waiting => {
                     let overdue = overdue.unwrap_or_else(Instant::now);
                     if overdue <= Instant::now() {
-                        return Some(Err(unreachable(io::Error::other("the peer does not answer"))));
+                        return Some(Err(unreachable(io::Error::other("the peer is not responding"))));
                     }
                     self.silence.as_mut().reset(overdue);
                 }
@@ -257,9 +259,10 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
         }
     }
 
-    /// Whether a request only tells that all entries are committed. The first one of a session may ask what the peer has.
-    fn is_news(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-        // The metadata are few, and every node waits for them.
+    /// Returns true if a request is only a commit notification. The first request of a session may be a probe of the
+    /// peer's log.
+    fn is_commit_notice(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+        // Metadata entries are rare, and every node waits for them.
         self.way.route.kind == GroupKind::Partition
             && self.lane != Lane::Heartbeat
             && request.entries.is_empty()
@@ -268,16 +271,16 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     }
 
     fn keep(&mut self, request: AppendEntriesRequest<TypeConfig>) {
-        self.keep_until(News { request, due: Instant::now() + COMMIT_PATIENCE });
+        self.keep_until(CommitNotice { request, due: Instant::now() + COMMIT_NOTICE_DELAY });
     }
 
-    fn keep_until(&mut self, news: News) {
-        // A timer that is set again for each record costs more than one that runs out too early.
+    fn keep_until(&mut self, notice: CommitNotice) {
+        // Resetting the timer for each record costs more than letting it fire early.
         if !self.armed {
-            self.patience.as_mut().reset(news.due);
+            self.notice_timer.as_mut().reset(notice.due);
             self.armed = true;
         }
-        self.news = Some(news);
+        self.notice = Some(notice);
     }
 
     /// The lane a request belongs on.
@@ -306,8 +309,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
         self.send(request).await
     }
 
-    /// Hands a request to the transport. Answers are received meanwhile: a peer that cannot send its answers takes no
-    /// requests either.
+    /// Passes a request to the transport. Responses are received meanwhile, because a peer that cannot send its
+    /// responses stops accepting requests.
     async fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Rpc> {
         let (parts, bytes) = codec::encode_append(request);
         let previous = request.prev_log_id;
@@ -316,7 +319,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
         self.in_flight.push_back(InFlight { bytes, previous, last, sent: Instant::now() });
         self.bytes += bytes;
         let mut sending = self.session.requests.send(parts);
-        let mut patience = std::pin::pin!(tokio::time::sleep(ANSWER_TIMEOUT));
+        let mut deadline = std::pin::pin!(tokio::time::sleep(ANSWER_TIMEOUT));
         loop {
             let room = self.answers.len() < self.in_flight.len();
             tokio::select! {
@@ -324,23 +327,26 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                 sent = &mut sending => return sent.map_err(unreachable),
                 answer = self.session.answers.next(), if room => match answer {
                     Some(answer) => self.answers.push_back(answer),
-                    None => return Err(unreachable(io::Error::other("the stream to the peer broke"))),
+                    None => return Err(unreachable(io::Error::other("the stream to the peer was disconnected"))),
                 },
-                () = &mut patience => return Err(unreachable(io::Error::other("the peer accepts no more requests"))),
+                () = &mut deadline => {
+                    return Err(unreachable(io::Error::other("the peer is not accepting further requests")));
+                }
             }
         }
     }
 
-    /// Whether openraft would count this reply as an answer to a later request, too. To confirm leadership, openraft
-    /// lets a reply answer every request that ends at or before the matched entry, even an empty one sent after the
-    /// reply had left the peer. A deposed leader could so confirm itself and serve stale reads. So openraft is told only
-    /// that the peer has what came before the answered request. The next answer says the rest. If the later request was
-    /// news, nobody waits for that: the entries are committed.
+    /// Returns true if openraft would also count this response for a later request. To confirm leadership, openraft
+    /// applies a response to every request that ends at or before the matched entry, even an empty one sent after the
+    /// response had left the peer. A deposed leader could confirm itself this way and serve stale reads. So only the
+    /// entries before the acknowledged request are reported to openraft, and the next response reports the rest. If the
+    /// later request was a commit notification, nothing waits for that response, because the entries are committed.
     fn covers_more(&self, reply: &Result<StreamAppendResult<TypeConfig>, Rpc>) -> bool {
         let Ok(Ok(matched)) = reply else { return false };
         let next = self.in_flight.front().map(|next| next.last);
-        let news = self.news.as_ref().map(|news| news.request.prev_log_id);
-        [next, news].into_iter().flatten().any(|last| last <= *matched) || matched.is_some() && *matched <= self.untold
+        let notice = self.notice.as_ref().map(|notice| notice.request.prev_log_id);
+        [next, notice].into_iter().flatten().any(|last| last <= *matched)
+            || matched.is_some() && *matched <= self.unsent_notice
     }
 
     fn take(&mut self, answer: Bytes) -> Result<StreamAppendResult<TypeConfig>, Rpc> {
@@ -352,7 +358,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             self.way.note(&answer);
             Ok(answer)
         } else {
-            Err(unreachable(io::Error::other("the peer's answer does not fit the request")))
+            Err(unreachable(io::Error::other("the peer's response does not match the request")))
         }
     }
 }

@@ -87,7 +87,7 @@ async fn answers_are_taken_while_the_peer_takes_no_requests() {
     let (mut network, mut arriving, answer) = network(1);
     let input = stream::iter((1..=4).map(request)).chain(stream::pending());
     let mut replies = network.stream_append(input, option()).await.unwrap();
-    // The first request fills the stream, and the second waits. The peer reads on only once its answer is taken.
+    // The first request fills the stream, and the second waits. The peer reads on only once its response is taken.
     let peer = async {
         for index in 1..=4 {
             answer.send(matched(index)).await.unwrap();
@@ -123,7 +123,7 @@ async fn an_answer_proves_nothing_of_a_request_that_left_after_it() {
     }
 }
 
-/// What a leader sends when an entry is committed and nothing follows it.
+/// The request that a leader sends when an entry is committed and nothing follows it.
 fn committed(index: u64) -> AppendEntriesRequest<TypeConfig> {
     let last = Some(log_id(1, index));
     AppendEntriesRequest { prev_log_id: last, leader_commit: last, entries: Vec::new(), ..request(index) }

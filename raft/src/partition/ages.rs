@@ -1,8 +1,9 @@
-//! How long ago entries were committed, by this replica's own monotonic clock.
+//! Tracks how long ago entries were committed, using this replica's monotonic clock.
 //!
-//! The time of day may be wrong or jump, and it differs between leaders. If it alone decided, a producer could be forgotten while a
-//! retry is on its way. So each replica, leader or not, notes by a monotonic clock how far the log is committed. A new leader thus
-//! knows how long producers have been idle, as far back as it has been up. Entries committed before its start count from then on.
+//! The wall clock may be wrong or jump, and it differs between leaders. If expiry depended on it alone, a producer
+//! could expire while a retry is in flight. So every replica, leader or not, records the commit index against a
+//! monotonic clock. A new leader can then determine how long producers have been idle, up to its own uptime. Entries
+//! committed before it started count as committed at its start.
 
 use std::{
     collections::VecDeque,
@@ -11,7 +12,7 @@ use std::{
 
 /// Time between two marks. An age may be understated by this much.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// Greater ages are not told apart.
+/// Greater ages are not distinguished.
 pub(super) const AGE_MAX: Duration = Duration::from_secs(3600);
 
 /// Marks, oldest first: at this moment everything before this log index was committed. There is always one.

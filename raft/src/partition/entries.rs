@@ -1,4 +1,4 @@
-//! The payloads of a partition's own entries: trims and expiries of producers. Little-endian.
+//! The payloads of a partition's control entries: trims and producer expiries. Little-endian.
 //!
 //! ```text
 //! trim:    0  offset u64: records before it are deleted

@@ -1,16 +1,17 @@
-//! Forgets producers, to make room for new ones.
+//! Producer expiry, which frees slots in the producer table.
 //!
-//! A log entry names the producers to forget, each with the log index of its last batch. A producer that has written
-//! since stays. So all replicas agree, whatever their clocks, settings and builds. The leader proposes such entries for
+//! A log entry lists the producers to expire, each with the log index of its last batch. A producer that has written
+//! since then is kept. So all replicas agree, regardless of their clocks, settings and builds. The leader proposes such
+//! entries for
 //!
-//! * *finished* producers: they have said that they are through, and no batch of theirs is on its way;
-//! * producers idle for longer than the node is set to remember them;
-//! * the producers idle longest, while there is little room.
+//! * *finished* producers, which have reported that they are done and have no batch in flight;
+//! * producers that have been idle for longer than the node's configured limit;
+//! * the longest idle producers, when the table is nearly full.
 //!
-//! If a producer is forgotten and then resends its first batch, the batch is appended twice. So an unfinished producer
-//! is forgotten only after it has been idle for as long as a producer may resend, by [`Ages`](super::ages::Ages).
+//! If an expired producer resends its first batch, the batch is appended twice. So an unfinished producer expires only
+//! after it has been idle for as long as a producer may retry, as measured by [`Ages`](super::ages::Ages).
 //!
-//! When this leaves no room at all, a new producer takes the place of the longest idle one of Kafka's clients: see
+//! If the table is still full, a new producer evicts the longest idle Kafka producer: see
 //! [`PartitionState::advance`](super::PartitionState::advance).
 
 use std::{collections::HashMap, time::Duration};
@@ -25,28 +26,31 @@ use super::{
     entries::encode_expiry,
 };
 
-/// Room is made while fewer places than this are free: as many new producers may be on their way into the log at once.
+/// Producers are expired when fewer slots than this are free, because this many new producers may be in flight at the
+/// same time.
 const ROOM_MIN: usize = 1_024;
-/// Places that are free after that, if enough producers are idle. A replica that has just started does not know how
-/// long producers have been idle, so the free places must last for half an hour.
+/// The target number of free slots, if enough producers are idle. A replica that has just started has no idle times for
+/// producers, so the free slots must last for half an hour.
 const ROOM: usize = PRODUCERS_PER_PARTITION_MAX / 2;
-/// One entry forgets this many finished producers.
+/// The number of finished producers that one entry expires.
 const THROUGH_AT_ONCE: usize = 256;
 
-/// What a leader knows about producers beyond the log. Losing it costs room for half an hour, nothing else.
+/// The leader's state about producers that is not in the log. Losing it only keeps slots occupied for half an hour.
 #[derive(Debug, Default)]
 pub(super) struct Departures {
     /// Finished producers, with the log index of each one's last batch. Fewer than [`THROUGH_AT_ONCE`].
     through: Mutex<HashMap<i64, u64>>,
-    /// Held while one append makes room. Other new producers wait for it and then find room.
+    /// Held while one append frees slots. Other new producers wait for it and then find a free slot.
     making_room: tokio::sync::Mutex<()>,
 }
 
 impl PartitionReplica {
-    /// Forgets the producers that have written nothing for `idle_for`, by the time that the nodes' clocks share. If there is little
-    /// room, also forgets those idle longest. Returns how many. A forgotten producer that comes back is told that it is unknown.
+    /// Expires the producers that have written nothing for `idle_for`, by the agreed cluster time. If few slots are
+    /// free, also expires the longest idle ones. Returns the number of expired producers. An expired producer that
+    /// returns is rejected as unknown.
     ///
-    /// `idle_for` counts as [`DELIVERY_TIMEOUT_MAX`] at least: no retry may come after its producer was forgotten.
+    /// `idle_for` is raised to at least [`DELIVERY_TIMEOUT_MAX`], so that no retry arrives after its producer has
+    /// expired.
     ///
     /// # Errors
     /// When this replica stops leading, or the outcome is unknown.
@@ -56,7 +60,7 @@ impl PartitionReplica {
         }
         let idle_for = idle_for.max(DELIVERY_TIMEOUT_MAX);
         let idle_ms = i64::try_from(idle_for.as_millis()).unwrap_or(i64::MAX);
-        // Without a shared time, producers are forgotten only to make room.
+        // Without an agreed time, producers expire only to free slots.
         let last_seen = self.clock.agreed().map_or(i64::MIN, |time| time.now_ms.saturating_sub(idle_ms));
         let old = self.machine.committed_for(idle_for.min(AGE_MAX));
         let is_expired = |producer: &ProducerEntry| {
@@ -65,8 +69,8 @@ impl PartitionReplica {
         self.forget(is_expired).await
     }
 
-    /// Notes that a producer has finished with this partition. Every batch it sent was answered, so no copy is on its
-    /// way. It will soon be forgotten, together with others.
+    /// Records that a producer has finished with this partition. It has received a response for every batch, so no copy
+    /// is in flight. It will soon be expired together with others.
     ///
     /// # Errors
     /// When this call has to forget producers, and this replica does not lead or the outcome is unknown.
@@ -92,10 +96,9 @@ impl PartitionReplica {
         self.propose_expiry(&through.collect::<Vec<_>>()).await.map(|_| ())
     }
 
-    /// Makes room for the producer of a batch, if the producer is new and there is little room. Later appends come
-    /// after that in the log.
+    /// Frees slots if the batch's producer is new and few slots are free. Later appends follow that entry in the log.
     pub(super) async fn make_room(&self, header: &BatchHeader, is_of_kafka: bool) {
-        // A producer of ours that is not new and yet unknown is refused.
+        // A native producer that is unknown but not new is rejected.
         let may_be_new = header.producer_id >= 0 && (header.base_sequence == 0 || is_of_kafka);
         if !may_be_new || !self.lacks_room(header) {
             return;
@@ -104,8 +107,8 @@ impl PartitionReplica {
         if self.lacks_room(header)
             && let Err(error) = self.forget(|_| false).await
         {
-            // The append of the batch fails for the same reason, and its producer is told.
-            tracing::debug!(partition = %self.raft.group_id(), %error, "no room was made for new producers");
+            // The append of the batch fails for the same reason, and its producer receives that error.
+            tracing::debug!(partition = %self.raft.group_id(), %error, "failed to free slots for new producers");
         }
     }
 

@@ -1,18 +1,18 @@
-//! Producers that were forgotten for being idle, as this replica has seen it.
+//! The producers that this replica has recently seen expire for being idle.
 //!
-//! The log remembers each producer for longer than the producer may resend a batch, but a broken network may hold a copy back for
-//! longer still. The log would take a late first batch for that of a new producer. So the leader refuses it for a while. This is no
-//! part of the partition's state: replicas need not agree on it, and a restarted replica knows nothing.
+//! The log keeps each producer for longer than the producer may retry a batch, but a faulty network can delay a copy
+//! for even longer. The log would treat a delayed first batch as coming from a new producer, so the leader rejects it
+//! for some time. This is not part of the partition's state: replicas need not agree on it, and it is lost on restart.
 
 use std::{
     collections::HashMap,
     time::{Duration, Instant},
 };
 
-/// How long late copies are refused after their producer was forgotten.
+/// The time for which delayed copies are rejected after their producer has expired.
 const COPIES_LATE_MAX: Duration = Duration::from_secs(1800);
 
-/// When producers were forgotten, by their ids. There are few: each had been in the table for half an hour.
+/// The expiry times by producer id. There are few, because each producer had been in the table for half an hour.
 #[derive(Debug, Default)]
 pub(super) struct Forgotten(HashMap<i64, Instant>);
 
@@ -23,7 +23,7 @@ impl Forgotten {
         self.0.extend(producer_ids.map(|id| (id, now)));
     }
 
-    /// Whether the producer was forgotten within the last half hour.
+    /// Returns true if the producer was forgotten within the last half hour.
     pub(super) fn has(&self, producer_id: i64, now: Instant) -> bool {
         self.0.get(&producer_id).is_some_and(|at| now.saturating_duration_since(*at) < COPIES_LATE_MAX)
     }

@@ -1,7 +1,7 @@
-//! The idempotency keys of a partition: by them it knows a batch that a program repeats hours later.
+//! The idempotency keys of a partition, which detect a batch that an application repeats hours later.
 //!
-//! A key is remembered by its hash, and so are the records that came with it. The batch has the one in place of a producer's id, the
-//! other in place of its epoch and sequence. The producer table knows nothing of keys.
+//! The table stores a hash of each key and a hash of its records. A batch carries the first in its producer id field,
+//! and the second in its epoch and sequence fields. Keys are independent of the producer table.
 
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ impl KeyedBatch {
         Self { key: producer_id, records: (producer_epoch, base_sequence), base_offset }
     }
 
-    /// Whether a batch with the same key has the same records, too.
+    /// Returns true if a batch with the same key has the same records, too.
     pub(super) fn is_same(&self, batch: &BatchHeader) -> bool {
         self.records == (batch.producer_epoch, batch.base_sequence)
     }
@@ -62,7 +62,7 @@ impl KeyTable {
         self.batches.get(place(self.first, *number))
     }
 
-    /// Whether there is none.
+    /// Returns true if the table is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
@@ -73,12 +73,12 @@ impl KeyTable {
         self.batches.iter()
     }
 
-    /// Remembers a batch, whose key must be new. Returns the oldest one if that had to make room.
+    /// Remembers a batch, whose key must be new. Returns the oldest one if it was evicted.
     pub(super) fn remember(&mut self, batch: KeyedBatch) -> Option<KeyedBatch> {
         let forgotten = (self.batches.len() == KEYS_PER_PARTITION_MAX).then(|| self.forget_oldest()).flatten();
         let count = self.batches.len();
         if count == self.batches.capacity() {
-            // Twice the room, but never more than for all keys.
+            // Double the capacity, up to the maximum number of keys.
             self.batches.reserve_exact((2 * count).clamp(4, KEYS_PER_PARTITION_MAX) - count);
         }
         self.batches.push_back(batch);
@@ -106,7 +106,7 @@ impl KeyTable {
         self.batches.pop_front()
     }
 
-    /// Makes a batch found by its key. It is among the batches already.
+    /// Adds a batch that is already in `batches` to the index by key.
     fn enter(&mut self, number: u16, key: i64) {
         let Self { batches, first, numbers } = self;
         let hash_of = |number: &u16| batches.get(place(*first, *number)).map_or(0, |batch| hash(batch.key));
@@ -127,7 +127,7 @@ impl KeyTable {
     }
 }
 
-/// Where the batch of a number is, among the batches from the number `first` on.
+/// Returns the position of the batch with this number, given the number of the first batch.
 fn place(first: u16, number: u16) -> usize {
     usize::from(number.wrapping_sub(first))
 }

@@ -1,19 +1,20 @@
-//! Questions of Kafka's clients about single records, and about the terms that the log remembers. Only a leader answers them, and only
-//! from what is committed.
+//! Lookups for Kafka clients: records by timestamp, and end offsets of leader epochs. Only the leader serves them, and
+//! only from committed entries.
 
 use quorate_log_engine::{ReadStart, RecordTime, TimeLookupStep, TimedRecord};
 
 use super::{LookupError, PartitionReplica};
 use crate::{cold_reads::FetchError, log_store::OUTDATED_READS_MAX, replica::ProposeError};
 
-/// Where the records of a leader epoch end. A leader epoch is a term.
+/// The end of a leader epoch. A leader epoch is a Raft term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The epoch in which this replica leads.
     pub current: u64,
-    /// The greatest epoch up to the asked one that has an entry, and the first offset after it. `None` if the asked one is yet to come.
+    /// The greatest epoch up to the requested one that has an entry, and the first offset after it. `None` if the
+    /// requested epoch is in the future.
     ///
-    /// Of an epoch whose end was deleted, this is the asked one and the first offset of the log.
+    /// For an epoch whose end was deleted, this is the requested epoch and the first offset of the log.
     pub end: Option<(u64, u64)>,
 }
 
@@ -21,7 +22,7 @@ impl PartitionReplica {
     /// Looks for a retained record by its own timestamp. The first lookup of a partition reads all of its batch headers.
     ///
     /// # Errors
-    /// When this replica does not lead, no majority answers, or the log cannot be read.
+    /// When this replica does not lead, no majority responds, or the log cannot be read.
     pub async fn record_at(&self, wanted: RecordTime) -> Result<Option<TimedRecord>, LookupError> {
         self.raft.linearize().await?;
         let committed = *self.machine.committed().borrow();
@@ -38,11 +39,11 @@ impl PartitionReplica {
         }
     }
 
-    /// Finds out where the records of a leader epoch end. A consumer compares its position with it: if that lies behind the end, the
-    /// consumer has read what the log does not have.
+    /// Returns the end of a leader epoch. A consumer compares its position with it: a position beyond the end means
+    /// that the consumer has read records that the log does not have.
     ///
     /// # Errors
-    /// When this replica does not lead, no majority answers, or the log cannot be read.
+    /// When this replica does not lead, no majority responds, or the log cannot be read.
     pub async fn end_of_epoch(&self, epoch: u64) -> Result<EpochEnd, LookupError> {
         for _ in 0..OUTDATED_READS_MAX {
             // Covers the first entry of the epoch in which this replica leads, so all ends of earlier ones are committed.
@@ -51,7 +52,7 @@ impl PartitionReplica {
                 return Ok(found);
             }
         }
-        Err(ProposeError::Unknown("the log was trimmed again and again meanwhile".to_owned()).into())
+        Err(ProposeError::Unknown("the log was trimmed repeatedly during the lookup".to_owned()).into())
     }
 
     /// `None` if the log was trimmed meanwhile.

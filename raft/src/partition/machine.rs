@@ -1,4 +1,5 @@
-//! Applying a partition's committed entries: the outcome was decided at append; apply makes it visible.
+//! The partition state machine. The outcome of an entry is decided when it is appended; applying the committed entry
+//! makes the outcome visible.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -19,7 +20,7 @@ use openraft::EntryPayload;
 use quorate_cluster_config::limits::DELIVERY_TIMEOUT_MAX;
 use quorate_record::BatchHeader;
 
-/// What log store, state machine and readers of a partition share.
+/// The partition state shared by the log store, the state machine and readers.
 #[derive(Debug)]
 pub(crate) struct PartitionMachine {
     tracker: Mutex<Tracker>,
@@ -30,7 +31,7 @@ pub(crate) struct PartitionMachine {
     notes: OnceLock<Notes>,
 }
 
-/// How far a partition is committed, as this replica knows.
+/// The committed position of a partition, in this replica's view.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Committed {
     /// One past the last applied log index.
@@ -42,7 +43,7 @@ pub(crate) struct Committed {
 }
 
 impl Committed {
-    /// How far the partition is committed after the entry at this log index, which leaves this state.
+    /// Returns the committed position after the entry at this log index, which results in this state.
     fn after(index: u64, state: &PartitionState) -> Self {
         Self { end_index: index + 1, high_watermark: state.end_offset(), log_start_offset: state.log_start_offset() }
     }
@@ -55,7 +56,7 @@ impl PartitionMachine {
         Arc::new(Self { tracker, committed, clock, ages, forgotten: Mutex::default(), notes: OnceLock::new() })
     }
 
-    /// Notes all changes from now on.
+    /// Records all changes in `notes` from now on.
     pub(crate) fn tell(&self, notes: Notes) {
         self.notes.get_or_init(|| notes);
     }
@@ -104,7 +105,7 @@ impl PartitionMachine {
         self.ages.lock().committed_for(age, self.clock.instant())
     }
 
-    /// Whether the producer was forgotten a short while ago for being idle.
+    /// Returns true if the producer was forgotten a short while ago for being idle.
     pub(super) fn has_forgotten(&self, producer_id: i64) -> bool {
         self.forgotten.lock().has(producer_id, self.clock.instant())
     }

@@ -1,4 +1,4 @@
-//! A partition group: the pure decision of what an append means, and the Raft group around it.
+//! A partition: the pure logic that decides the outcome of an append, and the Raft group around it.
 
 mod ages;
 pub(crate) mod entries;

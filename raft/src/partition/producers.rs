@@ -1,6 +1,6 @@
-//! The producer table: what a partition remembers of each producer to tell a retry from a new batch.
+//! The producer table: the per-producer state that a partition uses to distinguish a retry from a new batch.
 //!
-//! The rules are those of Kafka's idempotent producer (KIP-98), except that the table changes only by entries of the log.
+//! The rules are those of Kafka's idempotent producer (KIP-98), except that only log entries change the table.
 
 use std::collections::HashMap;
 
@@ -19,12 +19,12 @@ pub struct Written {
     pub index: u64,
 }
 
-/// What is known of one producer.
+/// The state of one producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerEntry {
     /// Its newest epoch.
     pub epoch: i16,
-    /// Whether it is one of Kafka's clients. Such a producer may give up its place while it is still active.
+    /// True if it is a Kafka client. Such a producer may be evicted while it is still active.
     pub is_of_kafka: bool,
     /// The leader's clock at its last batch, milliseconds since 1970.
     pub last_time_ms: i64,
@@ -64,7 +64,7 @@ impl ProducerEntry {
         self.last().map_or(0, |last| last.last_sequence.checked_add(1).unwrap_or(0))
     }
 
-    /// Remembers one more batch, with the leader's clock then, and forgets the oldest.
+    /// Adds a batch with its leader time, and drops the oldest.
     #[must_use]
     pub fn with(mut self, written: Written, leader_time_ms: i64) -> Self {
         self.last_time_ms = leader_time_ms;
@@ -81,7 +81,7 @@ impl ProducerEntry {
 pub struct ProducerTable(HashMap<i64, ProducerEntry>);
 
 impl ProducerTable {
-    /// What is known of a producer.
+    /// Returns the state of a producer.
     #[must_use]
     pub fn get(&self, producer_id: i64) -> Option<&ProducerEntry> {
         self.0.get(&producer_id)
@@ -92,32 +92,32 @@ impl ProducerTable {
         self.0.iter().map(|(id, producer)| (*id, producer))
     }
 
-    /// Whether no further producer can be taken.
+    /// Returns true if no further producer fits.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.free() == 0
     }
 
-    /// How many more producers can be taken.
+    /// Returns the number of free slots.
     #[must_use]
     pub fn free(&self) -> usize {
         PRODUCERS_PER_PARTITION_MAX.saturating_sub(self.0.len())
     }
 
-    /// Whether any of Kafka's clients is among them.
+    /// Returns true if the table contains a Kafka producer.
     #[must_use]
     pub fn has_any_of_kafka(&self) -> bool {
         self.0.values().any(|producer| producer.is_of_kafka)
     }
 
-    /// The producer among Kafka's clients that has been idle longest, by the log index of its last batch.
+    /// The Kafka producer that has been idle longest, by the log index of its last batch.
     #[must_use]
     pub fn longest_idle_of_kafka(&self) -> Option<i64> {
         let of_kafka = self.0.iter().filter(|(_, producer)| producer.is_of_kafka);
         of_kafka.min_by_key(|(id, producer)| (producer.last().map(|last| last.index), **id)).map(|(id, _)| *id)
     }
 
-    /// Sets or (with `None`) removes what is known of a producer, and returns what was known before.
+    /// Sets or (with `None`) removes the state of a producer, and returns the previous state.
     pub fn set(&mut self, producer_id: i64, entry: Option<ProducerEntry>) -> Option<ProducerEntry> {
         match entry {
             Some(entry) => self.0.insert(producer_id, entry),

@@ -1,4 +1,4 @@
-//! Building a partition's state while its log is opened.
+//! Rebuilds a partition's state while its log is opened.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ impl PartitionRecovery {
         self.tracker = Tracker::new(state);
     }
 
-    /// Takes the next entry. An error says what the entry contradicts.
+    /// Processes the next entry. An error describes the inconsistency.
     pub(crate) fn entry(&mut self, entry: &RecoveredEntry<'_>, committed: Option<u64>) -> Result<(), String> {
         self.tracker.recover(entry, committed)?;
         if committed.is_some_and(|committed| entry.header.index <= committed) {

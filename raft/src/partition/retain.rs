@@ -11,13 +11,13 @@ use crate::retention::{Decision, LogView, Retention};
 /// Bytes read to find the first entry of a segment that has a time.
 const LOOK_BYTES: usize = 16 << 10;
 
-/// The own leader time of the first entry that has one, for each finished segment looked up so far, by segment number;
+/// The own leader time of the first entry that has one, for each sealed segment looked up so far, by segment number;
 /// `None` if none was found.
 pub(super) type FirstTimes = BTreeMap<u64, Option<i64>>;
 
 impl PartitionReplica {
     /// As the leader, deletes the records that the retention does not keep; returns the new log start offset if it has
-    /// moved. Call this on all replicas, twice per `interval`: it also makes them finish their segments in time.
+    /// moved. Call this on all replicas, twice per `interval`: it also makes them seal their segments in time.
     ///
     /// # Errors
     /// As [`PartitionReplica::trim`].

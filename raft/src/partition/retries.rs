@@ -1,4 +1,4 @@
-//! What a leader says to a batch without a new entry of the log: that it is there already, or that it will be refused.
+//! The leader's fast path for batches that need no log entry: duplicates, and batches that are certain to be rejected.
 
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
@@ -6,14 +6,14 @@ use quorate_record::BatchHeader;
 use super::{Append, Appended, Outcome, PartitionReplica, ProducerEntry};
 
 impl PartitionReplica {
-    /// Why the batch will be refused, if committed entries alone decide that, whatever else is on its way into the log.
+    /// Returns the rejection of the batch if committed entries alone determine it, regardless of entries in flight.
     pub(super) fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
         let committed = *self.machine.committed().borrow();
         let tracker = self.machine.tracker();
         let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *append.batch;
         let last = tracker.state().producer(producer_id).and_then(ProducerEntry::last);
         let may_be_copy = match append.kind {
-            // One of Kafka's clients may go on after it was forgotten. But it has written its first batch already.
+            // A Kafka producer may continue after it has expired, but it has already written its first batch.
             FrameKind::KafkaBatch => (producer_epoch, base_sequence) == (0, 0),
             FrameKind::KeyedBatch => false,
             _ => true,
@@ -37,7 +37,7 @@ impl PartitionReplica {
         is_settled.then_some(refused)
     }
 
-    /// The answer to a retry of a committed batch with an idempotency key.
+    /// The response to a retry of a committed batch with an idempotency key.
     pub(super) fn known_by_key(&self, header: &BatchHeader) -> Option<Appended> {
         let high_watermark = self.high_watermark();
         let known = self.machine.tracker().state().keys().get(header.producer_id).copied()?;
@@ -47,7 +47,7 @@ impl PartitionReplica {
         (is_committed && known.is_same(header)).then(answer)
     }
 
-    /// The answer to a retry of a committed batch of a producer.
+    /// The response to a retry of a committed batch of a producer.
     pub(super) fn known(&self, header: &BatchHeader) -> Option<Appended> {
         let end_index = self.machine.committed().borrow().end_index;
         let tracker = self.machine.tracker();

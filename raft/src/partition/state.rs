@@ -1,6 +1,6 @@
 //! The state of a partition as a pure function of its log prefix.
 //!
-//! No clock, no configuration and no randomness enters: every replica that has the same entries has the same state.
+//! It depends on no clock, configuration or randomness, so replicas with the same entries have the same state.
 
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
@@ -21,8 +21,8 @@ pub struct Append<'a> {
     pub index: u64,
     /// The batch.
     pub batch: &'a BatchHeader,
-    /// The kind of its frame, which decides how retries are told from new batches. Kafka's clients also expect to go on after they
-    /// were forgotten, and to find room.
+    /// The kind of its frame, which determines how retries are distinguished from new batches. Kafka clients also
+    /// expect to continue after they have expired, and to always get a slot.
     pub kind: FrameKind,
     /// The end offset that the append is conditional on.
     pub expected_end_offset: Option<u64>,
@@ -31,12 +31,12 @@ pub struct Append<'a> {
 }
 
 impl Append<'_> {
-    /// Whether one of Kafka's clients has written it.
+    /// Returns true if a Kafka client wrote this batch.
     pub(super) fn is_of_kafka(&self) -> bool {
         self.kind == FrameKind::KafkaBatch
     }
 
-    /// Whether it has an idempotency key in place of a producer.
+    /// Returns true if it has an idempotency key in place of a producer.
     pub(super) fn has_key(&self) -> bool {
         self.kind == FrameKind::KeyedBatch
     }
@@ -65,9 +65,9 @@ pub enum Outcome {
         /// The newer epoch.
         epoch: i16,
     },
-    /// The producer is not known here, and its sequence is not 0. Kafka's clients are not refused for this.
+    /// The producer is not known here, and its sequence is not 0. Kafka clients are not rejected for this.
     UnknownProducer,
-    /// The partition's producer table is full, and nobody in it gives up its place for the new producer.
+    /// The partition's producer table is full, and no producer can be evicted for the new one.
     TooManyProducers,
     /// The idempotency key is known with other records.
     KeyReused {
@@ -86,7 +86,7 @@ pub enum Outcome {
     },
     /// Idle producers were forgotten.
     Expired {
-        /// How many. Producers that have written since stay.
+        /// The number of expired producers. Producers that have written since are kept.
         count: usize,
     },
 }
@@ -102,10 +102,10 @@ pub struct Undo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum UndoTables {
     Untouched,
-    /// A key was remembered. The oldest one made room for it, if there was none.
+    /// A key was added. If the table was full, the oldest key was evicted.
     Keyed(Option<KeyedBatch>),
     Written(i64, Option<ProducerEntry>),
-    /// The new producer has taken the place of the other.
+    /// The new producer evicted the other one.
     Replaced(i64, Box<(i64, ProducerEntry)>),
     Expired(Vec<(i64, ProducerEntry)>),
 }
@@ -146,7 +146,7 @@ impl PartitionState {
         &self.keys
     }
 
-    /// What is known of a producer.
+    /// Returns the state of a producer.
     #[must_use]
     pub fn producer(&self, producer_id: i64) -> Option<&ProducerEntry> {
         self.producers.get(producer_id)
@@ -161,7 +161,7 @@ impl PartitionState {
         Undo { end_offset: self.end_offset, log_start_offset: self.log_start_offset, tables: UndoTables::Untouched }
     }
 
-    /// Decides the next batch, and appends it unless it is refused.
+    /// Decides the next batch, and appends it unless it is rejected.
     pub fn advance(&mut self, append: &Append<'_>) -> (Outcome, Undo) {
         let mut undo = self.undo_nothing();
         let producer = match self.decide(append) {
@@ -190,7 +190,7 @@ impl PartitionState {
         (Outcome::Appended { base_offset }, undo)
     }
 
-    /// Forgets the longest idle of Kafka's clients if the table has no place for this producer.
+    /// Evicts the longest idle Kafka producer if the table has no slot for this producer.
     fn make_room_for(&mut self, producer_id: i64) -> Option<(i64, ProducerEntry)> {
         if !self.producers.is_full() || self.producers.get(producer_id).is_some() {
             return None;
@@ -240,15 +240,15 @@ impl PartitionState {
         }
     }
 
-    /// Why the batch would be refused, if it came next.
+    /// Returns the rejection that the batch would get if it came next.
     #[must_use]
     pub fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
         self.decide(append).err()
     }
 
-    /// The entry of the table that the batch continues (`None` for a batch without a producer), or why it is refused.
+    /// The entry of the table that the batch continues (`None` for a batch without a producer), or its rejection.
     fn decide(&self, append: &Append<'_>) -> Result<Option<ProducerEntry>, Outcome> {
-        // Retries first: the condition of an append that has succeeded does not hold any more.
+        // Retries first: the condition of an append that has succeeded is no longer true.
         let producer = match append.has_key() {
             true => self.check_key(append.batch).map(|()| None)?,
             false => self.check_producer(append.batch, append.is_of_kafka())?,
@@ -282,7 +282,7 @@ impl PartitionState {
             None if PlantedBug::DedupLostOnFailover.is_planted() || PlantedBug::DedupLostInSnapshot.is_planted() => {
                 Ok(Some(new()))
             }
-            // Our own producers rely on this refusal: they know which batches they may then send under a new id.
+            // Native producers rely on this rejection to determine which batches they may then send under a new id.
             None if first != 0 && !is_of_kafka => Err(Outcome::UnknownProducer),
             None if self.producers.is_full() && !self.producers.has_any_of_kafka() => Err(Outcome::TooManyProducers),
             None => Ok(Some(new())),

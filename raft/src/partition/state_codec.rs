@@ -1,4 +1,4 @@
-//! The state of a partition as bytes: see the checkpoint for the layout.
+//! The binary encoding of a partition's state. The `checkpoint` module documents the layout.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX};
@@ -11,7 +11,7 @@ const PRODUCER_SIZE: usize = 19;
 const WRITTEN_SIZE: usize = 24;
 /// Bytes of an idempotency key with its batch.
 const KEY_SIZE: usize = 22;
-/// Beside the number of batches: the producer is one of Kafka's clients.
+/// A flag stored with the number of batches: the producer is a Kafka client.
 const OF_KAFKA: u8 = 0x80;
 
 impl PartitionState {

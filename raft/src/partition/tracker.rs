@@ -1,4 +1,4 @@
-//! The partition's state at the end of the log, and the outcomes that wait to be applied.
+//! The partition's state at the end of the log, and the outcomes of entries that are not applied yet.
 
 use std::collections::VecDeque;
 
@@ -107,7 +107,9 @@ impl Tracker {
                 _ => None,
             };
             if stored != decides {
-                return Err(format!("log index {index} is stored as {stored:?}, but its prefix decides {decided:?}"));
+                return Err(format!(
+                    "log index {index} is stored as {stored:?}, but replaying the preceding entries gives {decided:?}"
+                ));
             }
         }
         if applied_through.is_none_or(|applied| index > applied) {
@@ -124,14 +126,14 @@ impl Tracker {
     /// The state before the entry at this log index. That entry must not be applied yet; it may be the next one to come.
     pub(crate) fn state_before(&self, index: u64) -> PartitionState {
         let applied = self.unapplied.front().is_some_and(|first| first.index > index);
-        assert!(!applied, "an entry that is applied cannot be undone");
+        assert!(!applied, "an applied entry cannot be undone");
         let mut state = self.state.clone();
         let later = self.unapplied.iter().rev().take_while(|entry| entry.index >= index);
         later.filter_map(|entry| entry.decided.as_ref()).for_each(|(_, undo)| state.undo(undo.clone()));
         state
     }
 
-    /// Takes back all entries from this log index on.
+    /// Undoes all entries from this log index on.
     pub(crate) fn truncate_from(&mut self, index: u64) {
         while let Some(last) = self.unapplied.pop_back_if(|last| last.index >= index) {
             if let Some((_, undo)) = last.decided {
@@ -154,7 +156,7 @@ impl Tracker {
     }
 
     fn push(&mut self, index: u64, decided: Option<(Outcome, Undo)>) {
-        assert!(self.unapplied.back().is_none_or(|last| last.index + 1 == index), "entries are dense in log index");
+        assert!(self.unapplied.back().is_none_or(|last| last.index + 1 == index), "log indexes are consecutive");
         self.unapplied.push_back(Unapplied { index, decided });
     }
 }

@@ -1,4 +1,4 @@
-//! Regular work of a partition: trims, and purging what was trimmed.
+//! Partition maintenance: trimming, and purging trimmed entries.
 
 use quorate_log_engine::FrameKind;
 
@@ -28,11 +28,11 @@ impl PartitionReplica {
         let proposal = Proposal { kind, leader_time_ms, expected_end_offset: None, payload, queued: None, claim: None };
         let answer = self.raft.propose(proposal, ()).await?.await;
         let proposed =
-            answer.map_err(|_| ProposeError::Unknown("the replica stopped before it answered".to_owned()))??;
+            answer.map_err(|_| ProposeError::Unknown("the replica stopped before it responded".to_owned()))??;
         match proposed.applied {
             Applied::Partition(outcome) => Ok(outcome),
             Applied::Nothing | Applied::Reply(_) => {
-                Err(ProposeError::Unknown("the entry was not the partition's own".to_owned()).into())
+                Err(ProposeError::Unknown("the entry was not a partition entry".to_owned()).into())
             }
         }
     }

@@ -1,11 +1,12 @@
-//! What openraft runs on: Tokio, with small channels of our own.
+//! The async runtime for openraft: Tokio, with compact custom channels.
 //!
-//! Each replica has a dozen channels, and hardly ever is more than a message in one. Tokio's queues go through blocks of 32 slots,
-//! so with many replicas every message meets cold memory. Its watches wake through eight lists. Ours keep to a few cache lines.
+//! Each replica has a dozen channels, which rarely contain more than one message. Tokio's queues cycle through blocks
+//! of 32 slots, so with many replicas every message touches cold memory. Its watch channels wake tasks through eight
+//! lists. The channels in this module fit in a few cache lines.
 //!
-//! The sessions with other replicas use these queues, too.
+//! Replication sessions also use these queues.
 //!
-//! All channels here wake tasks, and drop wakers and messages, only after they have released their lock: any of these may use the
+//! All channels release their lock before they wake tasks or drop wakers and messages, because any of those may use the
 //! same channel again.
 
 pub(crate) mod mpsc;
@@ -85,7 +86,7 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// Has `slot` wake the task of `context`. Returns the waker that was replaced, to be dropped without any lock.
+/// Stores the waker of `context` in `slot`. Returns the waker that was replaced, to be dropped without any lock.
 fn register(slot: &mut Option<Waker>, context: &Context<'_>) -> Option<Waker> {
     match slot {
         Some(waker) if waker.will_wake(context.waker()) => None,

@@ -19,28 +19,28 @@ use tokio::task::coop;
 
 use super::register;
 
-/// How many slots an empty queue keeps. After a burst it returns the others: a node has thousands of queues.
+/// The number of slots that an empty queue keeps. After a burst it frees the others: a node has thousands of queues.
 pub(crate) const SLOTS_KEPT: usize = 32;
 
 /// openraft's name for the queues of this module.
 pub(crate) struct Queues;
 
 struct Queue<T> {
-    /// How many messages may be in `State::messages`.
+    /// Maximum messages in `State::messages`.
     bound: usize,
     state: Mutex<State<T>>,
 }
 
 struct State<T> {
     messages: VecDeque<T>,
-    /// The senders that found no room, in the order in which they came. While there are any, `messages` is full.
+    /// The senders that found the queue full, in order of arrival. While there are any, `messages` is full.
     blocked: VecDeque<Blocked<T>>,
     /// The last ticket of a blocked sender.
     tickets: u64,
     /// Wakes the receiver, if it waits.
     receiver: Option<Waker>,
     senders: usize,
-    /// Whether the receiver was dropped.
+    /// True if the receiver was dropped.
     closed: bool,
 }
 
@@ -51,7 +51,7 @@ struct Blocked<T> {
 }
 
 impl<T> State<T> {
-    /// Takes the first message. The first blocked sender gets the room, and is to be woken.
+    /// Takes the first message. The first blocked sender gets the free slot, and must be woken.
     fn take(&mut self) -> Option<(T, Option<Waker>)> {
         let message = self.messages.pop_front()?;
         let unblocked = self.blocked.pop_front().and_then(|blocked| {
@@ -62,14 +62,14 @@ impl<T> State<T> {
             if self.messages.capacity() > SLOTS_KEPT {
                 self.messages = VecDeque::new();
             } else {
-                // Begins at the first slot again: that memory is still in the processor's cache.
+                // Begins at the first slot again: that memory is still in the CPU cache.
                 self.messages.clear();
             }
         }
         Some((message, unblocked))
     }
 
-    /// The place of a blocked sender; `None` once its message is in the queue.
+    /// The queue position of a blocked sender; `None` once its message is in the queue.
     fn place(&self, ticket: u64) -> Option<usize> {
         self.blocked.binary_search_by_key(&ticket, |blocked| blocked.ticket).ok()
     }
@@ -80,7 +80,7 @@ impl<T> State<T> {
 }
 
 impl<T> Queue<T> {
-    /// Takes a message in. If there is no room, its sender is blocked and gets a ticket.
+    /// Enqueues a message. If the queue is full, its sender is blocked and gets a ticket.
     fn push(&self, message: T) -> Result<Option<u64>, SendError<T>> {
         let mut state = self.state.lock();
         if state.closed {
@@ -142,7 +142,7 @@ pub(crate) struct WeakSender<T>(Arc<Queue<T>>);
 /// Receives from a queue.
 pub struct Receiver<T>(Arc<Queue<T>>);
 
-/// Why a message was not sent.
+/// The reason why a message was not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotSent {
     /// The queue is full.
@@ -151,17 +151,17 @@ pub enum NotSent {
     Closed,
 }
 
-/// A queue with room for `bound` messages, at least one.
+/// Creates a queue with a capacity of `bound` messages, at least one.
 #[must_use]
 pub fn queue<T: Send>(bound: usize) -> (Sender<T>, Receiver<T>) {
     Queues::channel(bound)
 }
 
 impl<T> Sender<T> {
-    /// Sends if there is room.
+    /// Sends if the queue has capacity.
     ///
     /// # Errors
-    /// If there is none, or no receiver.
+    /// If the queue is full or has no receiver.
     pub fn try_send(&self, message: T) -> Result<(), NotSent> {
         let mut state = self.0.state.lock();
         if state.closed || state.messages.len() >= self.0.bound {
@@ -177,7 +177,7 @@ impl<T> Sender<T> {
         Ok(())
     }
 
-    /// Whether the receiver was dropped.
+    /// Returns true if the receiver was dropped.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.0.state.lock().closed
@@ -209,7 +209,7 @@ impl Mpsc for Queues {
     type WeakSender<T: OptionalSend> = WeakSender<T>;
 
     fn channel<T: OptionalSend>(bound: usize) -> (Sender<T>, Receiver<T>) {
-        assert!(bound > 0, "nothing gets through a queue without room");
+        assert!(bound > 0, "the capacity of a queue must be at least 1");
         let state = State {
             messages: VecDeque::new(),
             blocked: VecDeque::new(),
@@ -311,7 +311,7 @@ impl<T: OptionalSend> MpscReceiver<T> for Receiver<T> {
 
 #[cfg(test)]
 impl<T> Receiver<T> {
-    /// How many slots the queue has now.
+    /// Returns the number of allocated slots.
     pub(crate) fn slots(&self) -> usize {
         self.0.state.lock().messages.capacity()
     }

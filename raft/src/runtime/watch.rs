@@ -1,4 +1,4 @@
-//! A value that many can watch.
+//! A watch channel: a single value that many receivers can observe.
 
 use std::{
     mem,
@@ -33,14 +33,14 @@ struct State {
     version: u64,
     senders: usize,
     receivers: usize,
-    /// Who waits for the next change, by ticket. A change empties it.
+    /// The tasks that wait for the next change, by ticket. A change empties the list.
     waiting: Waiting,
     /// The last ticket.
     tickets: u64,
 }
 
 impl State {
-    /// Has a change wake the task of `context`. Returns the waker that was replaced.
+    /// Registers the task of `context` to be woken by a change. Returns the waker that was replaced.
     fn wait(&mut self, ticket: &mut Option<u64>, context: &Context<'_>) -> Option<Waker> {
         let waker = context.waker();
         let Some(place) = ticket.and_then(|ticket| self.place(ticket)) else {
@@ -172,7 +172,7 @@ impl<T> Drop for Receiver<T> {
 struct Change<'a, T> {
     watched: &'a Watched<T>,
     seen: &'a mut u64,
-    /// Set while this is among those who wait.
+    /// Set while this future is in the list of waiters.
     ticket: Option<u64>,
 }
 

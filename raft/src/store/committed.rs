@@ -1,10 +1,10 @@
-//! How far each replica's log was committed and durable when last saved.
+//! Commit marks: the last saved position up to which each replica's log was committed and durable.
 //!
 //! ```text
 //! key    'c'  replica id u64 big-endian
 //! value  term u64  log index u64          (little-endian)
 //! ```
-//! Written about once a second. After a restart, Raft applies the entries beyond an old mark again.
+//! Written about once a second. After a restart, Raft reapplies the entries after the mark.
 
 use std::sync::Arc;
 

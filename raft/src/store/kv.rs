@@ -1,23 +1,23 @@
-//! The keyed store, as a trait: tests replace it to inject faults.
+//! The key-value store trait. Tests replace the store to inject faults.
 
 use std::fmt::Debug;
 
 use quorate_log_engine::Shortage;
 
-/// The keyed store failed. The text is the store's own.
+/// An error of the key-value store, with the store's own message.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("keyed store: {0}")]
+#[error("key-value store: {0}")]
 pub struct KvError(pub String);
 
 impl KvError {
-    /// What the store lacked, disk space or open files, if that is the cause: it may accept the same call later.
+    /// Returns the exhausted resource, disk space or open files, if that is the cause. The same call may succeed later.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
         Shortage::told_by(&self.0)
     }
 }
 
-/// Writes that happen together or not at all.
+/// An atomic batch of writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KvBatch {
     /// Keys to set.
@@ -57,14 +57,14 @@ pub trait KvStore: Debug + Send + Sync + 'static {
     #[expect(clippy::type_complexity, reason = "a list of pairs says it best")]
     fn scan(&self, prefix: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, KvError>;
 
-    /// Writes a batch. It can be read at once; a crash may lose it, and every later one with it, until
+    /// Writes a batch. It can be read immediately; a crash may lose it, and every later one with it, until
     /// [`KvStore::flush`] returns.
     ///
     /// # Errors
     /// See [`KvError`].
     fn write(&self, batch: KvBatch) -> Result<(), KvError>;
 
-    /// Brings all batches written so far to stable storage.
+    /// Syncs all batches written so far to stable storage.
     ///
     /// # Errors
     /// See [`KvError`].

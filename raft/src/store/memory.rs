@@ -1,4 +1,4 @@
-//! A keyed store in memory that loses unflushed writes at a crash: for tests and for clusters inside of tests.
+//! An in-memory key-value store that loses unflushed writes in a simulated crash. Used by tests and test clusters.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -36,7 +36,7 @@ impl MemoryStore {
         state.live = state.flushed.clone();
     }
 
-    /// Fails all writes from now on, or no longer.
+    /// Enables or disables the failure of all writes.
     pub fn refuse(&self, refuses: bool) {
         self.state().refuses = refuses;
     }
@@ -74,7 +74,7 @@ impl KvStore for Mount {
     fn write(&self, batch: KvBatch) -> Result<(), KvError> {
         self.with(|state| {
             if state.refuses {
-                return Err(KvError("the disk does not take it".into()));
+                return Err(KvError("the disk rejected the write".into()));
             }
             state.live.extend(batch.puts);
             batch.deletes.iter().for_each(|key| drop(state.live.remove(key)));

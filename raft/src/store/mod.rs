@@ -1,4 +1,4 @@
-//! Small keyed state: the store's trait, RocksDB behind it, and one module per family of keys.
+//! Small key-value state: the store trait, its RocksDB implementation, and one module per key family.
 
 mod committed;
 mod kv;
@@ -11,7 +11,7 @@ pub(crate) use committed::CommittedMarks;
 pub use kv::{KvBatch, KvError, KvStore};
 pub use memory::MemoryStore;
 pub use replica_record::{ReplicaPhase, ReplicaRecord, ReplicaRecords};
-pub(crate) use retry::once_there_is_room;
+pub(crate) use retry::retry_on_shortage;
 pub use rocks::RocksStore;
 
 /// Key families, the first byte of every key.

@@ -1,4 +1,4 @@
-//! Creation records: which replicas a node holds. They tell a new replica from one that has lost its log.
+//! Creation records: the replicas that a node hosts. They distinguish a new replica from one that has lost its log.
 //!
 //! ```text
 //! key    'r'  replica id u64 big-endian
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{KvBatch, KvError, KvStore, family};
 use crate::types::Members;
 
-/// How far the creation of a replica has come.
+/// The phase of a replica's creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplicaPhase {
     /// The creation is decided. The log may or may not exist.
@@ -30,11 +30,11 @@ pub struct ReplicaRecord {
     /// The replica.
     pub replica: ReplicaId,
     /// Its id when its log was created: the log's directory has that name. Differs from `replica` only if the partition
-    /// went on from this replica alone.
+    /// was recovered from this replica alone.
     pub log: ReplicaId,
     /// Its Raft group.
     pub group: GroupId,
-    /// How far its creation has come.
+    /// The phase of its creation.
     pub phase: ReplicaPhase,
     /// The first replicas of its Raft group, which may be initialized with exactly these.
     pub first_members: Members,

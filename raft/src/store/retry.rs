@@ -1,4 +1,4 @@
-//! Waits while the store lacks disk space or open files.
+//! Retries store operations while disk space or file descriptors are exhausted.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,8 +8,8 @@ use super::KvError;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs blocking work with the store, and retries it while the store lacks disk space or open files. For work that Raft
-/// depends on: an error would stop the replica for good.
-pub(crate) async fn once_there_is_room<T: Send + 'static>(
+/// depends on: an error would stop the replica permanently.
+pub(crate) async fn retry_on_shortage<T: Send + 'static>(
     work: impl Fn() -> Result<T, KvError> + Send + Sync + 'static,
 ) -> Result<T, KvError> {
     let work = Arc::new(work);

@@ -1,8 +1,9 @@
-//! RocksDB as the keyed store.
+//! The key-value store on RocksDB.
 //!
-//! If RocksDB lacks disk space or open files for its background work, it refuses all writes until it is reopened, and reopening
-//! loses unflushed writes. So this store also keeps all writes since the last flush in memory. While RocksDB refuses, writes go to
-//! memory only, and reads look there first. Each flush then tries to reopen RocksDB and to write all of them.
+//! If RocksDB runs out of disk space or file descriptors during background work, it rejects all writes until it is
+//! reopened, and reopening loses unflushed writes. So this store also keeps all writes since the last flush in memory.
+//! While RocksDB rejects writes, they go to memory only, and reads check memory first. Each flush then tries to reopen
+//! RocksDB and to replay them.
 
 mod recent;
 
@@ -33,11 +34,11 @@ const TRIAL: &str = "room.trial";
 
 /// [`KvStore`] on disk.
 ///
-/// Lock order: `flushing`, `db`, `recent`. Only while nothing is refused, a write locks `db` for reading with `recent`
-/// held. `db` is locked for writing only while something is refused.
+/// Lock order: `flushing`, `db`, `recent`. Only while RocksDB accepts writes, a write locks `db` for reading with
+/// `recent` held. `db` is locked for writing only while it rejects them.
 ///
 /// The write-ahead log is flushed by hand. So a killed process loses unflushed writes exactly as a power cut would, and
-/// killing it tests the same promise.
+/// killing it tests the same guarantee.
 #[derive(Debug)]
 pub struct RocksStore {
     directory: PathBuf,
@@ -95,7 +96,7 @@ impl RocksStore {
         }
     }
 
-    /// Reopens RocksDB and writes what it had refused. Called with `flushing` held.
+    /// Reopens RocksDB and writes the rows that it had rejected. Called with `flushing` held.
     fn resume(&self) -> Result<(), KvError> {
         let is_open = self.db.read().is_some();
         if is_open {
@@ -111,7 +112,7 @@ impl RocksStore {
         opened.flush_wal(true)?;
         *db = Some(opened);
         recent.clear();
-        tracing::info!("the keyed store accepts writes again");
+        tracing::info!("the key-value store is accepting writes again");
         Ok(())
     }
 }
@@ -193,7 +194,7 @@ impl KvStore for RocksStore {
 impl Drop for RocksStore {
     fn drop(&mut self) {
         if let Err(error) = self.flush() {
-            tracing::error!(%error, "the keyed store was not flushed at the end");
+            tracing::error!(%error, "failed to flush the key-value store at shutdown");
         }
     }
 }

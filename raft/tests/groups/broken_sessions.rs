@@ -1,4 +1,4 @@
-//! Connections that break again and again.
+//! Connections that fail repeatedly.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Restarts of replicas with many segments. They begin at a checkpoint, and clients notice nothing.
+//! Restarts of replicas with many segments. Recovery starts at a checkpoint, with no visible effect on clients.
 
 use std::{ops::Range, path::PathBuf};
 
@@ -209,7 +209,7 @@ async fn the_metadata_log_is_read_from_a_checkpoint_on_whatever_its_store_has_ap
     }
     let before = cluster.metadata(leader).state();
     for node in cluster.all() {
-        assert!(cluster.metadata(node).wait_applied(last, crate::support::cluster::PATIENCE).await);
+        assert!(cluster.metadata(node).wait_applied(last, crate::support::cluster::WAIT_TIMEOUT).await);
         assert!(checkpoints_written(&cluster, GroupId::Metadata, node).await.len() > 3);
     }
     for (at, node) in cluster.all().into_iter().enumerate() {
@@ -228,7 +228,7 @@ async fn the_metadata_log_is_read_from_a_checkpoint_on_whatever_its_store_has_ap
     }
     cluster.leader(GroupId::Metadata, &cluster.all()).await;
     for node in cluster.all() {
-        assert!(cluster.metadata(node).wait_applied(last, crate::support::cluster::PATIENCE).await);
+        assert!(cluster.metadata(node).wait_applied(last, crate::support::cluster::WAIT_TIMEOUT).await);
         assert_eq!(cluster.metadata(node).state(), before, "node {node}");
     }
 }

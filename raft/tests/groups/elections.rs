@@ -1,4 +1,4 @@
-//! Partitions without election timers: nothing happens by itself, and a replica stands only when told to.
+//! Partitions without election timers: a replica starts an election only on request.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ async fn start() -> TestCluster {
     TestCluster::start_with(Setup { elections: Elections::Node, ..Setup::default() }).await
 }
 
-/// How long an election may take before the next try.
+/// Timeout for an election before the next attempt.
 const TRY: Duration = Duration::from_millis(400);
 
 async fn stand_once(cluster: &TestCluster, node: NodeId) {

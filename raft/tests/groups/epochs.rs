@@ -1,4 +1,4 @@
-//! Where leader epochs end, as Kafka's consumers ask every new leader.
+//! End offsets of leader epochs, which Kafka consumers request from every new leader.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Batches that Kafka's clients have written, on three replicas.
+//! Batches from Kafka clients, on three replicas.
 
 use std::{fs, path::Path, sync::Arc, time::Duration};
 

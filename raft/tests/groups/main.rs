@@ -197,7 +197,7 @@ async fn create(cluster: &TestCluster, leader: NodeId, name: &str) {
 
 async fn equal(cluster: &TestCluster, expected: &Arc<MetadataState>, index: u64) {
     for node in cluster.all() {
-        assert!(cluster.metadata(node).wait_applied(index, support::cluster::PATIENCE).await);
+        assert!(cluster.metadata(node).wait_applied(index, support::cluster::WAIT_TIMEOUT).await);
         assert_eq!(cluster.metadata(node).state(), *expected, "node {node}");
     }
 }

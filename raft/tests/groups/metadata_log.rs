@@ -1,4 +1,4 @@
-//! The metadata log drops entries that are applied. Replicas that missed them take a snapshot.
+//! The metadata log purges applied entries. Replicas that missed them install a snapshot.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use quorate_metadata::MetadataState;
 
 use crate::{
     create, equal, register,
-    support::cluster::{PATIENCE, Setup, TestCluster, eventually, replica_of},
+    support::cluster::{Setup, TestCluster, WAIT_TIMEOUT, eventually, replica_of},
 };
 
 /// A segment holds a few commands.
@@ -27,7 +27,7 @@ async fn write(cluster: &TestCluster, leader: NodeId) -> (Arc<MetadataState>, u6
         }
     }
     for node in cluster.running() {
-        assert!(cluster.metadata(node).wait_applied(last, PATIENCE).await);
+        assert!(cluster.metadata(node).wait_applied(last, WAIT_TIMEOUT).await);
         let before = cluster.metadata(node).log_start();
         eventually("a log that starts later", async || {
             cluster.mark(node);
@@ -42,7 +42,7 @@ async fn leader(cluster: &TestCluster, among: &[NodeId]) -> NodeId {
     cluster.leader(GroupId::Metadata, among).await
 }
 
-/// Two nodes go on while the third is down, until no log has the entries that the third one lacks.
+/// Two nodes continue while the third is down, until no log has the entries that the third one lacks.
 async fn left_behind(cluster: &mut TestCluster) -> (NodeId, Arc<MetadataState>, u64) {
     let leads = leader(cluster, &cluster.all()).await;
     for node in cluster.all() {
@@ -51,7 +51,7 @@ async fn left_behind(cluster: &mut TestCluster) -> (NodeId, Arc<MetadataState>, 
     create(cluster, leads, "orders").await;
     let slow = *cluster.all().iter().find(|id| **id != leads).unwrap();
     let applied_end = *cluster.metadata(leads).applied_end().borrow();
-    assert!(cluster.metadata(slow).wait_applied(applied_end - 1, PATIENCE).await);
+    assert!(cluster.metadata(slow).wait_applied(applied_end - 1, WAIT_TIMEOUT).await);
     cluster.mark(slow);
     cluster.crash(slow);
     create(cluster, leads, "payments").await;
@@ -105,7 +105,7 @@ async fn a_new_replica_begins_with_a_snapshot() {
     let joined = cluster.join().await;
     let replica = replica_of(GroupId::Metadata, joined);
     cluster.metadata(leads).raft().add_learner(replica, joined).await.unwrap();
-    assert!(cluster.metadata(joined).wait_applied(index, PATIENCE).await);
+    assert!(cluster.metadata(joined).wait_applied(index, WAIT_TIMEOUT).await);
     // The new membership comes after `index` and reserves ids, so `state` is outdated by now.
     eventually("equal metadata", async || {
         let (theirs, ours) = (cluster.metadata(leads).state(), cluster.metadata(joined).state());
@@ -142,7 +142,7 @@ async fn a_replica_that_found_no_room_goes_on_when_there_is_some() {
         eventually("a replica that runs", async || metadata.revive().await.unwrap().then_some(())).await;
         assert_eq!(metadata.raft().status().failure, None);
         let last = register(&cluster, leads, leads).await.1;
-        tokio::time::timeout(PATIENCE, applied_end.wait_for(|end| *end > last)).await.unwrap().unwrap();
+        tokio::time::timeout(WAIT_TIMEOUT, applied_end.wait_for(|end| *end > last)).await.unwrap().unwrap();
     }
     let index = register(&cluster, leads, victim).await.1;
     let state = cluster.metadata(leads).state();

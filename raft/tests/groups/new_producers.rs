@@ -1,4 +1,4 @@
-//! Which producers a partition forgets to make room for new ones.
+//! The choice of producers that a partition expires to free slots for new ones.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 

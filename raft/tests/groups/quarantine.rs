@@ -6,7 +6,7 @@ use quorate_cluster_config::NodeId;
 use quorate_log_engine::ScrubOptions;
 use quorate_raft::{FetchError, ReplicaOpenError, Role};
 
-use crate::support::cluster::{PARTITION, PATIENCE, Setup, TestCluster, eventually};
+use crate::support::cluster::{PARTITION, Setup, TestCluster, WAIT_TIMEOUT, eventually};
 
 /// Scrubs all the time.
 const SCRUB: ScrubOptions = ScrubOptions { bytes_per_second: 1 << 30, interval: Duration::from_millis(50) };
@@ -19,7 +19,7 @@ async fn start() -> TestCluster {
 async fn write(cluster: &TestCluster, leader: NodeId, round: i64) {
     for sequence in 0..12 {
         let appended = async { cluster.append(leader, round, sequence, 1, None).await.finish().await.unwrap() };
-        let appended = tokio::time::timeout(PATIENCE, appended).await;
+        let appended = tokio::time::timeout(WAIT_TIMEOUT, appended).await;
         assert!(appended.is_ok(), "no answer to {sequence} of {round} at {leader}:\n{}", cluster.describe());
     }
 }
@@ -153,7 +153,7 @@ async fn a_damaged_follower_is_mended_by_its_peers_and_may_lead_again() {
     let path = damage(&cluster, damaged);
     known(&cluster, damaged, &path).await;
     let to = crate::support::cluster::replica_of(PARTITION, damaged);
-    let taken = tokio::time::timeout(PATIENCE, cluster.partition(leader).raft().hand_over_to(to)).await.unwrap();
+    let taken = tokio::time::timeout(WAIT_TIMEOUT, cluster.partition(leader).raft().hand_over_to(to)).await.unwrap();
     let now = led_by_others(&cluster, damaged).await;
     assert!(!taken || now != damaged, "a damaged replica accepts no leadership");
 

@@ -1,4 +1,4 @@
-//! Records that a topic does not retain are deleted in time, by no single clock, and at the same place in all logs.
+//! Expired records are deleted on time, without relying on a single clock, and at the same position in all logs.
 
 use std::{
     sync::{
@@ -40,7 +40,7 @@ struct Writer {
     cluster: TestCluster,
     clock: Arc<SetClock>,
     leader: NodeId,
-    /// When each record was written.
+    /// The write time of each record.
     written_ms: Vec<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! The scenarios in `scripts`, and what each of them shows.
+//! The scenarios in `scripts`, with the property that each one tests.
 
 use crate::support::script;
 

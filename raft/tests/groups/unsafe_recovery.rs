@@ -1,4 +1,4 @@
-//! Raft groups that go on from one replica after the others are lost for good.
+//! Raft groups that continue from one replica after the others are permanently lost.
 
 use quorate_cluster_config::{GroupId, NodeId, ReplicaId};
 use quorate_metadata::{Leaving, RecoverMetadata};

@@ -138,7 +138,7 @@ fn in_a_full_table_the_longest_idle_of_kafkas_clients_makes_room() {
     }
     // Producer 100 writes again, so 101 has been idle longest of the three.
     state.advance(&append(20_000, &BatchHeader { base_sequence: 1, ..of(100) }, true));
-    // Newcomers of both kinds take the places of Kafka's clients.
+    // Newcomers of both kinds take the places of Kafka clients.
     let newcomers = [(20_001, false, 101), (20_002, true, 102), (20_003, true, 100), (20_004, true, 20_002)];
     for (id, is_of_kafka, evicted) in newcomers {
         assert!(state.producer(evicted).is_some());

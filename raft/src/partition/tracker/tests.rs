@@ -83,7 +83,7 @@ fn a_log_that_contradicts_its_own_prefix_is_refused() {
 }
 
 #[test]
-#[should_panic(expected = "an entry that is applied cannot be undone")]
+#[should_panic(expected = "an applied entry cannot be undone")]
 fn no_state_is_told_of_before_what_is_applied() {
     let mut tracker = Tracker::default();
     tracker.append(&mut blank(0)).unwrap();

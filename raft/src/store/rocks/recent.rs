@@ -1,4 +1,4 @@
-//! What was written to the keyed store since its last flush.
+//! An in-memory copy of the writes to the key-value store since its last flush.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     rows: Rows,
-    /// Why RocksDB refuses writes, if it does. Then some of the rows are only here.
+    /// The error with which RocksDB rejects writes, if it does. Some of the rows are then only in memory.
     refused: Option<KvError>,
 }
 
@@ -20,19 +20,20 @@ impl Recent {
         self.refused.is_some()
     }
 
-    /// Why RocksDB refuses writes.
+    /// Returns the error with which RocksDB rejects writes.
     pub(super) fn reason(&self) -> KvError {
         self.refused.clone().unwrap_or_else(|| KvError("it is not open".to_owned()))
     }
 
     pub(super) fn refuse(&mut self, error: &KvError) {
         if self.refused.is_none() {
-            tracing::error!(%error, "the keyed store refuses writes: they are kept in memory only, and a crash would lose them; free disk space, or raise the limit of open files");
+            tracing::error!(%error, "the key-value store is rejecting writes: they are kept in memory only, and a \
+                 crash would lose them; free disk space, or raise the open file limit");
         }
         self.refused = Some(error.clone());
     }
 
-    /// The value of a key, if RocksDB refuses writes and may lack it.
+    /// The value of a key, if RocksDB rejects writes and may lack it.
     pub(super) fn refused(&self, key: &[u8]) -> Option<Option<Vec<u8>>> {
         if self.is_refused() { self.rows.get(key).cloned() } else { None }
     }
@@ -53,7 +54,7 @@ impl Recent {
         self.rows.extend(batch.deletes.into_iter().map(|key| (key, None)));
     }
 
-    /// Whether all that was written is durable.
+    /// Returns true if all that was written is durable.
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
@@ -71,7 +72,7 @@ impl Recent {
         std::mem::take(&mut self.rows)
     }
 
-    /// Puts back the rows of a failed flush. Rows written meanwhile are newer.
+    /// Restores the rows of a failed flush. Rows written meanwhile are newer.
     pub(super) fn take_back(&mut self, mut before: Rows) {
         before.append(&mut self.rows);
         self.rows = before;

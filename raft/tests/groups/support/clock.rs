@@ -11,7 +11,7 @@ use quorate_raft::{SystemClock, WallClock};
 #[derive(Debug, Default)]
 pub(crate) struct TestClock {
     ahead_ms: AtomicU64,
-    /// How far the time of day is wrong.
+    /// The error of the wall clock.
     wrong_ms: AtomicU64,
 }
 

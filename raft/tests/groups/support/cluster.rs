@@ -21,8 +21,8 @@ use tokio::runtime::Runtime;
 
 use super::net::{Net, Port, Replica};
 
-/// How long a test waits for anything.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(8);
+/// Timeout for every wait in a test.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const CLUSTER: ClusterId = ClusterId(0x0102_0304);
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -38,7 +38,7 @@ pub(crate) struct Setup {
     pub(crate) scrub: Option<ScrubOptions>,
     /// The node that stands for leader long before the others.
     pub(crate) eager: Option<NodeId>,
-    /// Who starts elections of the partition.
+    /// The component that starts elections of the partition.
     pub(crate) elections: Elections,
     /// The clock of all nodes.
     pub(crate) clock: Arc<dyn WallClock>,
@@ -71,7 +71,7 @@ pub(crate) struct TestCluster {
     /// The log engine that only reads logs, to inspect them.
     onlooker: Arc<LogEngine>,
     nodes: BTreeMap<NodeId, Node>,
-    /// The entry of every log id ever seen, on any node. A log id names one entry for ever.
+    /// The entry of every log id ever seen, on any node. A log id names one entry forever.
     entries: BTreeMap<(u64, u64), String>,
 }
 
@@ -244,7 +244,8 @@ impl TestCluster {
         Ok(())
     }
 
-    /// What a node's replicas share. It belongs to a new process: anything that ran on this disk before is dead.
+    /// The environment of a node's replicas. It belongs to a new process: anything that ran on this disk before is
+    /// dead.
     pub(crate) fn environment(&self, id: NodeId) -> Environment {
         let node = &self.nodes[&id];
         let engine = EngineOptions {
@@ -253,7 +254,7 @@ impl TestCluster {
             scrub: self.setup.scrub,
             ..EngineOptions::default()
         };
-        let patience = if self.setup.eager.is_none_or(|eager| eager == id) { 1 } else { 3 };
+        let timeout_factor = if self.setup.eager.is_none_or(|eager| eager == id) { 1 } else { 3 };
         Environment {
             cluster: CLUSTER,
             directory: "/data".into(),
@@ -268,8 +269,8 @@ impl TestCluster {
             clock: self.setup.clock.clone(),
             raft: RaftConfig {
                 heartbeat_interval: Duration::from_millis(60),
-                election_timeout_min: Duration::from_millis(300) * patience,
-                election_timeout_max: Duration::from_millis(600) * patience,
+                election_timeout_min: Duration::from_millis(300) * timeout_factor,
+                election_timeout_max: Duration::from_millis(600) * timeout_factor,
                 ..RaftConfig::default()
             },
             elections: self.setup.elections,
@@ -298,7 +299,7 @@ impl TestCluster {
                     _ => self.partition(leader).raft().linearize().await,
                 }
             };
-            let proven = tokio::time::timeout(PATIENCE, prove).await;
+            let proven = tokio::time::timeout(WAIT_TIMEOUT, prove).await;
             let proven = proven.unwrap_or_else(|_| panic!("a leader that commits nothing\n{}", self.describe()));
             if proven.is_ok() {
                 return leader;
@@ -435,7 +436,7 @@ impl Drop for TestCluster {
     }
 }
 
-/// What a cluster says all of whose nodes are of this build.
+/// The response of a cluster in which all nodes run this build.
 fn keys_understood() -> KeyedBatches {
     let mut state = MetadataState::default();
     let address = Address::parse("localhost:1").unwrap();
@@ -457,14 +458,14 @@ pub(crate) fn batch(producer_id: i64, base_sequence: i32, records: i32) -> Bytes
     builder.build(ProducerStamp { producer_id, producer_epoch: 0, base_sequence }).unwrap()
 }
 
-/// Asks again until there is an answer.
+/// Asks again until there is a response.
 pub(crate) async fn eventually<T>(what: &str, ask: impl AsyncFn() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(answer) = ask().await {
             return answer;
         }
-        assert!(Instant::now() < deadline, "no {what} within {PATIENCE:?}");
+        assert!(Instant::now() < deadline, "no {what} within {WAIT_TIMEOUT:?}");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Three nodes in one process, each with a disk and a store that lose what was not synced, and a network with faults.
+//! Three nodes in one process, each with a disk and a store that lose unsynced writes, and a network with faults.
 
 pub(crate) mod clock;
 pub(crate) mod cluster;

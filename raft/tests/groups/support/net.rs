@@ -52,7 +52,7 @@ struct Faults {
 #[derive(Debug, Default)]
 pub(crate) struct Net {
     faults: watch::Sender<Faults>,
-    /// How often all sessions were broken.
+    /// The number of times that all sessions were broken.
     breaks: watch::Sender<u64>,
     replicas: Mutex<BTreeMap<(NodeId, ReplicaId), (Handle, Replica)>>,
 }

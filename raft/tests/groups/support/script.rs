@@ -15,7 +15,7 @@ use super::{
     cluster::{KEYS, PARTITION, Setup, TestCluster, batch, eventually, replica_of},
 };
 
-/// How long one command may take.
+/// Timeout for one command.
 const STEP_TIME_MAX: Duration = Duration::from_secs(7);
 
 /// Several election timeouts.

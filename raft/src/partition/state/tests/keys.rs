@@ -1,4 +1,4 @@
-//! Idempotency keys: scenarios, and long random runs beside a model.
+//! Idempotency keys: scenarios, and long random runs compared against a model.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -52,7 +52,7 @@ fn a_key_and_a_producer_of_the_same_id_do_not_know_each_other() {
     assert_eq!((state.producers().iter().count(), state.keys().iter().len()), (1, 1));
 }
 
-/// What a partition should know of keys: the offset and records of each, and the order in which they came.
+/// A model of a partition's keys: the offset and records of each, and the order in which they came.
 #[derive(Clone, Default)]
 struct Model {
     known: HashMap<i64, (u64, i32)>,
