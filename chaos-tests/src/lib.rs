@@ -2,13 +2,13 @@
 //!
 //! * [`chaos`]: seeded runs, each with a cluster, a workload, faults and a verdict.
 //! * [`proxy`]: the network between the nodes. Each directed link can be cut, delayed and reset.
-//! * [`netns`]: the same with network namespaces of the kernel, where the system lets users create them.
-//! * [`history`] and [`checker`]: what clients did and saw, and pure functions that check it.
-//! * [`lines`]: checks a consumed stream on its own. [`power_loss`]: a disk that forgets writes that were not synced.
+//! * [`netns`]: the same with kernel network namespaces, where the system lets users create them.
+//! * [`history`] and [`checker`]: the operations of all clients, and pure functions that check them.
+//! * [`lines`]: checks a consumed stream independently of a run. [`power_loss`]: a disk that loses unsynced writes.
 //! * [`harness`]: clusters of real processes for the tests in `tests/process`.
 //!
-//! Not here: anything that a shipped binary contains. Faults enter only through the seams of `quorate-node`, its processes
-//! and its network.
+//! No shipped binary contains this code. Faults are injected only through the test hooks of `quorate-node`, its
+//! processes and its network.
 
 pub mod chaos;
 pub mod checker;

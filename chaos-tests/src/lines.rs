@@ -1,7 +1,7 @@
-//! Checks that a consumed stream holds every line of a file exactly once and in order.
+//! Checks that a consumed stream contains every line of a file exactly once and in order.
 //!
-//! The stream is the output of `quorate consume TOPIC --format '%p %o %v\n'`. It is checked as it arrives, without sorting or
-//! removing duplicates. Each value is a line of the file, which begins with its number, from 1, and a tab.
+//! The stream is the output of `quorate consume TOPIC --format '%p %o %v\n'`. It is checked as it arrives, without
+//! sorting or removing duplicates. Each value is a line of the file, which begins with its number, from 1, and a tab.
 //!
 //! Memory: the file, plus a bit and a few bytes per line. The stream is not kept.
 
@@ -55,7 +55,8 @@ pub enum Violation {
     },
     /// The value differs from the line in the file.
     #[error(
-        "record {record} of the stream, partition {partition} offset {offset}: line {line} differs from the file's from byte {byte} on"
+        "record {record} of the stream, partition {partition} offset {offset}: line {line} differs from the file, \
+         starting at byte {byte}"
     )]
     Altered {
         /// The record, from 1.
@@ -70,7 +71,7 @@ pub enum Violation {
         byte: usize,
     },
     /// A line arrived twice.
-    #[error("record {record} of the stream, partition {partition} offset {offset}: line {line} arrived before")]
+    #[error("record {record} of the stream, partition {partition} offset {offset}: line {line} is a duplicate")]
     Duplicate {
         /// The record, from 1.
         record: u64,

@@ -1,9 +1,9 @@
 //! `quorate-chaos`: runs clusters under faults and checks the results.
 //!
-//! Exit code 0: verified; 1: violated; 2: the command line itself is wrong; 3: inconclusive; 4: the program could not do its
-//! work, for example because it cannot read or write a file.
+//! Exit code 0: verified; 1: violated; 2: invalid command line; 3: inconclusive; 4: the command itself failed, for
+//! example because it cannot read or write a file.
 
-/// Writes a line to stdout. Ignores errors, so that a run goes on if its reader closes the pipe.
+/// Writes a line to stdout. Ignores errors, so that a run continues if its reader closes the pipe.
 macro_rules! say {
     ($($line:tt)*) => {{
         use std::io::Write as _;
@@ -35,7 +35,7 @@ struct Args {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// Lines for a person
+    /// Human-readable text
     Table,
     /// One JSON object
     Json,
@@ -43,7 +43,7 @@ enum Format {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs a cluster under faults that are planned from a seed, and checks what its clients saw
+    /// Runs a cluster under faults that are planned from a seed, and checks the history of its clients
     Run(run::Arguments),
     /// Repeats a run
     Replay(replay::Arguments),
@@ -53,17 +53,18 @@ enum Command {
     Figures(figures::Arguments),
     /// Lists the nemeses and the anomalies
     List,
-    /// Measures how long partitions take no records after their leader is killed, and the cost of idle partitions
+    /// Measures how long partitions are unavailable for writes after their leader is killed, and the cost of idle
+    /// partitions
     Failover(failover::Arguments),
-    /// Measures how soon a thousand clients are served by the next leader
+    /// Measures how quickly a thousand clients are served by a new leader
     Crowd(crowd::Arguments),
-    /// Measures how adding a fourth node affects producers, and how fast it gets its share
+    /// Measures how adding a fourth node affects producers, and how quickly it receives its share of the replicas
     Grow(grow::Arguments),
     /// Overloads nodes with ten times the producers they can serve and a thousand slow readers
     Overload(overload::Arguments),
     /// Measures the throughput of one partition with and without delay between the nodes
     Pipelining(pipelining::Arguments),
-    /// Cuts the power of all nodes at once, a thousand times, and checks that all acknowledged records are there
+    /// Cuts the power of all nodes a thousand times, and checks that no acknowledged record is lost
     PowerCuts(power_cuts::Arguments),
     /// Forces producers to retry appended records while leaders fail, and checks that there are no duplicates
     Retries(retries::Arguments),
@@ -72,10 +73,10 @@ enum Command {
     /// Activates each planted bug of this build in turn, and checks that a run finds it
     #[cfg(feature = "planted-bugs")]
     Planted(commands::planted::Arguments),
-    /// Runs a node for a run
+    /// Runs a single node for a chaos run
     #[command(hide = true)]
     Node(node::Arguments),
-    /// Checks that a consumed stream on stdin holds every line of a file exactly once and in order
+    /// Checks that a consumed stream on stdin contains every line of a file exactly once and in order
     VerifyLines(verify_lines::Arguments),
 }
 

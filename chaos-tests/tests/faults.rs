@@ -44,7 +44,7 @@ async fn passes(run: usize) {
     let results = std::env::temp_dir().join("quorate-chaos");
     let (nemeses, pace) = (nemeses.to_vec(), Pace::default());
     let size = nemeses.iter().map(|kind| kind.nodes_min()).max().unwrap_or(NODES);
-    // Kafka's clients have a run of their own below.
+    // Kafka clients have a run of their own below.
     let (network, clients, secure) = (Network::Proxies, vec![ClientKind::Quorate], false);
     let faults_for = FAULTS_FOR;
     let options = RunOptions { seed, nemeses, faults_for, pace, size, network, clients, secure, nodes, results };

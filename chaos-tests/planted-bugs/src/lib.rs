@@ -80,26 +80,28 @@ impl PlantedBug {
         Self::ALL.into_iter().find(|bug| bug.name() == name)
     }
 
-    /// What the bug does.
+    /// Returns a description of the bug.
     #[must_use]
     pub fn what(self) -> &'static str {
         match self {
-            Self::AckBeforeSync => "a replica says that entries are on stable storage before they are synced",
-            Self::VoteBeforeSync => "a replica answers a candidate before its vote is synced",
-            Self::DedupLostOnFailover => "what producers wrote last is forgotten where a new leader begins",
-            Self::DedupLostInSnapshot => "checkpoints and snapshots leave out what producers wrote last",
-            Self::TornTailTakenForCorruption => "a log whose last write was torn by a power cut is refused",
-            Self::CorruptionTakenForTornTail => "a log that is damaged is cut off there, as if its last write was torn",
-            Self::ReadsBeyondCommit => "a leader gives readers what is not committed yet",
-            Self::StaleEndOffsets => "a leader tells end offsets without asking a majority whether it still leads",
-            Self::RetryWithNewSequence => "the client sends batches again under new sequences",
-            Self::OffsetFromLogIndex => "acknowledgements hold the log index of the batch in place of its offset",
-            Self::RejoinUnderOldId => "a node that has lost its disk is the same node when it comes back",
-            Self::JournalReusedUnsynced => "the journal is written again before the segments have what it held",
+            Self::AckBeforeSync => "a replica reports entries as durable before they are synced",
+            Self::VoteBeforeSync => "a replica responds to a candidate before its vote is synced",
+            Self::DedupLostOnFailover => "the last batches of producers are forgotten when a new leader takes over",
+            Self::DedupLostInSnapshot => "checkpoints and snapshots omit the last batches of producers",
+            Self::TornTailTakenForCorruption => "a log whose last write was torn by a power cut fails to open",
+            Self::CorruptionTakenForTornTail => {
+                "a damaged log is truncated at the damage, as if its last write were torn"
+            }
+            Self::ReadsBeyondCommit => "a leader serves uncommitted records to readers",
+            Self::StaleEndOffsets => "a leader reports end offsets without confirming its leadership with a majority",
+            Self::RetryWithNewSequence => "the client resends batches with new sequence numbers",
+            Self::OffsetFromLogIndex => "acknowledgments contain the log index of the batch instead of its offset",
+            Self::RejoinUnderOldId => "a node that has lost its disk rejoins under its old id",
+            Self::JournalReusedUnsynced => "the journal is overwritten before its data is synced in the segments",
         }
     }
 
-    /// Whether this process has the bug.
+    /// Returns true if this process has the bug.
     #[must_use]
     pub fn is_planted(self) -> bool {
         static PLANTED: OnceLock<Option<PlantedBug>> = OnceLock::new();

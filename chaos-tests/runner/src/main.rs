@@ -1,4 +1,4 @@
-//! The test runner behind `make test`. It builds the test programs, and runs each test in a process of its own.
+//! The test runner behind `make test`. It builds the test binaries, and runs each test in its own process.
 
 mod modes;
 mod pool;
@@ -28,7 +28,8 @@ struct Args {
     /// Run only the tests with this text in their name
     #[arg(long, default_value = "")]
     test: String,
-    /// The seeds of schedules and of random cases; a test in virtual time runs once with each seed, any other with the first
+    /// The seeds for schedules and random test cases; a test in virtual time runs once per seed, other tests use the
+    /// first seed
     #[arg(long, num_args = 1.., default_value = "1")]
     seed: Vec<u64>,
     /// Run only the tests in virtual time, and delay one wake-up in a hundred by up to half a second
@@ -40,7 +41,7 @@ struct Args {
     /// Run all tests in real time
     #[arg(long)]
     real_time: bool,
-    /// Write a line for each test to this file: wall time, CPU time, kind of time, package, suite and name
+    /// Write one line per test to this file: wall time, CPU time, real or virtual time, package, suite and name
     #[arg(long)]
     times: Option<PathBuf>,
 }

@@ -1,8 +1,8 @@
-//! Decides which tests run at the same time.
+//! Decides which tests run concurrently.
 //!
-//! Tests in real time wait for two thirds of their time but need the CPU promptly, so there are at most two for each core. The others
-//! only compute, and their result does not depend on how fast. One of them at a time uses the idle CPU time at a low priority, and the
-//! rest run at the end.
+//! Real-time tests spend two thirds of their time waiting but need the CPU promptly, so at most two run per core. The
+//! other tests are CPU-bound, and their results do not depend on speed. One of them at a time uses idle CPU time at a
+//! low priority, and the rest run at the end.
 
 use std::{
     sync::{
@@ -19,7 +19,7 @@ use crate::{
     process::{Job, Outcome},
 };
 
-/// The most tests in real time that run at once. They share the disk and a range of ports.
+/// The maximum number of tests in real time that run at once. They share the disk and a range of ports.
 const REAL_TIME_WORKERS_MAX: usize = 8;
 /// A tenth of the normal share of the CPU. With less, a test would time out on a machine that has other work.
 #[cfg(target_os = "linux")]

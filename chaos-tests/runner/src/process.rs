@@ -1,4 +1,4 @@
-//! Runs one test in a process of its own.
+//! Runs one test in its own process.
 
 use std::{
     env,
@@ -17,7 +17,7 @@ use crate::{modes::Mode, suites::Suite};
 /// Tests have deadlines of their own. This one ends a test that hangs or spins.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(20);
-/// How much of the end of a test's output is kept.
+/// The number of bytes kept from the end of a test's output.
 const OUTPUT_BYTES_MAX: u64 = 256 * 1024;
 /// The start of the scheduler's line at exit, which ends with the trace.
 const SUMMARY: &str = "scheduler: ";
@@ -44,7 +44,7 @@ pub(crate) struct Schedule<'a> {
 
 #[derive(Default)]
 pub(crate) struct Outcome {
-    /// Why the test failed.
+    /// The reason why the test failed.
     pub(crate) failure: Option<String>,
     pub(crate) output: String,
     pub(crate) elapsed: Duration,

@@ -23,7 +23,7 @@ pub(crate) struct Report {
     failed: Vec<String>,
     /// A line for each run.
     times: String,
-    /// Whether there is only one run, whose output is shown even if it passes.
+    /// True if there is only one run, whose output is shown even if it passes.
     is_single: bool,
     started: Instant,
 }

@@ -1,4 +1,4 @@
-//! Builds test programs with cargo, and lists their tests.
+//! Builds test binaries with cargo, and lists their tests.
 
 use std::{
     env,

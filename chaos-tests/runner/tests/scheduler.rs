@@ -1,4 +1,4 @@
-//! Tests of the scheduler. Each one runs itself again in a child process that has the library preloaded.
+//! Tests of the scheduler. Each test reruns itself in a child process with the library preloaded.
 
 #![cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 #![expect(clippy::unwrap_used, reason = "tests")]

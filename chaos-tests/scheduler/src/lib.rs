@@ -1,17 +1,19 @@
-//! A deterministic thread scheduler with virtual time, loaded into an unmodified test program with `LD_PRELOAD`.
+//! A deterministic thread scheduler with virtual time, loaded into an unmodified test binary with `LD_PRELOAD`.
 //!
-//! One thread runs at a time. When it blocks, a seeded generator chooses the next one, and when all threads are blocked the clock jumps
-//! to the earliest timeout. The library replaces the libc functions through which std, tokio and `parking_lot` block, read clocks, get
-//! random bytes and open sockets. It is never linked into a program.
+//! One thread runs at a time. When it blocks, a seeded generator chooses the next one, and when all threads are blocked
+//! the clock jumps to the earliest timeout. The library replaces the libc functions through which std, tokio and
+//! `parking_lot` block, read clocks, get random bytes and open sockets. It is never linked into a binary.
 //!
 //! | variable | meaning |
 //! |---|---|
 //! | `SCHEDULER_SEED` | the seed; without it the library does nothing |
 //! | `SCHEDULER_LATE` | if set, one wake-up in a hundred is delayed by up to half a second |
 //!
-//! At exit it prints a hash of all scheduling decisions, the *trace*. Two runs with the same trace had the same schedule.
+//! At exit it prints a hash of all scheduling decisions, the *trace*. Two runs with the same trace had the same
+//! schedule.
 //!
-//! Not supported: pthread mutexes and condition variables (so no RocksDB), blocking socket reads, signals and child processes.
+//! Not supported: pthread mutexes and condition variables (so no RocksDB), blocking socket reads, signals and child
+//! processes.
 
 #![cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 

@@ -1,6 +1,6 @@
-//! The scheduling decisions: which thread runs next, and what time it is.
+//! Scheduling decisions: the next thread to run, and the virtual time.
 //!
-//! Not here: stopping and resuming real threads, which is in `turn.rs`.
+//! Stopping and resuming real threads is in `turn.rs`.
 
 use std::{ffi::c_int, sync::atomic::AtomicU32, time::Duration};
 

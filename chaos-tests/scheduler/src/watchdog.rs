@@ -1,4 +1,5 @@
-//! Ends a run in which the holder of the turn blocks in a call that the scheduler does not replace. No other thread could wake it.
+//! Aborts a run in which the running thread blocks in a call that the scheduler does not replace, because no other
+//! thread could wake it.
 
 use std::{fs, sync::atomic::Ordering, thread, time::Duration};
 

@@ -21,7 +21,7 @@ use crate::{
 
 pub(super) use crate::harness::try_connect as connect;
 
-/// How long a cluster may take to form. A busy machine needs far less.
+/// Timeout for a cluster to form. Even a busy machine needs far less.
 const FORM_MAX: Duration = Duration::from_secs(60);
 /// Replicas of each partition.
 pub(super) const REPLICAS: usize = 3;
@@ -36,11 +36,11 @@ pub struct ChaosCluster {
     router: Option<Router>,
     /// The proxies of each node.
     proxies: BTreeMap<u64, Vec<Proxy>>,
-    /// The place of node `n` is at `n - 1`.
-    places: Vec<Place>,
+    /// The endpoint of node `n` is at index `n - 1`.
+    endpoints: Vec<Endpoint>,
     directory: PathBuf,
     shape: Shape,
-    /// What its clients log in with, if they have to.
+    /// The login of the clients, if authentication is required.
     credentials: Option<Credentials>,
 }
 
@@ -57,39 +57,39 @@ pub struct Shape {
     pub settings: Vec<(String, String)>,
 }
 
-/// How Kafka's clients get to the cluster.
+/// The connection settings for Kafka clients.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(not(feature = "librdkafka"), expect(dead_code, reason = "only librdkafka uses it"))]
 pub(super) struct KafkaServers {
     /// The client addresses of the nodes, separated by commas.
     pub(super) addresses: String,
-    /// What the clients log in with, if they have to.
+    /// The login of the clients, if authentication is required.
     pub(super) login: Option<Credentials>,
 }
 
-/// The ports of a node, and how others reach it.
+/// The ports of a node, and the route by which others reach it.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct Endpoint {
     client: u16,
     peer: u16,
     way: Way,
 }
 
-/// What connects a node to all others.
+/// The connection between a node and all others.
 #[derive(Clone, Copy, Debug)]
 enum Way {
     /// Proxies at these ports: one for its peers, one for clients.
     Proxies(u16, u16),
     /// A network namespace behind the router.
-    Namespace(netns::Place),
+    Namespace(netns::Namespace),
 }
 
-impl Place {
+impl Endpoint {
     /// The address at which its peers reach the node.
     fn peer_address(&self) -> String {
         match self.way {
             Way::Proxies(port, _) => format!("127.0.0.1:{port}"),
-            Way::Namespace(place) => format!("{}:{}", place.address(), self.peer),
+            Way::Namespace(endpoint) => format!("{}:{}", endpoint.address(), self.peer),
         }
     }
 }
@@ -119,7 +119,7 @@ pub enum Network {
 /// With namespaces, all nodes use the same ports, because each has its own address.
 const CLIENT_PORT: u16 = 7001;
 const PEER_PORT: u16 = 7002;
-/// The most nodes of a run, with those that have left the cluster.
+/// The maximum number of nodes of a run, with those that have left the cluster.
 const NODES_MAX: u64 = 200;
 
 impl ChaosCluster {
@@ -135,16 +135,16 @@ impl ChaosCluster {
             links: Arc::new(Links::new(NODES_MAX)),
             router: (shape.network == Network::Namespaces).then(Router::start).transpose()?,
             proxies: BTreeMap::new(),
-            places: Vec::new(),
+            endpoints: Vec::new(),
             directory: directory.to_owned(),
             shape,
             credentials: None,
         };
-        let places = cluster.places(size)?;
+        let endpoints = cluster.endpoints(size)?;
         // Nodes get their ids in the order of the seeds.
-        let seeds = places.iter().map(Place::peer_address).collect::<Vec<_>>().join(",");
-        for place in places {
-            cluster.put(place, WayIn::Seeds(seeds.clone())).await?;
+        let seeds = endpoints.iter().map(Endpoint::peer_address).collect::<Vec<_>>().join(",");
+        for endpoint in endpoints {
+            cluster.put(endpoint, WayIn::Seeds(seeds.clone())).await?;
         }
         cluster.nodes.iter_mut().for_each(Node::start);
         all_up(&cluster.nodes, FORM_MAX).await?;
@@ -152,16 +152,16 @@ impl ChaosCluster {
     }
 
     /// Adds a node with its proxies or its namespace, without starting it.
-    async fn put(&mut self, place: Place, way_in: WayIn) -> Result<(), String> {
+    async fn put(&mut self, endpoint: Endpoint, way_in: WayIn) -> Result<(), String> {
         let number = self.nodes.len() as u64 + 1;
         if number > NODES_MAX {
-            return Err(format!("there were {NODES_MAX} nodes already"));
+            return Err(format!("the limit of {NODES_MAX} nodes has been reached"));
         }
         let directory = self.directory.join(format!("node-{number}"));
-        let mut node = Node::new(self.shape.kind, &directory, (place.client, place.peer), way_in);
-        node.peer_advertise = Some(place.peer_address());
+        let mut node = Node::new(self.shape.kind, &directory, (endpoint.client, endpoint.peer), way_in);
+        node.peer_advertise = Some(endpoint.peer_address());
         node.settings.clone_from(&self.shape.settings);
-        match (place.way, &mut self.router) {
+        match (endpoint.way, &mut self.router) {
             (Way::Namespace(at), Some(router)) => {
                 (node.host, node.namespace) = (at.address(), Some(at.namespace()));
                 router.put(number, at);
@@ -169,25 +169,26 @@ impl ChaosCluster {
             }
             (Way::Namespace(_), None) => return Err("there is no router".to_owned()),
             (Way::Proxies(for_peers, for_clients), _) => {
-                self.listen(for_peers, Dialers::Nodes, number, place.peer).await?;
+                self.listen(for_peers, Dialers::Nodes, number, endpoint.peer).await?;
                 if self.shape.network == Network::Proxies {
                     node.advertise = Some(format!("127.0.0.1:{for_clients}"));
-                    self.listen(for_clients, Dialers::Clients, number, place.client).await?;
+                    self.listen(for_clients, Dialers::Clients, number, endpoint.client).await?;
                 }
             }
         }
         self.nodes.push(node);
-        self.places.push(place);
+        self.endpoints.push(endpoint);
         Ok(())
     }
 
-    fn places(&mut self, count: u16) -> Result<Vec<Place>, String> {
+    fn endpoints(&mut self, count: u16) -> Result<Vec<Endpoint>, String> {
         if let Some(router) = &mut self.router {
-            let place = |way| Place { client: CLIENT_PORT, peer: PEER_PORT, way: Way::Namespace(way) };
-            return (0..count).map(|_| router.add().map(place)).collect();
+            let endpoint = |way| Endpoint { client: CLIENT_PORT, peer: PEER_PORT, way: Way::Namespace(way) };
+            return (0..count).map(|_| router.add().map(endpoint)).collect();
         }
-        let place = |ports: &[u16]| Place { client: ports[0], peer: ports[1], way: Way::Proxies(ports[2], ports[3]) };
-        Ok(free_ports(4 * count).chunks_exact(4).map(place).collect())
+        let endpoint =
+            |ports: &[u16]| Endpoint { client: ports[0], peer: ports[1], way: Way::Proxies(ports[2], ports[3]) };
+        Ok(free_ports(4 * count).chunks_exact(4).map(endpoint).collect())
     }
 
     /// Applies rules to links until [`heal`](Self::heal) is called with the same fault number.
@@ -199,7 +200,7 @@ impl ChaosCluster {
             && let Some((_, rule)) =
                 rules.iter().find(|(_, rule)| !matches!(rule, Rule::Pass | Rule::Drop | Rule::Hold))
         {
-            return Err(format!("a router does not do {rule:?}"));
+            return Err(format!("the router does not support {rule:?}"));
         }
         self.links.install(fault, rules);
         self.follow().inspect_err(|_| {
@@ -224,7 +225,7 @@ impl ChaosCluster {
     /// If this network cannot do that.
     pub(super) fn reset(&self, links: &[Link]) -> Result<(), String> {
         if self.router.is_some() {
-            return Err("a router resets no connections".to_owned());
+            return Err("the router cannot reset connections".to_owned());
         }
         self.links.reset(links);
         Ok(())
@@ -247,8 +248,8 @@ impl ChaosCluster {
     /// # Errors
     /// If it cannot be started.
     pub async fn start_another(&mut self, members: &[u64]) -> Result<u64, String> {
-        let place = self.places(1)?.pop().ok_or("no free ports")?;
-        self.put(place, self.join_by(members)).await?;
+        let endpoint = self.endpoints(1)?.pop().ok_or("no free ports")?;
+        self.put(endpoint, self.join_by(members)).await?;
         if let Some(node) = self.nodes.last_mut() {
             node.start();
         }
@@ -271,20 +272,20 @@ impl ChaosCluster {
             proxy.stop().await;
         }
         let at = gone as usize - 1;
-        let place = self.places[at];
+        let endpoint = self.endpoints[at];
         let way_in = match &self.nodes[at].way_in {
             // The nodes through which it once joined may have left.
             WayIn::Join(_) => self.join_by(members),
             other => other.clone(),
         };
-        self.put(place, way_in).await?;
+        self.put(endpoint, way_in).await?;
         if let Some(node) = self.nodes.last_mut() {
             node.start();
         }
         Ok(self.nodes.len() as u64)
     }
 
-    /// Serves only clients that log in, from now on.
+    /// Requires authentication from now on.
     ///
     /// # Errors
     /// If a node does not do so in time.
@@ -294,7 +295,7 @@ impl ChaosCluster {
         Ok(())
     }
 
-    /// Has the nodes speak with TLS only, and with no others.
+    /// Requires mutual TLS between the nodes.
     ///
     /// # Errors
     /// If that takes too long.
@@ -305,7 +306,7 @@ impl ChaosCluster {
             let peers = client.peers().await.map_err(|error| error.to_string())?;
             if peers.state == PeersState::Sealed { Ok(()) } else { Err(peers.waits_for.join(", ")) }
         };
-        eventually("the nodes speak with TLS only", FORM_MAX, look).await.map(|_| ())
+        eventually("all nodes require mutual TLS", FORM_MAX, look).await.map(|_| ())
     }
 
     /// The client addresses of all nodes, with a login if clients need one.
@@ -314,12 +315,12 @@ impl ChaosCluster {
         self.with_login(&servers(&self.nodes))
     }
 
-    /// What clients take to connect to these addresses.
+    /// Returns the connection string for these addresses.
     pub(super) fn with_login(&self, addresses: &str) -> String {
         self.credentials.as_ref().map_or_else(|| addresses.to_owned(), |login| login.servers(addresses))
     }
 
-    /// The same as [`servers`](Self::servers) for Kafka's clients.
+    /// The same as [`servers`](Self::servers) for Kafka clients.
     pub(super) fn kafka_servers(&self) -> KafkaServers {
         KafkaServers { addresses: servers(&self.nodes), login: self.credentials.clone() }
     }

@@ -1,4 +1,5 @@
-//! Measures how soon many clients are served again that all lose their leader at once, and connect anew with TLS and logins.
+//! Measures the recovery time of many clients that lose their leader simultaneously and reconnect with TLS and
+//! authentication.
 
 use std::{
     fmt::{self, Display},
@@ -21,13 +22,13 @@ use crate::harness::{NodeKind, eventually};
 const NODES: u16 = 3;
 const SEGMENT_BYTES: u64 = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How many clients connect at the same time before the measurement.
+/// The maximum number of clients that connect concurrently.
 const CONNECTING_MAX: usize = 32;
 /// An arbitrary timestamp.
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 const RECORD_BYTES: usize = 1_024;
 
-/// How long clients wait, in seconds.
+/// The waiting times of clients, in seconds.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Waits {
     /// The median.
@@ -43,7 +44,7 @@ pub struct Waits {
 pub struct Crowd {
     /// The clients of the leader that was killed.
     pub clients: usize,
-    /// How long after its death they had a record acknowledged by the next one.
+    /// The time from the kill until the new leader acknowledged a record of each client.
     pub reconnected: Waits,
 }
 

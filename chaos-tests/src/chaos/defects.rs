@@ -1,11 +1,11 @@
-//! Collects defects that are not anomalies of the history: crashes, panics, hangs, damage.
+//! Collects defects that are not anomalies in the history: crashes, panics, hangs, damage.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-/// The most defects that are kept. A run that fails all the time repeats the same ones.
+/// The maximum number of defects that are kept. A run that fails all the time repeats the same ones.
 const DEFECTS_MAX: usize = 100;
 
 /// A healed cluster that takes longer than this hangs. The promised limit is 10 s.
@@ -26,8 +26,8 @@ impl Defects {
         }
     }
 
-    /// How long to wait for a healed cluster. After a first defect, long waits tell nothing new.
-    pub(super) fn patience(&self) -> Duration {
+    /// Returns the timeout for a healed cluster. After the first defect, long waits add no information.
+    pub(super) fn heal_timeout(&self) -> Duration {
         if self.lock().is_empty() { HEAL_MAX } else { HEAL_MAX_BROKEN }
     }
 

@@ -1,5 +1,5 @@
-//! Reads every partition from start to end after all faults and sends, with fresh clients: first from its leader, then from
-//! each of its replicas.
+//! The drain, or final read. After all faults and sends, new clients read every partition from start to end: first from
+//! its leader, then from each of its replicas.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -101,18 +101,19 @@ async fn drain_topic(
     let mut progressed = Instant::now();
     while ends.iter().any(|(partition, end)| consumer.position(*partition).is_none_or(|position| position < *end)) {
         if Instant::now() >= deadline {
-            return Err(format!("{name} was not read from {whom} up to {ends:?} in time"));
+            return Err(format!("{name} was not read from {whom} up to {ends:?} before the timeout"));
         }
         if progressed.elapsed() >= STALLED_MAX {
             let at: Vec<_> = ends.keys().map(|partition| (*partition, consumer.position(*partition))).collect();
-            let why = format!("{whom} gave nothing of {name} for {STALLED_MAX:?}, from {at:?} up to {ends:?}");
+            let why =
+                format!("{whom} returned no records of {name} for {STALLED_MAX:?}, reading from {at:?} up to {ends:?}");
             defects.add(why.clone());
             return Err(why);
         }
         let polled = match consumer.poll(POLL_WAIT).await {
             Ok(polled) => polled,
             Err(error @ (Error::Corrupt { .. } | Error::OffsetsNotDense { .. })) => {
-                defects.add(format!("the drain of {whom}: {error}"));
+                defects.add(format!("the final read from {whom} failed: {error}"));
                 return Err(error.to_string());
             }
             Err(error) if error.is_retryable() => continue,

@@ -1,4 +1,5 @@
-//! Measures how long partitions take no records after their leader's node was killed, and the cost of idle partitions.
+//! Measures how long partitions are unavailable for writes after their leader is killed, and the CPU cost of idle
+//! partitions.
 
 mod victim;
 
@@ -28,7 +29,7 @@ const GAP_MAX: Duration = Duration::from_secs(20);
 pub struct Failover {
     /// Partitions of the topic.
     pub partitions: u32,
-    /// Processor time of all nodes together while the cluster was idle, as a share of one core.
+    /// CPU time of all nodes together while the cluster was idle, as a share of one core.
     pub idle_share: Option<f64>,
     /// The kills, in order.
     pub kills: Vec<Kill>,
@@ -37,9 +38,9 @@ pub struct Failover {
 /// The result of one kill.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Kill {
-    /// How many partitions the killed node led.
+    /// The number of partitions that the killed node led.
     pub led: usize,
-    /// Whether that was a third of all partitions, rounded up or down.
+    /// True if that was a third of all partitions, rounded up or down.
     pub is_third: bool,
     /// The time until every one of these partitions took a record again, in seconds.
     pub seconds: f64,
@@ -48,11 +49,11 @@ pub struct Kill {
 /// A summary of several kills.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Gaps {
-    /// How many kills.
+    /// The number of kills.
     pub kills: usize,
     /// The fewest partitions that a killed node led.
     pub led_min: usize,
-    /// The most partitions that a killed node led.
+    /// The maximum number of partitions that a killed node led.
     pub led_max: usize,
     /// The median of the times, in seconds.
     pub p50_seconds: f64,
@@ -87,7 +88,8 @@ pub async fn failover(partitions: u32, rounds: u32) -> Result<Failover, String> 
             return Err(format!("round {round}: {error}"));
         }
         eprintln!(
-            "round {round}: the {} partitions of node {node}{} take records again after {:.2} s (even after {:.0} s)",
+            "round {round}: the {} partitions of node {node}{} accept writes again after {:.2} s (balanced after \
+             {:.0} s)",
             led.len(),
             if is_third { "" } else { ", not a third," },
             gap.as_secs_f64(),
@@ -102,7 +104,7 @@ pub async fn failover(partitions: u32, rounds: u32) -> Result<Failover, String> 
 
 async fn idle_share(cluster: &Cluster) -> Option<f64> {
     tokio::time::sleep(SETTLED).await;
-    let used = || cluster.nodes.iter().map(|node| node.processor_time()).sum::<Option<Duration>>();
+    let used = || cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Option<Duration>>();
     let (before, began) = (used()?, Instant::now());
     tokio::time::sleep(MEASURED).await;
     Some((used()? - before).as_secs_f64() / began.elapsed().as_secs_f64())
@@ -117,7 +119,7 @@ async fn send(producer: &Producer, partition: u32) -> Result<(), String> {
     match tokio::time::timeout(GAP_MAX, sending).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(format!("partition {partition}: {error}")),
-        Err(_) => Err(format!("partition {partition} took no record within {GAP_MAX:?}")),
+        Err(_) => Err(format!("partition {partition} accepted no record within {GAP_MAX:?}")),
     }
 }
 
@@ -163,14 +165,16 @@ impl fmt::Display for Failover {
             writeln!(formatter, "idle: {:.1} % of one core over all nodes", share * 100.0)?;
         }
         let Some(all) = self.of_all() else { return Ok(()) };
-        writeln!(formatter, "until every partition of a killed leader took records again")?;
+        writeln!(formatter, "time until all partitions of a killed leader accepted writes again")?;
         let (least, most) = third(self.partitions as usize).into_inner();
         let third = if least == most { format!("{least}") } else { format!("{least} or {most}") };
         match self.of_a_third() {
-            Some(gaps) => writeln!(formatter, "  it led a third, {third} of {}: {gaps}", self.partitions)?,
-            None => writeln!(formatter, "  it led a third, {third} of {}: never", self.partitions)?,
+            Some(gaps) => {
+                writeln!(formatter, "  kills of a node that led a third, {third} of {}: {gaps}", self.partitions)?
+            }
+            None => writeln!(formatter, "  kills of a node that led a third, {third} of {}: none", self.partitions)?,
         }
-        write!(formatter, "  all, {} to {} led: {all}", all.led_min, all.led_max)
+        write!(formatter, "  all kills, {} to {} partitions led: {all}", all.led_min, all.led_max)
     }
 }
 
@@ -184,12 +188,12 @@ mod tests {
         let kills = [(100, 0.9), (130, 2.5), (100, 1.1), (100, 1.0)].map(kill).to_vec();
         let measured = Failover { partitions: 300, idle_share: Some(0.071), kills };
         let expected = "idle: 7.1 % of one core over all nodes\n\
-                        until every partition of a killed leader took records again\n  \
-                        it led a third, 100 of 300: 3 kills, p50 1.00 s, max 1.10 s\n  \
-                        all, 100 to 130 led: 4 kills, p50 1.10 s, max 2.50 s";
+                        time until all partitions of a killed leader accepted writes again\n  \
+                        kills of a node that led a third, 100 of 300: 3 kills, p50 1.00 s, max 1.10 s\n  \
+                        all kills, 100 to 130 partitions led: 4 kills, p50 1.10 s, max 2.50 s";
         assert_eq!(measured.to_string(), expected);
         let none = Failover { kills: vec![kill((130, 2.5))], ..measured.clone() };
-        assert!(none.to_string().contains("100 of 300: never\n"), "{none}");
+        assert!(none.to_string().contains("100 of 300: none\n"), "{none}");
         let idle = Failover { kills: Vec::new(), ..measured };
         assert_eq!(idle.to_string(), "idle: 7.1 % of one core over all nodes\n");
     }

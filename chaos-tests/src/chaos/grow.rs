@@ -1,6 +1,8 @@
-//! Measures how adding a fourth node to three affects producers, and how fast the node gets its share of the replicas.
+//! Measures how adding a fourth node to three affects producers, and how quickly the node receives its share of the
+//! replicas.
 //!
-//! This is a measurement, not a test of speed: no rate or latency is required. But every acknowledged record must be there.
+//! This is a measurement, not a performance test: no rate or latency is required. But every acknowledged record must be
+//! present.
 
 mod latencies;
 mod ledger;
@@ -33,15 +35,15 @@ const CATCH_UP_BYTES_PER_SECOND: u64 = 10 * MIB;
 const MIB: u64 = 1 << 20;
 /// The time limit of every call, and of building a producer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long replicas may take to agree. A follower that fell behind at full speed catches up at the limited speed.
+/// Timeout for the replicas to converge. A follower that fell behind at full speed catches up at the limited speed.
 const AGREE_MAX: Duration = Duration::from_secs(300);
-/// How long records are produced at the fixed rate before the measurement, until the flow is even.
+/// The warm-up time at the fixed rate before the measurement.
 const WARM: Duration = Duration::from_secs(5);
-/// How long it may take until the new node has joined and its first move is under way.
+/// Timeout for the new node to join and start its first reassignment.
 const JOIN_MAX: Duration = Duration::from_secs(60);
-/// How long the moves may take.
+/// Timeout for the reassignments.
 const MOVES_MAX: Duration = Duration::from_secs(900);
-/// How often the moves are checked: precise enough for results in seconds, and hardly a load.
+/// The polling interval for reassignments: precise enough for results in seconds, with negligible load.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const READ_MAX: Duration = Duration::from_secs(300);
 const POLL_WAIT: Duration = Duration::from_millis(200);
@@ -55,9 +57,9 @@ pub struct Settings {
     pub partitions: u32,
     /// Bytes of values produced before the measurement.
     pub preload_bytes: u64,
-    /// Records a second during the measurement.
+    /// Records per second during the measurement.
     pub rate: u32,
-    /// How long to measure before the node is added, in seconds.
+    /// The time to measure before the node is added, in seconds.
     pub seconds: u64,
 }
 
@@ -80,7 +82,7 @@ pub struct Grown {
     pub acknowledged: u64,
     /// Records that failed. They may have been appended or not.
     pub failed: u64,
-    /// Why the first of them failed.
+    /// The error of the first of them.
     pub failure: Option<String>,
     /// The records that were read back, or how they differ from the acknowledged ones.
     pub read_back: Result<ReadBack, String>,
@@ -94,13 +96,13 @@ impl Grown {
         counts().max().zip(counts().min()).map_or(0, |(most, fewest)| most - fewest)
     }
 
-    /// MiB moved a second, counting only the data that existed when the node was added.
+    /// MiB moved per second, counting only the data that existed when the node was added.
     #[must_use]
     pub fn mib_per_second(&self) -> f64 {
         mib(self.moved.bytes) / self.move_seconds
     }
 
-    /// The limit of all senders together, in MiB a second.
+    /// The limit of all senders together, in MiB per second.
     #[must_use]
     pub fn limit_mib_per_second(&self) -> f64 {
         mib(CATCH_UP_BYTES_PER_SECOND) * self.moved.senders as f64
@@ -193,7 +195,7 @@ async fn moves(client: &Client) -> Result<Span, String> {
         }
         let within = if span.is_some() { MOVES_MAX } else { JOIN_MAX };
         if began.elapsed() >= within {
-            return Err(format!("the node has not got its share of the replicas within {within:?}: {span:?}"));
+            return Err(format!("the node did not receive its share of the replicas within {within:?}: {span:?}"));
         }
         sleep(LOOK_INTERVAL).await;
     }
@@ -242,22 +244,23 @@ impl fmt::Display for Grown {
         let (done, limit) = (self.mib_per_second(), self.limit_mib_per_second());
         writeln!(
             formatter,
-            "a fourth node; {partitions} partitions of three replicas, {:.0} MiB of records, {rate} more a second of \
-             {VALUE_BYTES} bytes",
+            "adding a fourth node; {partitions} partitions with three replicas, {:.0} MiB preloaded, {rate} records/s \
+             of {VALUE_BYTES} bytes",
             mib(preload_bytes)
         )?;
         writeln!(formatter, "  replicas by node   {}; max - min {}", counts.join(", "), self.unevenness())?;
         writeln!(
             formatter,
-            "  moved              {replicas} replicas, {:.1} MiB ({:.1} MiB with what was produced meanwhile) in {:.1} s",
+            "  moved              {replicas} replicas, {:.1} MiB ({:.1} MiB including records produced during the \
+             moves) in {:.1} s",
             mib(bytes),
             mib(bytes_in_the_end),
             self.move_seconds
         )?;
         writeln!(
             formatter,
-            "  rate               {done:.1} MiB/s ({:.1} MiB/s with that); limit {limit:.1} MiB/s: {:.0} MiB/s of each of \
-             {senders} senders",
+            "  rate               {done:.1} MiB/s ({:.1} MiB/s including those); limit {limit:.1} MiB/s: {:.0} MiB/s \
+             for each of {senders} senders",
             mib(bytes_in_the_end) / self.move_seconds,
             mib(CATCH_UP_BYTES_PER_SECOND)
         )?;
@@ -271,13 +274,13 @@ impl fmt::Display for Grown {
         writeln!(formatter, "  p99 during/before  {:.2}", self.p99_ratio())?;
         write!(formatter, "  acknowledged       {} records, {} failed", self.acknowledged, self.failed)?;
         if let Some(failure) = &self.failure {
-            write!(formatter, ", the first: {failure}")?;
+            write!(formatter, ", first error: {failure}")?;
         }
         match &self.read_back {
             Ok(ReadBack { records, unacknowledged }) => write!(
                 formatter,
-                "\n  read back          every acknowledged record once and in order; {records} in all, {unacknowledged} \
-                 of them not acknowledged"
+                "\n  read back          every acknowledged record once and in order; {records} in total, \
+                 {unacknowledged} of them not acknowledged"
             ),
             Err(violation) => write!(formatter, "\n  read back          VIOLATED: {violation}"),
         }

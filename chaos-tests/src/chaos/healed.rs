@@ -16,10 +16,10 @@ use crate::{
     history::{ClientKind, Recorder},
 };
 
-/// How many writes every partition must acknowledge before faults begin, and again after they have ended.
+/// The number of writes that every partition must acknowledge before faults begin, and again after they have ended.
 const WARM_WRITES: u64 = 20;
 
-/// How long the recovery took, from the end of all faults.
+/// The recovery times, measured from the end of all faults.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Recovery {
     /// Until every partition acknowledged writes again.
@@ -28,7 +28,7 @@ pub(super) struct Recovery {
     pub(super) caught_up: Duration,
 }
 
-/// Waits until everything works again while clients go on. Whatever does not is reported as a defect.
+/// Waits until everything works again while the clients keep running. Anything that does not is reported as a defect.
 pub(super) async fn recovered(
     client: &Client,
     workload: &Workload,
@@ -38,11 +38,11 @@ pub(super) async fn recovered(
     let deleted = workload.topics_deleted();
     // The first topic may have been created before the faults ended, so a second one must be deleted, too.
     let topics = async || match workload.topics_deleted() - deleted {
-        0 | 1 => Err("none was since the faults ended".to_owned()),
+        0 | 1 => Err("none has been since the faults ended".to_owned()),
         _ => Ok(()),
     };
     let topics = async || if workload.has(ClientKind::Quorate) { topics().await } else { Ok(()) };
-    let within = defects.patience();
+    let within = defects.heal_timeout();
     let (writable, caught_up, topics, kafka) = tokio::join!(
         writable(recorder, None, within),
         caught_up(client, within),
@@ -51,12 +51,12 @@ pub(super) async fn recovered(
     );
     let expect = |done: Result<Duration, String>| {
         done.unwrap_or_else(|why| {
-            defects.add(format!("a healed cluster hangs: {why}"));
+            defects.add(format!("the cluster hangs after all faults were healed: {why}"));
             Duration::ZERO
         })
     };
     expect(topics.map(|((), took)| took));
-    // A client that does not go on by itself is a defect even if all others do.
+    // A client that does not resume automatically is a defect, even if all others do.
     for (producer, done) in workload.kafka_producers().zip(kafka) {
         expect(done.map_err(|why| format!("Kafka producer {producer}: {why}")));
     }
@@ -115,9 +115,9 @@ pub(super) async fn read_to_the_end(
         }
         Ok(())
     };
-    let at_end = eventually("every group is at the end", defects.patience(), at_end).await;
+    let at_end = eventually("every group is at the end", defects.heal_timeout(), at_end).await;
     let took = at_end.map(|((), took)| took).unwrap_or_else(|why| {
-        defects.add(format!("a consumer group does not come to the end: {why}"));
+        defects.add(format!("a consumer group did not reach the end: {why}"));
         Duration::ZERO
     });
     let at_end = async || {
@@ -127,15 +127,13 @@ pub(super) async fn read_to_the_end(
                 client.offset(&topic, partition.index, OffsetQuery::Last).await.map_err(|error| error.to_string())?;
             let next = recorder.position(consumer, partition);
             if next < end {
-                return Err(format!(
-                    "consumer {consumer} reads offset {next} of {partition} next, which ends at {end}"
-                ));
+                return Err(format!("consumer {consumer} is at offset {next} of {partition}, which ends at {end}"));
             }
         }
         Ok(())
     };
-    if let Err(why) = eventually("every consumer is at the end", defects.patience(), at_end).await {
-        defects.add(format!("a consumer does not come to the end: {why}"));
+    if let Err(why) = eventually("every consumer is at the end", defects.heal_timeout(), at_end).await {
+        defects.add(format!("a consumer did not reach the end: {why}"));
     }
     took
 }

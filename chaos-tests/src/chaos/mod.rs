@@ -1,10 +1,10 @@
-//! A chaos run: a cluster of real processes behind proxies, clients that record what they see, faults that are planned from
-//! a seed, and a verdict.
+//! A chaos run: a cluster of real processes behind proxies, clients that record their operations, faults planned from a
+//! seed, and a verdict.
 //!
-//! The seed decides when which fault hits which role. It does not decide how the processes are scheduled, so two runs with the
-//! same seed are similar, not identical.
+//! The seed determines the time, kind and target role of each fault. It does not determine how the processes are
+//! scheduled, so two runs with the same seed are similar but not identical.
 //!
-//! Not here: anything that needs more than one machine.
+//! Out of scope: anything that needs more than one machine.
 
 mod cluster;
 pub mod crowd;

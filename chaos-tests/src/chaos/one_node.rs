@@ -1,7 +1,8 @@
-//! Measures how a fault of one node affects producers, while this node leads all partitions or none.
+//! Measures how a fault on one node affects producers, while this node leads all partitions or none.
 //!
-//! A run of random faults cannot show this: every node leads something there, so the cost of a faulty follower cannot be told from
-//! the cost of an election. Also, its many clients take processor time from the nodes. Here there are only producers.
+//! A run with random faults cannot show this: there every node leads some partitions, so the cost of a faulty follower
+//! cannot be separated from the cost of an election. Its many clients also compete with the nodes for CPU time. This
+//! measurement runs only producers.
 
 use std::{
     path::Path,
@@ -31,9 +32,9 @@ const NODES: u16 = 3;
 const NODE: u64 = 3;
 const SEGMENT_BYTES: u64 = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How long leadership may take to move, and a node to notice that its disk fails.
+/// Timeout for leadership to move, and a node to notice that its disk fails.
 const MOVED_MAX: Duration = Duration::from_secs(60);
-/// How long to send before measuring.
+/// The time to send before measuring.
 const WARM: Duration = Duration::from_secs(3);
 
 /// The fault of the node.
@@ -60,7 +61,7 @@ pub struct OneNode {
     pub during_p99_seconds: f64,
     /// The number of sends acknowledged during the fault.
     pub during_acknowledged: usize,
-    /// How often a partition got another leader or a new term during the fault.
+    /// The number of times that a partition got another leader or a new term during the fault.
     pub leader_changes: usize,
     /// The time until no replica of the node took part any more, in seconds. Only if its syncs fail.
     pub stopped_after_seconds: Option<f64>,
@@ -87,7 +88,7 @@ pub async fn one_node(wrong: Wrong, leads: bool, each: Duration, directory: &Pat
     for node in (1..=u64::from(NODES)).filter(|node| (*node == NODE) != leads) {
         client.drain_node(NodeId(node), true).await.map_err(|error| error.to_string())?;
     }
-    eventually("leaders are where they are to be", MOVED_MAX, async || {
+    eventually("the leaders are on the intended nodes", MOVED_MAX, async || {
         let leading = leading(&client).await?;
         if leading.iter().all(|node| (*node == NODE) == leads) { Ok(()) } else { Err(format!("{leading:?}")) }
     })
@@ -130,12 +131,11 @@ async fn begin(wrong: Wrong, node: &mut Node, client: &Client) -> Result<Option<
         Wrong::FailedSync => {
             let failed = Instant::now();
             node.set_faults(NodeFaults { syncs_fail: true, ..NodeFaults::default() })?;
-            let stopped = eventually("no replica of the node takes part", MOVED_MAX, async || {
-                match taking_part(client).await? {
+            let stopped =
+                eventually("no replica of the node is active", MOVED_MAX, async || match taking_part(client).await? {
                     0 => Ok(()),
-                    count => Err(format!("{count} do")),
-                }
-            });
+                    count => Err(format!("{count} are")),
+                });
             // If they never stop, that is the result.
             return Ok(stopped.await.ok().map(|_| failed.elapsed()));
         }
@@ -153,7 +153,7 @@ async fn leading(client: &Client) -> Result<Vec<u64>, String> {
     Ok(leading)
 }
 
-/// How many replicas of the faulty node still take part in their partitions.
+/// The number of replicas of the faulty node that still take part in their partitions.
 async fn taking_part(client: &Client) -> Result<usize, String> {
     let mut count = 0;
     for topic in 0..TOPICS.len() as u32 {

@@ -23,7 +23,7 @@ pub(super) const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// The default number of nodes.
 pub const NODES: u16 = 3;
-/// The most nodes that a run may start with.
+/// The maximum number of nodes that a run may start with.
 pub const NODES_MAX: u16 = 7;
 
 /// The options of a run.
@@ -33,9 +33,9 @@ pub struct RunOptions {
     pub seed: u64,
     /// The kinds of faults to inject, each at least once.
     pub nemeses: Vec<NemesisKind>,
-    /// How long faults are injected.
+    /// The duration of the fault phase.
     pub faults_for: Duration,
-    /// How often faults come, and which nodes they hit.
+    /// The frequency and the targets of faults.
     pub pace: Pace,
     /// The number of nodes.
     pub size: u16,
@@ -43,7 +43,7 @@ pub struct RunOptions {
     pub network: Network,
     /// The kinds of clients.
     pub clients: Vec<ClientKind>,
-    /// Whether clients have to log in.
+    /// True if clients have to log in.
     pub secure: bool,
     /// The kind of process that runs the nodes.
     pub nodes: NodeKind,
@@ -64,7 +64,7 @@ pub enum Profile {
 }
 
 impl Profile {
-    /// How long each run injects faults.
+    /// The duration of the fault phase.
     #[must_use]
     pub fn faults_for(self) -> Duration {
         Duration::from_secs(match self {
@@ -119,15 +119,18 @@ impl RunOptions {
         let Asked { seed, seconds, every_ms, role, overlap, nodes: size, netns, shipped, clients, secure, faults } =
             asked.map_err(|why| format!("{}: {why}", path.display()))?;
         let known = |(name, _): &(String, u64)| {
-            NemesisKind::from_name(name).ok_or_else(|| format!("{}: there is no fault {name}", path.display()))
+            NemesisKind::from_name(name).ok_or_else(|| format!("{}: unknown fault {name}", path.display()))
         };
         let nemeses = faults.iter().map(known).collect::<Result<_, _>>()?;
         let known_role =
-            |name: String| Role::from_name(&name).ok_or_else(|| format!("{}: there is no role {name}", path.display()));
+            |name: String| Role::from_name(&name).ok_or_else(|| format!("{}: unknown role {name}", path.display()));
         let role = role.map(known_role).transpose()?;
         let pace = Pace { every: Duration::from_millis(every_ms), role, overlap };
         if !(NODES..=NODES_MAX).contains(&size) {
-            return Err(format!("{}: there are {NODES} to {NODES_MAX} nodes, not {size}", path.display()));
+            return Err(format!(
+                "{}: the number of nodes must be between {NODES} and {NODES_MAX}, not {size}",
+                path.display()
+            ));
         }
         let network = if netns { Network::Namespaces } else { Network::Proxies };
         let nodes = if shipped { NodeKind::Shipped } else { NodeKind::PowerLoss };

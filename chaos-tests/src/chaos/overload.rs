@@ -45,16 +45,16 @@ const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 /// The number of producers that the nodes serve at full speed. The overload has `TIMES` times as many.
 const PRODUCERS: u32 = 4;
 const TIMES: u32 = 10;
-/// The most unacknowledged bytes of a producer.
+/// The maximum number of unacknowledged bytes of a producer.
 const BUFFER_BYTES: usize = 16 << 20;
-/// The most unacknowledged records of a producer.
+/// The maximum number of unacknowledged records of a producer.
 const DELIVERIES_MAX: usize = BUFFER_BYTES / RECORD_BYTES;
 /// The bytes that a reader asks for at once. Its link carries `TAKEN_BYTES_PER_SECOND`.
 const FETCH_BYTES: usize = 256 << 10;
 const TAKEN_BYTES_PER_SECOND: u32 = 64 << 10;
 /// The share of the readers that must be served during the overload.
 const SERVED_MIN: f64 = 0.95;
-/// How many readers connect at the same time.
+/// The maximum number of clients that connect concurrently.
 const CONNECTING_MAX: usize = 32;
 const CONNECTED_MAX: Duration = Duration::from_secs(120);
 /// Well above the four seconds that a fetch of a slow reader takes.
@@ -65,7 +65,7 @@ const FILES_PER_CLIENT: u64 = 6;
 const FILES_BESIDES: u64 = 1_000;
 /// Allows more client connections than the default.
 const SETTINGS: [(&str, &str); 1] = [("QUORATE_LIMITS__CLIENT_CONNECTIONS", "8192")];
-/// How long the nodes may take to serve a client again after the overload.
+/// Timeout for the nodes to serve a client again after the overload.
 const CALM_MAX: Duration = Duration::from_secs(30);
 /// The most memory that a node may hold with default settings, besides its idle memory: recent frames, appends in flight, entries
 /// of other nodes, and data read for fetches, which may occupy twice its size.
@@ -77,7 +77,7 @@ const BUDGET_BYTES: u64 = TAIL_CACHE_BYTES_DEFAULT
 /// The results of an overload.
 #[derive(Clone, Debug, Serialize)]
 pub struct Overload {
-    /// Megabytes (10^6 bytes) of acknowledged values a second with few producers.
+    /// Megabytes (10^6 bytes) of acknowledged values per second with few producers.
     pub base_mb_per_second: f64,
     /// The same with ten times as many producers.
     pub overload_mb_per_second: f64,
@@ -99,7 +99,7 @@ pub struct Overload {
     pub readers: u32,
     /// Readers that received records.
     pub readers_served: u32,
-    /// How many polls of readers failed.
+    /// The number of failed polls of readers.
     pub polls_failed: u64,
     /// The idle memory and the peak memory of each node, in bytes.
     pub memory: Vec<Memory>,
@@ -144,20 +144,20 @@ impl Display for Overload {
         writeln!(formatter, "  back-pressure senders waited {:.0} % of the time", self.waited * 100.0)?;
         let Self { acknowledged, failed, stored, polls_failed, .. } = self;
         let failure = self.failure.as_ref().map(|failure| format!(" ({failure})")).unwrap_or_default();
-        writeln!(formatter, "  records       {acknowledged} acknowledged, {failed} not{failure}, {stored} stored")?;
+        writeln!(formatter, "  records       {acknowledged} acknowledged, {failed} failed{failure}, {stored} stored")?;
         writeln!(formatter, "  readers       {} were served, {polls_failed} polls failed", self.readers_served)?;
         for (node, memory) in (1..).zip(&self.memory) {
             let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
             writeln!(
                 formatter,
-                "  node {node}        {:.0} MiB at most, {:.0} when idle, {:.0} allowed besides: {:.2}",
+                "  node {node}        {:.0} MiB peak, {:.0} idle, {:.0} allowed above idle: {:.2}",
                 mib(memory.peak_bytes),
                 mib(memory.bytes),
                 mib(self.budget_bytes),
                 self.of_budget_on(*memory)
             )?;
         }
-        write!(formatter, "  afterwards    a record was acknowledged after {:.2} s", self.calm_after_seconds)
+        write!(formatter, "  afterward     a record was acknowledged after {:.2} s", self.calm_after_seconds)
     }
 }
 
@@ -169,9 +169,9 @@ struct Counts {
     ends: [AtomicU64; PARTITIONS as usize],
     failed: AtomicU64,
     failure: std::sync::Mutex<Option<String>>,
-    /// How long producers waited for room in their buffers, in nanoseconds.
+    /// The time that producers waited for space in their buffers, in nanoseconds.
     waited: AtomicU64,
-    /// How long producers were sending, in nanoseconds.
+    /// The time that producers spent sending, in nanoseconds.
     sending: AtomicU64,
     served: AtomicU64,
     polls_failed: AtomicU64,
@@ -262,21 +262,22 @@ pub fn allow(readers: u32) -> Result<(), String> {
     let limit = getrlimit(Resource::Nofile);
     if limit.maximum.is_some_and(|maximum| maximum < count) {
         return Err(format!(
-            "{count} files are needed at once, and the system allows {:?}: see ulimit -Hn",
+            "{count} open files are needed, but the system allows {:?}: see ulimit -Hn",
             limit.maximum
         ));
     }
     if limit.current.is_some_and(|current| current < count) {
         setrlimit(Resource::Nofile, Rlimit { current: Some(count), ..limit })
-            .map_err(|error| format!("the limit of open files cannot be raised to {count}: {error}"))?;
+            .map_err(|error| format!("cannot raise the open file limit to {count}: {error}"))?;
     }
     Ok(())
 }
 
 fn memory(nodes: &[Node]) -> Result<Vec<Memory>, String> {
     let of_node = |(number, node): (u16, &Node)| {
-        node.memory()
-            .ok_or_else(|| format!("the memory of node {number} is not known: it has ended, or there is no /proc"))
+        node.memory().ok_or_else(|| {
+            format!("cannot read the memory usage of node {number}: it has exited, or there is no /proc")
+        })
     };
     (1..).zip(nodes).map(of_node).collect()
 }
@@ -287,8 +288,8 @@ fn record() -> Record {
     Record::new(Bytes::from_static(&VALUE), TIMESTAMP_MS)
 }
 
-/// Sends with `producers` producers for `window`. Returns the acknowledged megabytes a second in that time, after every sent record
-/// has an outcome.
+/// Sends with `producers` producers for `window`. Returns the acknowledged megabytes per second in that time, after
+/// every sent record has an outcome.
 async fn produce_for(
     window: Duration,
     producers: u32,
@@ -309,7 +310,7 @@ async fn produce_for(
     let rate = bytes as f64 / 1e6 / began.elapsed().as_secs_f64();
     stop.send_replace(true);
     while let Some(ended) = senders.join_next().await {
-        ended.map_err(|error| format!("a producer broke: {error}"))?;
+        ended.map_err(|error| format!("a producer failed: {error}"))?;
     }
     Ok(rate)
 }
@@ -366,7 +367,7 @@ async fn connect_reader(number: u32, servers: &str, topic: &TopicName) -> Result
     builder.fetch_bytes(FETCH_BYTES).build().await.map_err(|error| error.to_string())
 }
 
-/// Reads for ever.
+/// Reads forever.
 async fn read(mut consumer: Consumer, counts: Arc<Counts>) {
     let mut served = false;
     loop {

@@ -1,7 +1,7 @@
 //! Measures whether replication is pipelined: the throughput of one partition with and without delay between the nodes.
 //!
-//! A leader that waited for each answer would write only one batch per round trip. This is a measurement, not a test: no result is
-//! required.
+//! A leader that waited for each response would write only one batch per round trip. This is a measurement, not a test:
+//! no result is required.
 
 use std::{
     fmt::{self, Display},
@@ -30,9 +30,9 @@ const NODES: u16 = 3;
 const RECORD_BYTES: usize = 1_024;
 const TOPIC: &str = "pipelining";
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How long to send before a measurement, until the flow is even.
+/// The time to send before a measurement, until the flow is even.
 const WARM: Duration = Duration::from_secs(2);
-/// The most unacknowledged records of a producer.
+/// The maximum number of unacknowledged records of a producer.
 const DELIVERIES_MAX: usize = 65_536;
 /// An arbitrary timestamp.
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
@@ -44,11 +44,11 @@ pub struct Settings {
     pub producers: u32,
     /// The size of a full batch, in bytes.
     pub batch_bytes: usize,
-    /// The most unacknowledged batches of a producer.
+    /// The maximum number of unacknowledged batches of a producer.
     pub in_flight: usize,
     /// The delay added to every link between nodes in each direction, in milliseconds.
     pub delay_ms: u64,
-    /// How long each measurement lasts, in seconds.
+    /// The duration of each measurement, in seconds.
     pub seconds: u64,
 }
 
@@ -57,7 +57,7 @@ pub struct Settings {
 pub struct Measured {
     /// The settings of the measurement.
     pub settings: Settings,
-    /// Megabytes (10^6 bytes) of records acknowledged a second, without delay.
+    /// Megabytes (10^6 bytes) of records acknowledged per second, without delay.
     pub plain_mb_per_second: f64,
     /// The same with delay.
     pub delayed_mb_per_second: f64,
@@ -76,8 +76,8 @@ impl Display for Measured {
         let Settings { producers, batch_bytes, in_flight, delay_ms, seconds } = self.settings;
         writeln!(
             formatter,
-            "one partition, three nodes; {producers} producers, records of {RECORD_BYTES} bytes, batches of {batch_bytes} \
-             bytes, {in_flight} of each producer in flight; {seconds} s each"
+            "one partition, three nodes; {producers} producers, records of {RECORD_BYTES} bytes, batches of \
+             {batch_bytes} bytes, {in_flight} in flight per producer; {seconds} s each"
         )?;
         writeln!(formatter, "  without delay          {:>8.1} MB/s", self.plain_mb_per_second)?;
         writeln!(formatter, "  {delay_ms:>3} ms added each way  {:>8.1} MB/s", self.delayed_mb_per_second)?;
@@ -126,7 +126,7 @@ async fn rate(
 ) -> Result<f64, String> {
     sleep(WARM).await;
     let (before, began) = (acknowledged.load(Ordering::Relaxed), Instant::now());
-    // None of the tasks ends by itself unless it fails.
+    // The tasks exit only if they fail.
     if let Ok(Some(ended)) = timeout(window, tasks.join_next()).await {
         return Err(format!("a producer stopped: {ended:?}"));
     }

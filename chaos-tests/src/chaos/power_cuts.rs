@@ -1,8 +1,8 @@
-//! Cuts the power of all nodes at once, again and again, each time while the cluster works.
+//! Repeatedly cuts the power of all nodes at the same time, while the cluster is under load.
 //!
-//! The cluster runs in this process with disks in memory, so that a cycle takes about a second. A power cut treats data that was
-//! not synced like a real disk: it may tear writes, and keep later ones without earlier ones. [`run()`](super::run()) kills real
-//! processes.
+//! The cluster runs in this process with in-memory disks, so that a cycle takes about a second. A power cut treats
+//! unsynced data as a real disk does: it may tear writes, and persist later writes without earlier ones.
+//! [`run()`](super::run()) kills real processes.
 
 use std::{
     fmt::{self, Display},
@@ -25,7 +25,7 @@ use crate::harness::eventually;
 const NODES: u16 = 3;
 const TOPIC: &str = "cuts";
 const LOAD: Load = Load { producers: 3, partitions: 12, deliveries_max: 24 };
-/// How long every partition may take to acknowledge a record after a cut.
+/// Timeout for every partition to acknowledge a record after a cut.
 const WRITABLE_MAX: Duration = Duration::from_secs(30);
 /// The longest time for which the cluster works before the next cut, in milliseconds.
 const WORKS_MS_MAX: u64 = 250;
@@ -39,7 +39,7 @@ pub struct PowerCuts {
     pub writable_p50_seconds: f64,
     /// The longest such time, in seconds.
     pub writable_max_seconds: f64,
-    /// How long all cuts together took, in seconds.
+    /// The total duration of all cuts, in seconds.
     pub seconds: f64,
     /// The records at the end.
     #[serde(flatten)]
@@ -47,7 +47,7 @@ pub struct PowerCuts {
 }
 
 impl PowerCuts {
-    /// Whether each record is there once, at its acknowledged offset.
+    /// Checks that each record is present exactly once, at its acknowledged offset.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         self.tally.outcome()
@@ -59,7 +59,8 @@ impl Display for PowerCuts {
         let Self { cuts, writable_p50_seconds: p50, writable_max_seconds: max, seconds, tally } = self;
         writeln!(
             formatter,
-            "power cuts of all nodes: {cuts} in {seconds:.0} s; all partitions acknowledge again after {p50:.2} s, {max:.2} s at most"
+            "power cuts of all nodes: {cuts} in {seconds:.0} s; all partitions acknowledge writes again after \
+             {p50:.2} s (p50), {max:.2} s (max)"
         )?;
         write!(formatter, "{tally}")
     }

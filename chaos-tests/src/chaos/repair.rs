@@ -35,7 +35,7 @@ const SETTINGS: [(&str, &str); 2] =
 const TIMEOUT: Duration = Duration::from_secs(30);
 const ALIKE_MAX: Duration = Duration::from_secs(120);
 const MARKED_AFTER: Duration = Duration::from_secs(3);
-/// How long it may take to find the damage. A pass of the scrubber begins once a minute.
+/// Timeout for finding the damage. A pass of the scrubber begins once a minute.
 const FOUND_MAX: Duration = Duration::from_secs(180);
 const MENDED_MAX: Duration = Duration::from_secs(600);
 
@@ -50,12 +50,12 @@ pub struct Repair {
     pub found_after_seconds: f64,
     /// The time from then until all damage was repaired, in seconds.
     pub mended_after_seconds: f64,
-    /// Whether every log of the node is intact again, with all checksums, and equal to the other replicas.
+    /// True if every log of the node is intact again, with all checksums, and equal to the other replicas.
     pub whole: bool,
 }
 
 impl Repair {
-    /// The speed of finding and repairing, in MiB a second.
+    /// The speed of finding and repairing, in MiB per second.
     #[must_use]
     pub fn mib_per_second(&self) -> f64 {
         self.damaged_mib / self.mended_after_seconds
@@ -66,13 +66,13 @@ impl Display for Repair {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { segments, damaged_mib, found_after_seconds, mended_after_seconds, whole } = self;
         let rate = self.mib_per_second();
-        writeln!(formatter, "{damaged_mib:.0} MiB of {segments} finished segments of one node overwritten")?;
+        writeln!(formatter, "overwrote {damaged_mib:.0} MiB in {segments} sealed segments of one node")?;
         writeln!(formatter, "  found after    {found_after_seconds:.1} s")?;
-        writeln!(formatter, "  mended after   {mended_after_seconds:.1} s more: {rate:.1} MiB/s")?;
+        writeln!(formatter, "  repaired after {mended_after_seconds:.1} s more: {rate:.1} MiB/s")?;
         write!(
             formatter,
-            "  whole again    {}",
-            if *whole { "yes, every checksum fits, and all replicas are alike" } else { "NO" }
+            "  intact         {}",
+            if *whole { "yes, all checksums are valid, and all replicas are identical" } else { "NO" }
         )
     }
 }
@@ -106,23 +106,25 @@ pub async fn repair(mib: u64, directory: &Path) -> Result<Repair, String> {
         (segments, bytes) = (segments + overwritten.0, bytes + overwritten.1);
     }
     if segments == 0 {
-        return Err(format!("{mib} MiB are too little: no segment was finished"));
+        return Err(format!("{mib} MiB is too little: no segment was sealed"));
     }
     cluster.nodes[at].start();
     let began = Instant::now();
     let mut found = BTreeSet::new();
-    eventually("damage is known", FOUND_MAX, async || {
+    eventually("damage is detected", FOUND_MAX, async || {
         found.extend(known(&client, &topic).await?);
         if found.is_empty() { Err("none is".to_owned()) } else { Ok(()) }
     })
     .await?;
     let found_after = began.elapsed();
-    eventually("all damage is mended", MENDED_MAX, async || {
+    eventually("all damage is repaired", MENDED_MAX, async || {
         let left = known(&client, &topic).await?;
         found.extend(&left);
         match (left.len(), found.len() == damaged) {
             (0, true) => Ok(()),
-            (left, _) => Err(format!("{left} replicas are damaged; of {damaged} it was known of {}", found.len())),
+            (left, _) => {
+                Err(format!("{left} replicas are damaged; of {damaged}, damage was detected in {}", found.len()))
+            }
         }
     })
     .await?;
@@ -166,13 +168,13 @@ async fn known(client: &Client, topic: &TopicName) -> Result<Vec<ReplicaId>, Str
     let of_node: Vec<&ReplicaInfo> =
         info.partitions.iter().flat_map(|of| &of.replicas).filter(|replica| replica.node.0 == NODE).collect();
     match of_node.iter().find(|replica| matches!(replica.role, ReplicaRole::Unknown | ReplicaRole::Failed)) {
-        Some(replica) => Err(format!("{replica:?} does not run")),
+        Some(replica) => Err(format!("{replica:?} is not running")),
         None => Ok(of_node.iter().filter(|replica| replica.detail.is_some()).map(|replica| replica.id).collect()),
     }
 }
 
-/// Whether the logs are equal up to the last record. After it they may differ in length, since a new leader appends an entry of its
-/// own.
+/// Returns true if the logs are equal up to the last record. After it they may differ in length, since a new leader
+/// appends an entry of its own.
 fn are_alike(logs: &[ReplicaLog]) -> bool {
     let end = |log: &ReplicaLog| log.last().map_or(0, |entry| entry.end_offset);
     let alike = |one: &ReplicaLog, other: &ReplicaLog| {

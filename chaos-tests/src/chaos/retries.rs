@@ -1,5 +1,5 @@
-//! Forces retries of batches that were already appended, while leaders fail: requests arrive, but their answers are lost. Every
-//! batch is one record.
+//! Forces retries of batches that were already appended, while leaders fail: requests arrive, but their responses are
+//! lost. Every batch is one record.
 
 use std::{
     fmt::{self, Display},
@@ -26,7 +26,7 @@ const TOPIC: &str = "retries";
 const LOAD: Load = Load { producers: 4, partitions: 24, deliveries_max: 4_096 };
 const TIMEOUT: Duration = Duration::from_secs(15);
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Answers are lost for `MUTE_FOR`. Then connections are restored and work for `HEARD_FOR`.
+/// Responses are lost for `MUTE_FOR`. Then connections are restored and work for `HEARD_FOR`.
 const MUTE_FOR: Duration = Duration::from_millis(40);
 const HEARD_FOR: Duration = Duration::from_millis(110);
 /// A node is killed every `KILL_EVERY` and started again after `DOWN_FOR`.
@@ -36,13 +36,13 @@ const DOWN_FOR: Duration = Duration::from_secs(1);
 /// The results of the retries.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Retries {
-    /// How many retries were requested.
+    /// The number of retries that were requested.
     pub asked: u64,
     /// Records acknowledged as duplicates, because an earlier try had been appended.
     pub recognised: u64,
-    /// How often a node was killed.
+    /// The number of kills.
     pub kills: u64,
-    /// How long it all took, in seconds.
+    /// The total duration, in seconds.
     pub seconds: f64,
     /// The records at the end.
     #[serde(flatten)]
@@ -50,7 +50,8 @@ pub struct Retries {
 }
 
 impl Retries {
-    /// Whether each record is there once, at its acknowledged offset. Inconclusive if there were fewer retries than requested.
+    /// Checks that each record is present exactly once, at its acknowledged offset. Inconclusive if there were fewer
+    /// retries than requested.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         let enough = if self.recognised < self.asked { Outcome::Inconclusive } else { Outcome::Passed };
@@ -63,7 +64,7 @@ impl Display for Retries {
         let Self { asked, recognised, kills, seconds, tally } = self;
         writeln!(
             formatter,
-            "retries of what was appended already: {recognised} of {asked}, over {kills} kills, in {seconds:.0} s"
+            "retries of already appended batches: {recognised} of {asked}, with {kills} kills, in {seconds:.0} s"
         )?;
         write!(formatter, "{tally}")
     }

@@ -1,4 +1,4 @@
-//! The phases of a run: warm, faults, heal, drain, check.
+//! The phases of a run: warm-up, faults, heal, drain, check.
 
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ const PANIC: &str = "panicked at";
 /// The text that a node logs when it refuses a log.
 const REFUSED: &str = "a replica is not started";
 /// The text that a node logs when a snapshot brought a replica up to date.
-const SNAPSHOT_TAKEN: &str = "took a snapshot";
+const SNAPSHOT_TAKEN: &str = "installed a snapshot";
 
 /// Runs all phases and judges the history. Everything that goes wrong on the way is part of the verdict.
 ///
@@ -106,7 +106,7 @@ impl Drop for Rescue {
         }
         let history = self.recorder.take();
         match history::write(&self.path, &history) {
-            Ok(()) => eprintln!("quorate-chaos: {} has what was done until now", self.path.display()),
+            Ok(()) => eprintln!("quorate-chaos: the history so far is in {}", self.path.display()),
             Err(error) => eprintln!("quorate-chaos: cannot write {}: {error}", self.path.display()),
         }
     }
@@ -133,7 +133,7 @@ async fn phases(
         cluster.create_topic(&client, &topic_name(topic)?, partitions).await?;
     }
     let mut workload = Workload::start(&options.clients, options.seed, cluster, recorder, defects).await?;
-    writable(recorder, None, defects.patience()).await?;
+    writable(recorder, None, defects.heal_timeout()).await?;
 
     let observer = Observer::start(&servers, recorder, defects).await?;
     let plan = plan(options.seed, &options.nemeses, options.faults_for, options.pace);
@@ -153,10 +153,10 @@ async fn phases(
     let mut topics = Vec::new();
     for topic in 0..TOPICS.len() as u32 {
         let name = topic_name(topic)?;
-        match cluster.wait_until_replicas_agree(&client, &name, defects.patience()).await {
+        match cluster.wait_until_replicas_agree(&client, &name, defects.heal_timeout()).await {
             Ok((info, _)) => topics.push((topic, info)),
             Err(why) => {
-                defects.add(format!("a healed cluster does not converge: {why}"));
+                defects.add(format!("the healed cluster did not converge: {why}"));
                 // Compare their logs all the same.
                 topics.extend(client.topic(&name).await.ok().map(|info| (topic, info)));
             }
@@ -168,32 +168,33 @@ async fn phases(
     let read = |(topic, info): &(u32, TopicInfo)| replica_logs::read(cluster, *topic, info, &damaged, recorder);
     facts.damaged_at_the_end = topics.iter().map(read).sum();
     if options.nemeses.contains(&NemesisKind::Snapshot) && !has_taken_a_snapshot(cluster, &topics) {
-        facts.undone.push("no replica has taken a snapshot of another one".to_owned());
+        facts.undone.push("no replica installed a snapshot from another replica".to_owned());
     }
     drained
 }
 
-/// How many sends of producers that never crash were not acknowledged.
+/// Counts the unacknowledged sends of producers that never crash.
 fn unacknowledged(history: &[Operation]) -> u64 {
     let sends = history.iter().filter(|operation| matches!(operation.call, Call::Send { .. }));
     let sends = sends.filter(|operation| is_lasting_producer(operation.process));
     sends.filter(|operation| operation.call.acknowledged().is_none()).count() as u64
 }
 
-/// What clients of these kinds should have done, and have not. Without it the run proves nothing about it.
+/// Lists the operations that clients of these kinds should have performed but did not. The run proves nothing about
+/// those.
 fn idle(report: &Report, clients: &[ClientKind]) -> Vec<String> {
     let counts = report.counts;
     let mut all = Vec::new();
     if clients.contains(&ClientKind::Quorate) {
-        all.push((counts.conditional, "no write under a condition was acknowledged".to_owned()));
+        all.push((counts.conditional, "no conditional write was acknowledged".to_owned()));
         all.push((counts.end_offsets, "no end offset was read".to_owned()));
     }
     for kind in clients {
         let done = report.clients.get(kind).copied().unwrap_or_default();
-        all.push((done.acknowledged, format!("no write of {kind} clients was acknowledged")));
+        all.push((done.acknowledged, format!("no write by {kind} clients was acknowledged")));
         all.push((done.records_polled, format!("no records were polled by {kind} clients")));
-        all.push((done.assignments, format!("no partition was given to a member of the group of {kind} clients")));
-        all.push((done.commits, format!("the group of {kind} clients has committed nothing")));
+        all.push((done.assignments, format!("no partition was assigned to a member of the group of {kind} clients")));
+        all.push((done.commits, format!("the group of {kind} clients committed no offsets")));
     }
     all.into_iter().filter(|(count, _)| *count == 0).map(|(_, why)| why).collect()
 }
@@ -201,15 +202,15 @@ fn idle(report: &Report, clients: &[ClientKind]) -> Vec<String> {
 /// Stops the running nodes, and searches all logs for panics.
 async fn stop(cluster: &mut ChaosCluster, defects: &Defects) {
     for (number, node) in (1..).zip(&mut cluster.nodes) {
-        if let Some(status) = node.ended_by_itself() {
+        if let Some(status) = node.unexpected_exit() {
             let log = node.log_tail();
             let last_line = log.lines().last().unwrap_or_default();
-            defects.add(format!("node {number} ended by itself with {status}: {last_line}"));
+            defects.add(format!("node {number} exited unexpectedly with {status}: {last_line}"));
             node.kill_9();
         } else if node.is_running()
             && let Err(why) = node.try_stop().await
         {
-            defects.add(format!("node {number} was asked to stop: {why}"));
+            defects.add(format!("node {number} did not stop cleanly: {why}"));
         }
         // Also search the logs of nodes that have left.
         if let Some(line) = node.log().lines().find(|line| line.contains(PANIC)) {
@@ -218,8 +219,8 @@ async fn stop(cluster: &mut ChaosCluster, defects: &Defects) {
     }
 }
 
-/// Reports replicas that a node refused to start although its disk is sound. Power cuts lose only data that was not synced, so they
-/// are no excuse.
+/// Reports replicas that a node failed to start although its disk is intact. Power cuts lose only data that was not
+/// synced, so they are no excuse.
 fn find_refused(
     cluster: &ChaosCluster,
     damaged: &BTreeSet<(u64, ReplicaId)>,
@@ -234,12 +235,12 @@ fn find_refused(
             altered.map(|(_, replica)| format!("replica={}", replica.0)).any(|replica| names(line, &replica))
         };
         if let Some(line) = log.lines().find(|line| line.contains(REFUSED) && !is_expected(line)) {
-            defects.add(format!("node {number}, whose disk is sound: {line}"));
+            defects.add(format!("node {number}, whose disk is intact: {line}"));
         }
     }
 }
 
-/// Whether a snapshot brought any replica of these topics up to date.
+/// Returns true if a snapshot brought any replica of these topics up to date.
 fn has_taken_a_snapshot(cluster: &ChaosCluster, topics: &[(u32, TopicInfo)]) -> bool {
     let partitions = topics.iter().flat_map(|(_, info)| &info.partitions);
     let ids: BTreeSet<String> =
@@ -248,7 +249,7 @@ fn has_taken_a_snapshot(cluster: &ChaosCluster, topics: &[(u32, TopicInfo)]) -> 
     cluster.nodes.iter().any(|node| node.log().lines().any(is_one))
 }
 
-/// Whether the line contains this word.
+/// Returns true if the line contains this word.
 fn names(line: &str, word: &str) -> bool {
     line.split([' ', ',', '{', '}']).any(|part| part == word)
 }
@@ -266,7 +267,7 @@ mod tests {
         assert_eq!(idle(&report, &[ClientKind::Kafka]), Vec::<String>::new());
         assert!(idle(&report, &ClientKind::ALL).iter().any(|why| why.contains("quorate clients")));
         report.clients.insert(ClientKind::Kafka, Done { commits: 0, ..done });
-        assert_eq!(idle(&report, &[ClientKind::Kafka]), ["the group of kafka clients has committed nothing"]);
+        assert_eq!(idle(&report, &[ClientKind::Kafka]), ["the group of kafka clients committed no offsets"]);
         assert_eq!(idle(&Report::default(), &[ClientKind::Kafka]).len(), 4);
     }
 }

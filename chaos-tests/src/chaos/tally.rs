@@ -1,4 +1,5 @@
-//! Producers that send each record as its own batch, and a check that each record is there once, at its acknowledged offset.
+//! Producers that send each record as its own batch, and a check that each record is present exactly once, at its
+//! acknowledged offset.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -32,7 +33,7 @@ const POLL_WAIT: Duration = Duration::from_millis(500);
 pub(super) struct Load {
     pub(super) producers: u32,
     pub(super) partitions: u32,
-    /// The most records of one producer without an outcome.
+    /// The maximum number of records of one producer without an outcome.
     pub(super) deliveries_max: usize,
 }
 
@@ -54,7 +55,8 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Whether each record is there once, at its acknowledged offset. Inconclusive if none was acknowledged.
+    /// Checks that each record is present exactly once, at its acknowledged offset. Inconclusive if none was
+    /// acknowledged.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         if self.duplicates > 0 || self.missing > 0 || self.foreign > 0 {
@@ -71,7 +73,7 @@ impl Display for Tally {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { acknowledged, unknown, read, duplicates, missing, foreign } = self;
         writeln!(formatter, "  records     {acknowledged} acknowledged, {unknown} unknown, {read} read back")?;
-        write!(formatter, "  duplicates  {duplicates}; missing or elsewhere {missing}; never sent {foreign}")
+        write!(formatter, "  duplicates  {duplicates}; missing or at the wrong offset {missing}; never sent {foreign}")
     }
 }
 
@@ -122,7 +124,7 @@ impl Producers {
         self.stop.send_replace(true);
         let mut known = Known::default();
         while let Some(ended) = self.running.join_next().await {
-            let of_producer = ended.map_err(|error| format!("a producer broke: {error}"))?;
+            let of_producer = ended.map_err(|error| format!("a producer failed: {error}"))?;
             known.unknown += of_producer.unknown;
             for (partition, records) in of_producer.acknowledged {
                 known.acknowledged.entry(partition).or_default().extend(records);
@@ -159,7 +161,7 @@ async fn produce(
                 Err(error) => {
                     unsent += 1;
                     if !error.is_retryable() {
-                        tracing::warn!(%error, "a producer gives up");
+                        tracing::warn!(%error, "a producer gave up");
                         break;
                     }
                 }
@@ -200,7 +202,7 @@ pub(super) async fn tally(client: &Client, topic: &TopicName, producers: u32, kn
 async fn read_back(client: &Client, topic: &TopicName) -> Result<BTreeMap<PartitionIndex, Vec<Option<Value>>>, String> {
     let mut consumer = client.consumer(topic).from(Position::First).build().await.map_err(|error| error.to_string())?;
     let ask = async || consumer.end_offsets().await.map_err(|error| error.to_string());
-    let (ends, _) = eventually("all end offsets are told", STALLED_MAX, ask).await?;
+    let (ends, _) = eventually("all end offsets are known", STALLED_MAX, ask).await?;
     let mut found: BTreeMap<PartitionIndex, Vec<Option<Value>>> = BTreeMap::new();
     let mut progressed = Instant::now();
     while ends.iter().any(|(partition, end)| consumer.position(*partition).is_none_or(|position| position < *end)) {

@@ -1,4 +1,4 @@
-//! Measures the latencies of sends, and the gaps without acknowledgements.
+//! Measures send latencies, and gaps between acknowledgments.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::history::{Call, Operation, PartitionKey};
 
-/// How long after a fault the cluster does not count as calm yet.
+/// The time after a fault during which the cluster does not count as fault-free yet.
 const UNQUIET_NS: u64 = 2_000_000_000;
 
 /// The 99th percentile of the latencies of acknowledged sends. Counts only producers that may have several batches in flight and
@@ -125,7 +125,7 @@ mod tests {
         let history = [
             send(0, 0, 10, true),
             send(1, 10, 50, true),
-            // No acknowledgement: the outcome is unknown.
+            // No acknowledgment: the outcome is unknown.
             send(1, 20, 60, false),
             send(0, 30, 70, true),
             send(1, 100, 110, true),

@@ -1,4 +1,4 @@
-//! The verdict on a run.
+//! The verdict of a run.
 
 use std::{
     collections::BTreeMap,
@@ -39,27 +39,27 @@ pub struct Verdict {
     pub outcome: Outcome,
     /// The seed.
     pub seed: u64,
-    /// How long faults were injected, in seconds.
+    /// The duration of the fault phase, in seconds.
     pub seconds: u64,
     /// The average time between faults, in milliseconds.
     pub every_ms: u64,
     /// The only role that faults hit, if one was given.
     pub role: Option<Role>,
-    /// Whether faults could overlap.
+    /// True if faults could overlap.
     pub overlap: bool,
     /// The number of nodes at the start.
     pub nodes: u16,
-    /// Whether each node had its own network namespace.
+    /// True if each node had its own network namespace.
     pub netns: bool,
-    /// Whether the shipped binaries ran.
+    /// True if the shipped binaries ran.
     pub shipped: bool,
     /// The kinds of clients.
     pub clients: Vec<ClientKind>,
-    /// Whether clients had to log in.
+    /// True if clients had to log in.
     pub secure: bool,
     /// Counts of what clients did.
     pub counts: Counts,
-    /// What the clients of each kind did.
+    /// The activity of each kind of client.
     pub by_clients: BTreeMap<ClientKind, Done>,
     /// The number of installed faults, by kind.
     pub faults: Vec<(NemesisKind, usize)>,
@@ -86,13 +86,13 @@ pub struct Verdict {
     pub damaged_at_the_end: usize,
     /// The latencies of acknowledged sends.
     pub latencies: Latencies,
-    /// How often a partition got another leader, or the same one in a new term.
+    /// The number of times that a partition got another leader, or the same one in a new term.
     pub leader_changes: usize,
     /// Anomalies of the history.
     pub anomalies: Findings,
     /// Other defects: crashes, panics, hangs, damage.
     pub defects: Vec<String>,
-    /// Why the run is inconclusive.
+    /// The reasons why the run is inconclusive.
     pub inconclusive: Vec<String>,
     /// The directory with the results.
     pub results: PathBuf,
@@ -137,7 +137,7 @@ impl Verdict {
         let faults: Vec<_> = facts.nemeses.iter().map(|kind| (*kind, installed(kind))).collect();
         let mut inconclusive = [report.inconclusive, facts.undone].concat();
         let missing = faults.iter().filter(|(_, count)| *count == 0);
-        inconclusive.extend(missing.map(|(kind, _)| format!("{kind} was asked for and never installed")));
+        inconclusive.extend(missing.map(|(kind, _)| format!("{kind} was requested but never injected")));
         let outcome = match (report.findings.is_empty() && facts.defects.is_empty(), inconclusive.is_empty()) {
             (false, _) => Outcome::Violated,
             (true, false) => Outcome::Inconclusive,
@@ -203,7 +203,7 @@ impl Display for Outcome {
     }
 }
 
-/// A table for a person.
+/// A human-readable table.
 impl Display for Verdict {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let faults = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect::<Vec<_>>().join(", ");
@@ -224,12 +224,13 @@ impl Display for Verdict {
         let Counts { records_drained, replicas_read, replicas, .. } = self.counts;
         writeln!(
             formatter,
-            "  read back     {records_drained} records, and what {replicas_read} replicas give; the logs of {replicas}"
+            "  read back     {records_drained} records from the leaders, then {replicas_read} replicas; {replicas} \
+             logs compared"
         )?;
         if self.damaged_at_the_end > 0 {
-            writeln!(formatter, "  not compared  {} logs that were damaged", self.damaged_at_the_end)?;
+            writeln!(formatter, "  not compared  {} damaged logs", self.damaged_at_the_end)?;
         }
-        writeln!(formatter, "  topics        {} created, read back and deleted again", self.topics_deleted)?;
+        writeln!(formatter, "  topics        {} created, read back and deleted", self.topics_deleted)?;
         writeln!(formatter, "  faults        {faults}")?;
         writeln!(formatter, "  longest gap   {gap:.2} s on all partitions at once, {of_partition:.2} s on one")?;
         let at_end = self.group_at_end_after.as_secs_f64();
@@ -241,7 +242,7 @@ impl Display for Verdict {
         let (calm, faults) = (calm_p99.as_secs_f64() * 1e3, faults_p99.as_secs_f64() * 1e3);
         writeln!(
             formatter,
-            "  latency       p99 {calm:.0} ms in quiet times, {faults:.0} ms under faults; {} changes of leaders",
+            "  latency       p99 {calm:.0} ms without faults, {faults:.0} ms during faults; {} leader changes",
             self.leader_changes
         )?;
         let anomalies: u64 = self.anomalies.iter().map(|(_, found)| found.count).sum();
@@ -249,7 +250,7 @@ impl Display for Verdict {
         for (kind, found) in self.anomalies.iter() {
             let example = found.examples.first();
             let example = example.map(|example| format!("{}: {}", example.partition, example.detail));
-            writeln!(formatter, "    {kind} {}, as in {}", found.count, example.unwrap_or_default())?;
+            writeln!(formatter, "    {kind} {}, for example in {}", found.count, example.unwrap_or_default())?;
         }
         for defect in &self.defects {
             writeln!(formatter, "  defect        {defect}")?;
@@ -258,7 +259,7 @@ impl Display for Verdict {
             writeln!(formatter, "  inconclusive  {reason}")?;
         }
         writeln!(formatter, "  results       {}", self.results.display())?;
-        write!(formatter, "  again         {}", self.command)
+        write!(formatter, "  repeat        {}", self.command)
     }
 }
 
@@ -293,7 +294,7 @@ mod tests {
             assert_eq!(outcome(state), Outcome::Inconclusive);
         }
         let none = Verdict::new(Report::default(), facts(Vec::new()));
-        assert_eq!(none.inconclusive, ["kill was asked for and never installed"]);
+        assert_eq!(none.inconclusive, ["kill was requested but never injected"]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use crate::history::{ClientKind, PartitionKey};
 
-/// How many anomalies of each kind are kept as examples. The rest are only counted.
+/// The number of anomalies of each kind that are kept as examples. The rest are only counted.
 const EXAMPLES_MAX: usize = 10;
 
 /// A kind of anomaly.
@@ -101,38 +101,44 @@ impl AnomalyKind {
         }
     }
 
-    /// What the anomaly means.
+    /// Returns a description for `quorate-chaos list`.
     #[must_use]
     pub fn definition(self) -> &'static str {
         match self {
             Self::LostWrite => {
-                "a record acknowledged, or polled, at or below the greatest polled offset, that the drain did not return"
+                "a record that was acknowledged or polled, at or below the highest polled offset, is missing from the \
+                 final read"
             }
-            Self::Unseen => "a record acknowledged beyond the greatest polled offset that the drain did not return",
+            Self::Unseen => {
+                "a record that was acknowledged above the highest polled offset is missing from the final read"
+            }
             Self::Duplicate => "one value at two offsets",
             Self::InconsistentOffsets => "two values at one offset",
-            Self::AbortedRead => "a record whose write provably failed was read",
+            Self::AbortedRead => "a record was read although its write definitely failed",
             Self::Unexpected => "a value was read that was never sent to the partition",
-            Self::NonmonotonicPoll => "a consumer, or the drain, went back without a seek",
-            Self::PollSkip => "a consumer passed over an offset that holds a record, without a seek",
-            Self::NonmonotonicSend => "a later send of a producer got a lower offset",
-            Self::RealtimeOrder => "a record acknowledged before another was sent is behind it",
+            Self::NonmonotonicPoll => "a consumer, or the final read, went backward without a seek",
+            Self::PollSkip => "a consumer skipped an offset that contains a record, without a seek",
+            Self::NonmonotonicSend => "a later send by a producer received a lower offset",
+            Self::RealtimeOrder => "a record that was acknowledged before another was sent has the higher offset",
             Self::StaleEnd => {
-                "a linearizable end offset at or below an offset already known to be committed, or beyond what had been sent"
+                "a linearizable end offset is at or below an offset already known to be committed, or beyond the \
+                 records sent so far"
             }
-            Self::UncommittedRead => "a polled record is gone later",
+            Self::UncommittedRead => "a polled record later disappeared",
             Self::AckMismatch => {
-                "the acknowledged offset holds another value, or is not where the value is, or not the one that was the condition"
+                "the acknowledged offset contains another value, is not the offset of the value, or differs from the \
+                 expected offset of a conditional write"
             }
             Self::ReplicaDivergence => {
-                "two replicas' logs differ within what is committed, or no majority of them has all of that"
+                "the committed parts of two replicas' logs differ, or no majority of the replicas has all committed \
+                 records"
             }
-            Self::GroupRegress => "a group's committed offset went back without a reset",
+            Self::GroupRegress => "a group's committed offset went backward without a reset",
             Self::GroupSkip => {
-                "a group, which begins at the first record, committed beyond one that none of its members was given"
+                "a group, which starts at the first record, committed past a record that none of its members received"
             }
-            Self::FalseTrim => "records are said to be deleted that nobody had asked to delete",
-            Self::TrimmedRead => "the drain returned records whose deletion was acknowledged",
+            Self::FalseTrim => "records are reported as deleted although their deletion was never requested",
+            Self::TrimmedRead => "the final read returned records whose deletion was acknowledged",
         }
     }
 }
@@ -163,9 +169,9 @@ pub struct Anomaly {
 /// The anomalies of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Found {
-    /// How many there are.
+    /// The number of anomalies.
     pub count: u64,
-    /// How many of them concern a client of each kind: its records, its reads or its group.
+    /// The number of them that concern a client of each kind: its records, its reads or its group.
     pub by_clients: BTreeMap<ClientKind, u64>,
     /// The first of them, as examples.
     pub examples: Vec<Anomaly>,
@@ -177,7 +183,7 @@ pub struct Found {
 pub struct Findings(BTreeMap<AnomalyKind, Found>);
 
 impl Findings {
-    /// Whether there is no anomaly.
+    /// Returns true if there is no anomaly.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

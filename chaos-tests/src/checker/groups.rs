@@ -27,7 +27,7 @@ fn regress(view: &View<'_>, number: u32, group: &Group, findings: &mut Findings)
     let read = group.reads.iter().map(|read| known(read.completed_ns, read.offset, "read"));
     for (read, Known { least, how, .. }) in stale(committed.chain(read), &group.reads) {
         findings.add_of(member, AnomalyKind::GroupRegress, (view.partition, read.offset), || {
-            format!("group {number} was said to be at {}, but {least} had been {how} before", read.offset)
+            format!("group {number} was reported at offset {}, but {least} had already been {how}", read.offset)
         });
     }
 }
@@ -48,7 +48,7 @@ fn skip(view: &View<'_>, number: u32, group: &Group, findings: &mut Findings) {
     for (offset, _) in view.drain.into_iter().flatten() {
         if *offset < come_to && !given.contains(offset) {
             findings.add_of(member, AnomalyKind::GroupSkip, (view.partition, *offset), || {
-                format!("group {number} has come to {come_to}, and offset {offset} was given to none of its members")
+                format!("group {number} reached offset {come_to}, but none of its members received offset {offset}")
             });
         }
     }

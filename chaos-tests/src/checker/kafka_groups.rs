@@ -1,9 +1,10 @@
-//! Checks the committed offsets of groups of Kafka's clients: `group-regress`.
+//! Checks the committed offsets of Kafka consumer groups: `group-regress`.
 //!
-//! Kafka's members may commit back, and the last commit to arrive counts. So if the answer to a commit was lost, it may arrive after
-//! later ones, and the group rightly goes back to it. What an acknowledged commit has replaced must not come back.
+//! Kafka consumers may commit a lower offset, and the last commit to arrive wins. So a commit whose response was lost
+//! may arrive after later ones, and the group legitimately goes back to it. An offset that an acknowledged commit has
+//! replaced must not reappear.
 //!
-//! Members ask for the committed offset themselves when they begin, so their first record is judged, too.
+//! Members fetch the committed offset themselves when they start, so their first record is also checked.
 
 use std::collections::HashMap;
 
@@ -20,7 +21,8 @@ pub(super) fn regress(view: &View<'_>, number: u32, group: &Group, findings: &mu
     for read in group.reads.iter().filter(|read| !committed.may_be(read, |offset| offset == read.offset)) {
         findings.add_of(member, AnomalyKind::GroupRegress, (view.partition, read.offset), || {
             format!(
-                "group {number} was said to be at {}, which a later commit had replaced, if it ever was",
+                "group {number} was reported at offset {}, which was never committed or had been replaced by a later \
+                 commit",
                 read.offset
             )
         });
@@ -29,7 +31,10 @@ pub(super) fn regress(view: &View<'_>, number: u32, group: &Group, findings: &mu
         // Records may have been deleted, so a member may begin later than at the committed offset.
         if !committed.may_be(&start, |offset| offset <= start.offset) {
             findings.add_of(member, AnomalyKind::GroupRegress, (view.partition, start.offset), || {
-                format!("member {member} of group {number} began at {}, and the group had committed more", start.offset)
+                format!(
+                    "member {member} of group {number} started at {}, but the group had committed a higher offset",
+                    start.offset
+                )
             });
         }
     }
@@ -76,7 +81,7 @@ impl Committed {
         }
         let acknowledged = commits.iter().filter(|commit| commit.is_acknowledged());
         let acknowledged = acknowledged.map(|commit| (commit.completed_ns, commit.invoked_ns));
-        // Whoever reads an offset knows that one of its commits had arrived.
+        // Reading an offset proves that one of its commits had arrived.
         let read = group.reads.iter().filter_map(|read| Some((read.completed_ns, *first.get(&read.offset)?)));
         let mut certain: Vec<(u64, u64)> = acknowledged.chain(read).collect();
         certain.sort_unstable();
@@ -86,7 +91,7 @@ impl Committed {
         Self { commits, certain }
     }
 
-    /// Whether the group may have had a committed offset that fits, at some time of this look.
+    /// Returns true if the group may have had a committed offset that fits, at some time of this look.
     fn may_be(&self, look: &Looked, fits: impl Fn(u64) -> bool) -> bool {
         let certain = self.certain.partition_point(|(from_ns, _)| *from_ns < look.invoked_ns);
         let since = self.certain[..certain].last().map_or(0, |(_, invoked_ns)| *invoked_ns);

@@ -37,7 +37,7 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
     let mut lost = BTreeMap::new();
     for (value, offset) in polled {
         findings.add_of(value.process, AnomalyKind::UncommittedRead, (view.partition, offset), || {
-            format!("{value} was polled at offset {offset} and is gone")
+            format!("{value} was polled at offset {offset} and later disappeared")
         });
         lost.insert(value, (offset, "polled"));
     }
@@ -46,13 +46,13 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
             lost.insert(value, (offset, "acknowledged"));
         } else {
             findings.add_of(value.process, AnomalyKind::Unseen, (view.partition, offset), || {
-                format!("{value} was acknowledged at offset {offset} and nobody ever read it")
+                format!("{value} was acknowledged at offset {offset} but never read")
             });
         }
     }
     for (value, (offset, how)) in lost {
         findings.add_of(value.process, AnomalyKind::LostWrite, (view.partition, offset), || {
-            format!("{value} was {how} at offset {offset}, and the drain did not return it")
+            format!("{value} was {how} at offset {offset}, but is missing from the final read")
         });
     }
 }

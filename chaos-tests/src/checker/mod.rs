@@ -1,9 +1,9 @@
 //! Checks whether a replicated log could have produced a history. All checks are pure functions of the history.
 //!
-//! Each partition is checked on its own, as a `View`. Names and definitions of the anomalies follow Jepsen's workloads
-//! for Kafka and NATS; see [`AnomalyKind::definition`].
+//! Each partition is checked independently, as a `View`. Names and definitions of the anomalies follow Jepsen's
+//! workloads for Kafka and NATS; see [`AnomalyKind::definition`].
 //!
-//! Not here: whether faults were injected, which the run knows, and how long anything took.
+//! Out of scope: timing, and whether faults were injected, which the run checks.
 
 mod anomaly;
 mod ends;
@@ -35,11 +35,11 @@ pub const ACKNOWLEDGED_MIN: u64 = 1_000;
 pub struct Report {
     /// The number of operations of each kind.
     pub counts: Counts,
-    /// What the clients of each kind did.
+    /// The activity of each kind of client.
     pub clients: BTreeMap<ClientKind, Done>,
     /// The anomalies.
     pub findings: Findings,
-    /// Why the history proves little even without anomalies.
+    /// The reasons why the history proves little even without anomalies.
     pub inconclusive: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ pub struct Counts {
     pub assignments: u64,
     /// Completed trims.
     pub trims: u64,
-    /// How often a consumer learnt that its next records had been deleted.
+    /// The number of times that a consumer learned that its next records had been deleted.
     pub overtaken: u64,
     /// Records returned by all drains.
     pub records_drained: u64,
@@ -76,7 +76,7 @@ pub struct Counts {
     pub replicas: u64,
 }
 
-/// What the clients of one kind did.
+/// The activity of one kind of client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Done {
     /// Acknowledged writes.
@@ -98,7 +98,7 @@ pub fn check(history: &[Operation]) -> Report {
     for (partition, operations) in by_partition(history) {
         let view = View::new(partition, &operations);
         if view.drain.is_none() {
-            report.inconclusive.push(format!("the drain of {partition} did not finish"));
+            report.inconclusive.push(format!("the final read of {partition} did not finish"));
         }
         judge(&view, &mut report.findings);
     }
@@ -129,7 +129,7 @@ pub struct Missing {
     pub offset: u64,
     /// The record.
     pub value: Value,
-    /// When it was sent, in nanoseconds since the beginning of the history.
+    /// The send time, in nanoseconds since the beginning of the history.
     pub sent_ns: u64,
 }
 

@@ -21,7 +21,7 @@ fn nonmonotonic_send(view: &View<'_>, findings: &mut Findings) {
         match greatest {
             Some((before, at)) if value.process == before.process && offset <= at => {
                 findings.add_of(value.process, AnomalyKind::NonmonotonicSend, (view.partition, offset), || {
-                    format!("{value} is at offset {offset}, and {before}, which was sent before it, at {at}")
+                    format!("{value} is at offset {offset}, but {before}, which was sent earlier, is at {at}")
                 });
             }
             _ if acknowledged.is_some() => greatest = Some((*value, offset)),

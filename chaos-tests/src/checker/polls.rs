@@ -10,7 +10,7 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
         let ((before, _), (after, _)) = (pair[0], pair[1]);
         if after < before || pair[0] == pair[1] {
             findings.add(AnomalyKind::NonmonotonicPoll, (view.partition, after), || {
-                format!("the drain returned offset {after} after offset {before}")
+                format!("the final read returned offset {after} after offset {before}")
             });
         }
     }
@@ -43,7 +43,7 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
                 }
                 Call::BrokenPoll { expected, found } => {
                     findings.add_of(*consumer, AnomalyKind::PollSkip, (view.partition, *found), || {
-                        format!("consumer {consumer} asked for offset {expected} and was given {found}")
+                        format!("consumer {consumer} requested offset {expected} but received {found}")
                     })
                 }
                 _ => {}
@@ -55,11 +55,11 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
 fn step(view: &View<'_>, findings: &mut Findings, known: &BTreeSet<u64>, consumer: u32, (next, offset): (u64, u64)) {
     if offset < next {
         findings.add_of(consumer, AnomalyKind::NonmonotonicPoll, (view.partition, offset), || {
-            format!("consumer {consumer} had offset {next} to read next and got {offset}")
+            format!("consumer {consumer} expected offset {next} but received {offset}")
         });
     } else if let Some(skipped) = known.range(next..offset).next() {
         findings.add_of(consumer, AnomalyKind::PollSkip, (view.partition, *skipped), || {
-            format!("consumer {consumer} got offset {offset} and passed over {skipped}")
+            format!("consumer {consumer} received offset {offset} and skipped {skipped}")
         });
     }
 }

@@ -13,7 +13,7 @@ fn judge_reads(view: &View<'_>, findings: &mut Findings) {
     let Some(drain) = view.drain.map(Digest::of) else { return };
     for (node, read) in view.drains_of_nodes.iter().filter(|(_, read)| **read != drain) {
         findings.add(AnomalyKind::ReplicaDivergence, (view.partition, None), || {
-            format!("node {node} gives {read:?} where the leader gave {drain:?}")
+            format!("node {node} returned {read:?}, but the leader returned {drain:?}")
         });
     }
 }
@@ -51,7 +51,7 @@ fn judge_ends(view: &View<'_>, committed: u64, findings: &mut Findings) {
     let whole = view.replicas.values().filter(reaches).count() + view.altered_replicas;
     if count > 0 && committed > view.kept_from(u64::MAX) && whole <= count / 2 {
         findings.add(AnomalyKind::ReplicaDivergence, (view.partition, committed - 1), || {
-            format!("offset {} is committed, and of {count} replicas' logs {whole} go as far", committed - 1)
+            format!("offset {} is committed, but only {whole} of {count} replica logs reach it", committed - 1)
         });
     }
 }

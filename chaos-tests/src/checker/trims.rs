@@ -12,7 +12,10 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
         let kept_from = view.kept_from(completed_ns);
         if log_start > kept_from {
             findings.add(AnomalyKind::FalseTrim, (view.partition, log_start), || {
-                format!("offsets before {log_start} are said to be deleted, and nobody had asked for any from {kept_from} on")
+                format!(
+                    "offsets before {log_start} are reported as deleted, but no deletion was requested from \
+                     {kept_from} onward"
+                )
             });
         }
     }
@@ -22,7 +25,7 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
         && first < deleted
     {
         findings.add(AnomalyKind::TrimmedRead, (view.partition, first), || {
-            format!("the drain returned offset {first}, though all before {deleted} had been deleted")
+            format!("the final read returned offset {first}, although all offsets before {deleted} had been deleted")
         });
     }
 }

@@ -20,11 +20,11 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
     }
     for offset in foreign {
         findings.add(AnomalyKind::Unexpected, (view.partition, offset), || {
-            format!("offset {offset} holds bytes nobody sent")
+            format!("offset {offset} contains bytes that were never sent")
         });
     }
     for (offset, values) in at_offset.iter().filter(|(_, values)| values.len() > 1) {
-        // Kafka's clients have the greatest numbers: it concerns them if one of the values is theirs.
+        // Kafka clients have the greatest numbers: it concerns them if one of the values is theirs.
         let process = values.last().map_or(0, |value| value.process);
         findings.add_of(process, AnomalyKind::InconsistentOffsets, (view.partition, *offset), || {
             format!("offset {offset} was read as {}", listed(values))
@@ -57,7 +57,7 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
             && expected != *offset
         {
             findings.add_of(value.process, AnomalyKind::AckMismatch, (view.partition, *offset), || {
-                format!("{value} was to be appended at offset {expected} or not at all, and is at {offset}")
+                format!("{value} was conditional on offset {expected}, but is at {offset}")
             });
         }
     }
@@ -67,11 +67,11 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
         let elsewhere = offsets.get(&value).filter(|read| !read.contains(&offset));
         if !others.is_empty() {
             findings.add_of(value.process, AnomalyKind::AckMismatch, (view.partition, offset), || {
-                format!("{value} was acknowledged at offset {offset}, which holds {}", listed(&others))
+                format!("{value} was acknowledged at offset {offset}, which contains {}", listed(&others))
             });
         } else if let Some(read) = elsewhere {
             findings.add_of(value.process, AnomalyKind::AckMismatch, (view.partition, offset), || {
-                format!("{value} was acknowledged at offset {offset}, and was read at {}", listed(read))
+                format!("{value} was acknowledged at offset {offset}, but was read at {}", listed(read))
             });
         }
     }

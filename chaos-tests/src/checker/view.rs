@@ -17,7 +17,7 @@ pub(super) struct View<'a> {
     /// Groups by number.
     pub(super) groups: BTreeMap<u32, Group>,
     pub(super) trims: Vec<Trim>,
-    /// What consumers learnt about deleted records.
+    /// The deletions that were reported to consumers.
     pub(super) deleted: Vec<Deleted>,
     /// The drained records, in the order of their offsets.
     pub(super) drain: Option<&'a [Read]>,
@@ -97,7 +97,7 @@ impl Group {
         self.commits.iter().filter(|commit| commit.is_acknowledged())
     }
 
-    /// Whether its members are Kafka's clients.
+    /// Returns true if its members are Kafka clients.
     pub(super) fn is_of_kafka(&self) -> bool {
         self.members.first().is_some_and(|member| ClientKind::of(*member) == ClientKind::Kafka)
     }

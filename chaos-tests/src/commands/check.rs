@@ -14,7 +14,9 @@ use super::{exit_code, fail};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "A history does not say which faults were injected: a pass only means that it has no anomaly.")]
+#[command(
+    after_help = "A history does not record which faults were injected: a pass only means that it contains no anomaly."
+)]
 pub(crate) struct Arguments {
     /// The history.jsonl of a run
     #[arg(value_name = "FILE")]

@@ -13,10 +13,10 @@ use super::{fail, measure};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-All clients log in and use TLS, and all of them write to one partition. Its leader is killed, and they connect anew at once.")]
+#[command(after_help = "All clients log in, use TLS, and write to one partition. Its leader is killed, and they all \
+     reconnect at the same time.")]
 pub(crate) struct Arguments {
-    /// Clients that lose their leader at once
+    /// The number of clients that lose their leader at the same time
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=5_000))]
     clients: u32,
 }

@@ -13,14 +13,14 @@ use super::measure;
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Each round kills a node that leads exactly a third of the partitions. The cluster balances leadership slowly, so it may take \
-a while until a node does. After two minutes, a node that leads nearly a third is killed. The results list both cases separately.")]
+#[command(after_help = "Each round kills a node that leads exactly a third of the partitions. The cluster balances \
+     leadership slowly, so this may take a while. After two minutes, a node that leads nearly a \
+     third is killed. The results list both cases separately.")]
 pub(crate) struct Arguments {
-    /// Partitions, each with a replica on all three nodes
+    /// The number of partitions, each with a replica on all three nodes
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u32).range(3..=1_000))]
     partitions: u32,
-    /// How often a leader is killed
+    /// The number of times to kill a leader
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=1_000))]
     rounds: u32,
 }

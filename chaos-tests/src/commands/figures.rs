@@ -21,19 +21,19 @@ use super::{block_on, exit_code, fail, run::default_results};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Runs each kind of fault once with the same seed. Then measures one faulty node of three, and kills of the busiest node. Not \
-included, since each takes as long as all of this: `retries`, `repair`, `overload`, and long runs. Each measured figure is shown \
-with its limit. A figure beyond its limit is marked and makes the exit code 1, as does any anomaly.")]
+#[command(after_help = "Runs each kind of fault once with the same seed. Then measures one faulty node of three, and \
+     kills of the busiest node. Not included, because each takes as long as this whole command: \
+     `retries`, `repair`, `overload`, and long runs. Each measured figure is shown with its limit. \
+     A figure that exceeds its limit is marked. The exit code is 1 if there is such a figure or \
+     any anomaly.")]
 pub(crate) struct Arguments {
-    /// How long each kind of fault is injected, in seconds
+    /// The duration of each kind of fault, in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(5..=3_600))]
     seconds: u64,
-    /// The seed, which decides which faults come when
+    /// The seed that determines the fault schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The directory in which each run creates a directory for its results [default: quorate-chaos in the system's temporary
-    /// directory]
+    /// The parent directory for the results of each run [default: quorate-chaos in the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
     /// Measure only these parts [default: all]
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// Each kind of fault, one after the other
+    /// Each kind of fault in turn
     Faults,
     /// One faulty node of three
     OneNode,
@@ -57,7 +57,7 @@ struct Hold {
     kind: NemesisKind,
     /// A single long fault that hits a leader.
     long: bool,
-    /// The longest time without an acknowledgement on a partition.
+    /// The longest time without an acknowledgment on a partition.
     gap: Option<f64>,
     /// Every send of a producer that never crashes must be acknowledged.
     all_acknowledged: bool,
@@ -188,7 +188,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
     let measured = block_on(async {
         if output == Format::Table && is_asked(Part::Faults) {
             say!(
-                "FAULT        OUTCOME      ACKNOWLEDGED      NOT ANOMALIES  GAP S          WRITABLE S     CAUGHT UP S"
+                "FAULT        OUTCOME      ACKNOWLEDGED  UNACKED ANOMALIES  GAP S          WRITABLE S     CAUGHT UP S"
             );
         }
         let mut rows = Vec::new();
@@ -239,7 +239,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
             say!("{}", json!({ "rows": rows, "one_node": one_node, "failover": gaps, "failover_failed": failure }));
         }
         (Format::Table, Some(Ok(Gaps { kills, p50_seconds, max_seconds, .. }))) => say!(
-            "kill -9 of the busiest node, {kills} times: p50 {p50_seconds:.2} s of {p50}, max {max_seconds:.2} s of {max}"
+            "kill -9 of the busiest node, {kills} times: p50 {p50_seconds:.2} s (limit {p50}), max {max_seconds:.2} s \
+             (limit {max})"
         ),
         (Format::Table, Some(Err(why))) => say!("kill -9 of the busiest node ! {why}"),
         (Format::Table, None) => {}

@@ -22,16 +22,16 @@ Each node sends at most 10 MiB/s to replicas that catch up. The exit code is 1 i
 Example:
   quorate-chaos grow --partitions 60 --preload 100MiB --seconds 5")]
 pub(crate) struct Arguments {
-    /// Partitions, each with three replicas
+    /// The number of partitions, each with three replicas
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(4..=1_000))]
     partitions: u32,
     /// Bytes of records to produce before the measurement
     #[arg(long, value_name = "BYTES", default_value = "600MiB", value_parser = size)]
     preload: u64,
-    /// Records a second during the measurement
+    /// Records per second during the measurement
     #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
-    /// How long to measure before the node is added
+    /// The time to measure before the node is added, in seconds
     #[arg(long, value_name = "S", default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
 }
@@ -42,8 +42,12 @@ fn size(text: &str) -> Result<u64, String> {
     let in_unit = units.iter().find_map(|(name, unit)| Some((text.strip_suffix(name)?, *unit)));
     let (number, unit) = in_unit.unwrap_or((text, 1));
     let bytes = number.trim_end().parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
-    let bytes = bytes.ok_or("not a size such as 600MiB")?;
-    if (1..=PRELOAD_BYTES_MAX).contains(&bytes) { Ok(bytes) } else { Err("must lie within 1..=16GiB".to_owned()) }
+    let bytes = bytes.ok_or("not a valid size; use a value such as 600MiB")?;
+    if (1..=PRELOAD_BYTES_MAX).contains(&bytes) {
+        Ok(bytes)
+    } else {
+        Err("must be between 1 byte and 16GiB".to_owned())
+    }
 }
 
 pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {

@@ -1,8 +1,9 @@
-//! `quorate-chaos node`: a node for chaos tests. When it is killed, its disk forgets everything that was not synced, and its disk
-//! and clock can be made to fail while it runs. It is part of the program that starts it, so that both always have the same build.
+//! `quorate-chaos node`: a node for chaos tests. When it is killed, its disk loses all unsynced writes, and disk and
+//! clock faults can be injected while it runs. It is part of the binary that starts it, so that both are always the
+//! same build.
 //!
-//! Otherwise it is the shipped node; only file system and clock are replaced. While the file `hold-sync` exists in the data
-//! directory, every sync waits. The file `faults.json` there lists other failures.
+//! It differs from the shipped node only in its file system and clock. While the file `hold-sync` exists in the data
+//! directory, every sync blocks. The file `faults.json` in that directory lists other faults.
 
 use std::{io, process::ExitCode, sync::Arc, time::Duration};
 
@@ -19,9 +20,11 @@ use tracing_subscriber::EnvFilter;
 use super::{CANNOT, fail};
 
 #[derive(Debug, Args)]
-#[command(after_help = "The node ends when its standard input does, so it cannot outlive the run that started it.")]
+#[command(
+    after_help = "The node exits when its standard input is closed, so it cannot outlive the run that started it."
+)]
 pub(crate) struct Arguments {
-    /// The directory that holds all of the node's data
+    /// The node's data directory
     #[arg(long, value_name = "DIR")]
     data_dir: String,
     /// The address to listen on for clients
@@ -36,16 +39,16 @@ pub(crate) struct Arguments {
     /// Peer addresses of all nodes that form the cluster, including this one
     #[arg(long, value_name = "HOST:PORT,…")]
     seeds: Option<String>,
-    /// Pretend to be a later build: claim to understand N more levels of the metadata and N more versions of the peer protocol than
-    /// this build does
+    /// Simulate a newer build: claim support for N more metadata levels and N more peer protocol versions than this
+    /// build has
     #[arg(long, value_name = "N", default_value_t = 0, env = "CHAOS_NODE_LATER")]
     later: u16,
-    /// How many seconds a stop may take before the process ends without it
+    /// The shutdown timeout in seconds, after which the process exits anyway
     #[arg(long, value_name = "SECONDS", default_value_t = 25, env = "CHAOS_NODE_STOP_WITHIN")]
     stop_within: u64,
 }
 
-/// Bytes of a region of the journal. Small, so that the regions are written again and again between two faults.
+/// Bytes of a region of the journal. Small, so that the regions are written repeatedly between two faults.
 const JOURNAL_REGION_BYTES: u64 = 64 << 10;
 
 pub(crate) fn run(arguments: Arguments) -> ExitCode {

@@ -16,15 +16,15 @@ use crate::Format;
 const HOLD: f64 = 1.2;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Four producers send as fast as they can, then forty, then forty while readers ask for more than they can receive. In addition to \
-its idle memory, a node may then use as much memory as its settings allow, plus a fifth. All records stay on the disk until \
-the end, in three copies: some ten gigabytes. Linux only.")]
+#[command(after_help = "Runs three loads: four producers at full speed, then forty, then forty together with readers \
+     that request more than they can receive. A node may use its idle memory plus 120% of the \
+     memory that its settings allow. All records stay on disk until the end, in three copies: \
+     about 10 GB. Linux only.")]
 pub(crate) struct Arguments {
     /// The number of readers
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=5_000))]
     readers: u32,
-    /// How long each of the three loads lasts, in seconds
+    /// The duration of each of the three loads, in seconds
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(5..=600))]
     seconds: u64,
 }

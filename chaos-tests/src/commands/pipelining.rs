@@ -19,13 +19,13 @@ pub(crate) struct Arguments {
     /// The size of a full batch, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 512 * 1024)]
     batch_bytes: usize,
-    /// The most unacknowledged batches of a producer
+    /// The maximum number of unacknowledged batches per producer
     #[arg(long, value_name = "N", default_value_t = 5)]
     in_flight: usize,
     /// The delay to add to every link between nodes in each direction, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=1_000))]
     delay_ms: u64,
-    /// How long each of the two measurements lasts
+    /// The duration of each of the two measurements, in seconds
     #[arg(long, value_name = "S", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
 }

@@ -25,34 +25,33 @@ Each bug has a profile: the faults that reveal it, and how long they are injecte
 that is typical of the bug. Without it, the same run must pass. \
 The exit code is 1 if a bug is not found, or if a run without one does not pass.")]
 pub(crate) struct Arguments {
-    /// The bugs [default: all that these clients can see]
+    /// The bugs to activate [default: all that these clients can detect]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = bug_parser())]
     bug: Vec<PlantedBug>,
     /// The kinds of clients [default: all; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = clients_parser())]
     clients: Vec<ClientKind>,
-    /// The seed, which decides which faults come when
+    /// The seed that determines the fault schedule
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// Skip the runs without bugs
     #[arg(long)]
     no_controls: bool,
-    /// The directory in which each run creates a directory for its results [default: quorate-chaos in the system's temporary
-    /// directory]
+    /// The parent directory for the results of each run [default: quorate-chaos in the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
 }
 
 fn bug_parser() -> impl TypedValueParser<Value = PlantedBug> {
     PossibleValuesParser::new(PlantedBug::ALL.map(PlantedBug::name))
-        .try_map(|name| PlantedBug::from_name(&name).ok_or("there is no such bug"))
+        .try_map(|name| PlantedBug::from_name(&name).ok_or("unknown bug"))
 }
 
 /// The faults that reveal a bug, for how many seconds they are injected, and the average time between them in milliseconds.
 fn profile(bug: PlantedBug) -> (&'static [NemesisKind], u64, u64) {
     use NemesisKind::{Clients, Damage, Delay, Isolate, Kill, Pause, PowerCut, Reset, VoteLoss, Wipe};
     let (kinds, seconds): (&[NemesisKind], u64) = match bug {
-        // The power fails while acknowledgements are slow and new segments begin.
+        // The power fails while acknowledgments are slow and new segments begin.
         PlantedBug::DedupLostInSnapshot => return (&[Delay, PowerCut], 120, 1_200),
         PlantedBug::AckBeforeSync => (&[Kill, PowerCut], 60),
         PlantedBug::VoteBeforeSync => (&[VoteLoss], 90),
@@ -69,13 +68,14 @@ fn profile(bug: PlantedBug) -> (&'static [NemesisKind], u64, u64) {
     (kinds, seconds, 3_500)
 }
 
-/// Whether clients of these kinds can see the bug. One is in Quorate's own client, and another in what only that client asks.
+/// Returns true if clients of these kinds can detect the bug. One bug is in Quorate's own client, and another is in a
+/// request that only this client sends.
 fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
     let is_own = matches!(bug, PlantedBug::RetryWithNewSequence | PlantedBug::StaleEndOffsets);
     !is_own || clients.is_empty() || clients.contains(&ClientKind::Quorate)
 }
 
-/// How many findings of a run are shown.
+/// The number of findings of a run that are shown.
 const NAMED_MAX: usize = 4;
 
 /// Findings that are typical of this bug. One of them is enough.
@@ -84,15 +84,15 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::AckBeforeSync | PlantedBug::VoteBeforeSync => &["lost-write", "unseen", "inconsistent-offsets"],
         PlantedBug::DedupLostOnFailover | PlantedBug::RetryWithNewSequence => &["duplicate"],
         PlantedBug::DedupLostInSnapshot => &["duplicate", "aborted-read"],
-        PlantedBug::TornTailTakenForCorruption => &["replica-divergence", "whose disk is sound"],
-        PlantedBug::CorruptionTakenForTornTail => &["is taken for a torn write"],
+        PlantedBug::TornTailTakenForCorruption => &["replica-divergence", "whose disk is intact"],
+        PlantedBug::CorruptionTakenForTornTail => &["is mistaken for a torn write"],
         PlantedBug::ReadsBeyondCommit => &["uncommitted-read"],
         PlantedBug::StaleEndOffsets => &["stale-end"],
         PlantedBug::OffsetFromLogIndex => &["ack-mismatch"],
         PlantedBug::RejoinUnderOldId => {
-            &["replica-divergence", "came back as the same node", "does not do what it is asked"]
+            &["replica-divergence", "rejoined under the same id", "did not complete a request"]
         }
-        PlantedBug::JournalReusedUnsynced => &["lost-write", "unseen", "inconsistent-offsets", "whose disk is sound"],
+        PlantedBug::JournalReusedUnsynced => &["lost-write", "unseen", "inconsistent-offsets", "whose disk is intact"],
     }
 }
 
@@ -141,7 +141,7 @@ async fn one(bug: PlantedBug, planted: bool, arguments: &Arguments, results: &Pa
     };
     let ran = command.stdin(Stdio::null()).stderr(Stdio::inherit()).kill_on_drop(true).output().await?;
     let said: Value = serde_json::from_slice(&ran.stdout).map_err(|error| {
-        io::Error::other(format!("a run ended with {} and said nothing that can be read: {error}", ran.status))
+        io::Error::other(format!("a run exited with {} and its output cannot be parsed: {error}", ran.status))
     })?;
     let verdict = &said["runs"][0];
     let anomalies = verdict["anomalies"].as_object().into_iter().flatten();

@@ -10,14 +10,15 @@ use super::{exit_code, measure};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-The nodes run in this process, with disks in memory. A cut loses, tears or reorders writes that were not synced, as the seed decides. \
-The next cut comes once every partition acknowledges records again. The exit code is 1 unless each record is there once, at its acknowledged offset.")]
+#[command(after_help = "The nodes run in this process, with in-memory disks. A power cut loses, tears or reorders \
+     unsynced writes, as determined by the seed. The next cut follows when every partition \
+     acknowledges records again. The exit code is 1 unless each record is present exactly once, at \
+     its acknowledged offset.")]
 pub(crate) struct Arguments {
-    /// How often all nodes lose power at once
+    /// The number of times that all nodes lose power
     #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     cuts: u64,
-    /// The seed, which decides when the power fails and what is left on the disks
+    /// The seed that determines when the power fails and which writes survive
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{exit_code, measure};
 use crate::Format;
 
-/// The least speed of the repair, in MiB a second.
+/// The least speed of the repair, in MiB per second.
 const RATE_HOLD: f64 = 16.0;
 /// The time limit for finding the damage, in seconds. One pass of the scrubber finds it. A pass begins a minute after the node's
 /// start and takes seconds.
@@ -20,7 +20,7 @@ const FOUND_HOLD: f64 = 75.0;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// How much to write before half of the sealed segments of one node is overwritten, in MiB
+    /// The amount of data to write before half of the sealed segments of one node is overwritten, in MiB
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u64).range(128..=65_536))]
     mib: u64,
 }

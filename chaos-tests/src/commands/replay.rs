@@ -12,21 +12,19 @@ use super::{
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-The same faults come at the same times and hit the same roles. But the processes are scheduled differently each time, so use \
---times to repeat the run.
+#[command(after_help = "The same faults occur at the same times and target the same roles. But the processes are \
+     scheduled differently each time, so use --times to repeat the run.
 
 Example:
   quorate-chaos replay results/2026-11-23T15-49-38.852Z-seed-1 --times 5")]
 pub(crate) struct Arguments {
-    /// The directory of a run's results
+    /// The results directory of a run
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// How often to repeat the run
+    /// The number of times to repeat the run
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     times: u16,
-    /// The directory in which each run creates a directory for its results [default: quorate-chaos in the system's temporary
-    /// directory]
+    /// The parent directory for the results of each run [default: quorate-chaos in the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
 }

@@ -9,12 +9,14 @@ use super::{exit_code, measure};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Loses answers to clients again and again while nodes are killed, so that producers retry records that were already appended. \
-Every record is its own batch and must be there exactly once. The exit code is 1 if one is not, and 3 if the time was up before \
-there were enough retries.")]
+#[command(
+    after_help = "Repeatedly drops responses to clients while nodes are killed, so that producers retry records \
+     that were already appended. Every record is its own batch and must be present exactly once. \
+     The exit code is 1 if one is not, and 3 if the time limit is reached before there are enough \
+     retries."
+)]
 pub(crate) struct Arguments {
-    /// How many retries of appended records to force
+    /// The number of retries of appended records to force
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     retries: u64,
     /// The time limit, in minutes

@@ -22,35 +22,35 @@ const EVERY_MIN: Duration = Duration::from_millis(200);
 const EVERY_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-A run fails (exit code 1) on any anomaly, crash, panic or hang. It is inconclusive (3) with fewer than 1,000 acknowledged \
-writes, an unfinished drain, or a nemesis that was asked for and never installed.
+#[command(after_help = "A run fails (exit code 1) on any anomaly, crash, panic or hang. It is inconclusive (3) with \
+     fewer than 1,000 acknowledged writes, an unfinished final read, or a nemesis that was \
+     requested but never injected.
 
 Example:
   quorate-chaos run --profile quick --seeds 1,2,3 --nemesis kill,isolate,one-way --results results")]
 pub(crate) struct Arguments {
-    /// How long faults are injected
+    /// The preset for the duration of the fault phase
     #[arg(long, value_enum, default_value_t = Profile::Quick)]
     profile: Profile,
-    /// How long faults are injected in each run of the profile, in seconds; the time to install slow faults is added
+    /// The duration of the fault phase in each run of the profile, in seconds; the time to inject slow faults is added
     #[arg(long, value_name = "S", conflicts_with = "minutes", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: Option<u64>,
-    /// How long faults are injected in each run of the profile, in minutes
+    /// The duration of the fault phase in each run of the profile, in minutes
     #[arg(long, value_name = "M", value_parser = clap::value_parser!(u64).range(1..=1_440))]
     minutes: Option<u64>,
-    /// The seed, which decides which faults come when
+    /// The seed that determines the fault schedule
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Seeds of several runs, one after the other
+    /// The seeds of several consecutive runs
     #[arg(long, value_name = "A,B,…", value_delimiter = ',', conflicts_with = "seed")]
     seeds: Vec<u64>,
     /// The faults to inject, each at least once [default: all; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = nemesis_parser())]
     nemesis: Vec<NemesisKind>,
-    /// The average time between the starts of two faults, with the healing and the quiet time after each
+    /// The average time between the starts of two faults, including the healing and the quiet period after each
     #[arg(long, value_name = "TIME", default_value = "3500ms", value_parser = pace_parser)]
     every: Duration,
-    /// The only role to hit, for faults that can hit it [default: any]
+    /// The only role to target, for faults that can target it [default: any]
     #[arg(long, value_name = "ROLE", value_parser = role_parser())]
     role: Option<Role>,
     /// Do not let faults overlap
@@ -62,36 +62,35 @@ pub(crate) struct Arguments {
     /// Give each node its own network namespace, and drop packets between them; needs `unshare` and `ip`, but not root
     #[arg(long)]
     netns: bool,
-    /// The kinds of clients, each of which must take part [default: all; see `quorate-chaos list`]
+    /// The kinds of clients, each of which must be active in the run [default: all; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = clients_parser())]
     clients: Vec<ClientKind>,
-    /// Let clients log in, and those of Quorate use TLS. So do the nodes among themselves, unless a fault brings new ones. With
-    /// --netns, Kafka's clients cannot log in, as the ones here have no TLS
+    /// Require clients to log in, with TLS for Quorate clients. Nodes also use mutual TLS, unless a fault adds new
+    /// nodes. With --netns, Kafka clients cannot log in, because they are built without TLS
     #[arg(long)]
     secure: bool,
-    /// Run the shipped binaries: kills are no power cuts, and disks and clocks do not fail
+    /// Run the shipped binaries: kills do not simulate power cuts, and disks and clocks do not fail
     #[arg(long)]
     shipped: bool,
-    /// The directory in which each run creates a directory for its results, some 30 MB a minute. While a run lasts, and if it does
-    /// not pass, it also holds the data of the nodes, some 250 MB a minute [default: quorate-chaos in the system's temporary
-    /// directory]
+    /// The parent directory for the results of each run, about 30 MB per minute. During a run, and after one that does
+    /// not pass, it also contains the data of the nodes, about 250 MB per minute [default: quorate-chaos in the
+    /// system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
 }
 
 fn nemesis_parser() -> impl TypedValueParser<Value = NemesisKind> {
     PossibleValuesParser::new(NemesisKind::ALL.map(NemesisKind::name))
-        .try_map(|name| NemesisKind::from_name(&name).ok_or("there is no such nemesis"))
+        .try_map(|name| NemesisKind::from_name(&name).ok_or("unknown nemesis"))
 }
 
 pub(super) fn clients_parser() -> impl TypedValueParser<Value = ClientKind> {
     PossibleValuesParser::new(ClientKind::ALL.map(ClientKind::name))
-        .try_map(|name| ClientKind::from_name(&name).ok_or("there are no such clients"))
+        .try_map(|name| ClientKind::from_name(&name).ok_or("unknown kind of client"))
 }
 
 fn role_parser() -> impl TypedValueParser<Value = Role> {
-    PossibleValuesParser::new(Role::ALL.map(Role::name))
-        .try_map(|name| Role::from_name(&name).ok_or("there is no such role"))
+    PossibleValuesParser::new(Role::ALL.map(Role::name)).try_map(|name| Role::from_name(&name).ok_or("unknown role"))
 }
 
 fn pace_parser(text: &str) -> Result<Duration, String> {
@@ -99,11 +98,11 @@ fn pace_parser(text: &str) -> Result<Duration, String> {
     if (EVERY_MIN..=EVERY_MAX).contains(&every) {
         return Ok(every);
     }
-    Err(format!("it must lie within {EVERY_MIN:?} and {EVERY_MAX:?}"))
+    Err(format!("must be between {EVERY_MIN:?} and {EVERY_MAX:?}"))
 }
 
 impl Arguments {
-    /// Without TLS, nodes take logins from their own machine only.
+    /// Without TLS, nodes accept logins from their own machine only.
     fn is_without_kafka(&self) -> bool {
         self.secure && self.netns
     }
@@ -155,24 +154,26 @@ pub(super) fn default_results() -> PathBuf {
 pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
     if let Some(kind) = arguments.nemesis.iter().find(|kind| arguments.shipped && kind.needs_seams()) {
         eprintln!(
-            "quorate-chaos: {kind} breaks disks, power or clocks, which the shipped binaries do not let it; leave --shipped out"
+            "quorate-chaos: {kind} injects disk, power or clock faults, which the shipped binaries do not support; \
+             omit --shipped"
         );
         return ExitCode::from(2);
     }
     if let Some(kind) = arguments.nemesis.iter().find(|kind| kind.nodes_min() > arguments.nodes) {
         let (needs, nodes) = (kind.nodes_min(), arguments.nodes);
-        eprintln!("quorate-chaos: {kind} needs {needs} nodes, and there are to be {nodes}; add --nodes {needs}");
+        eprintln!("quorate-chaos: {kind} needs {needs} nodes, but the run has {nodes}; add --nodes {needs}");
         return ExitCode::from(2);
     }
     if let Some(kind) = arguments.nemesis.iter().find(|kind| arguments.netns && kind.needs_proxies()) {
         eprintln!(
-            "quorate-chaos: {kind} is done to connections by proxies, of which there are none with --netns; leave one of them out"
+            "quorate-chaos: {kind} needs proxies, which are not used with --netns; omit either this nemesis or --netns"
         );
         return ExitCode::from(2);
     }
     if arguments.is_without_kafka() && arguments.clients.contains(&ClientKind::Kafka) {
         eprintln!(
-            "quorate-chaos: with --netns, the Kafka clients of this program cannot log in; leave --secure or them out"
+            "quorate-chaos: with --netns, the Kafka clients in this binary cannot log in; omit --secure or the Kafka \
+             clients"
         );
         return ExitCode::from(2);
     }
@@ -189,7 +190,9 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
 /// Runs this program again with the same arguments, in its own namespaces.
 fn in_namespaces() -> ExitCode {
     if let Err(why) = netns::possible() {
-        eprintln!("quorate-chaos: --netns is skipped, since no network namespaces can be made here: {why}");
+        eprintln!(
+            "quorate-chaos: --netns is skipped, because network namespaces cannot be created on this machine: {why}"
+        );
         return exit_code(Outcome::Inconclusive);
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();

@@ -7,9 +7,10 @@ use std::path::PathBuf;
 /// # Errors
 /// If there is no such binary.
 pub fn find_binary(name: &str) -> Result<PathBuf, String> {
-    let exe = std::env::current_exe().map_err(|error| format!("the running program has no path: {error}"))?;
+    let exe =
+        std::env::current_exe().map_err(|error| format!("cannot determine the path of the running binary: {error}"))?;
     let found = exe.ancestors().skip(1).take(2).map(|directory| directory.join(name)).find(|path| path.is_file());
-    found.ok_or_else(|| format!("{name} is not beside {}; build it with `make build`", exe.display()))
+    found.ok_or_else(|| format!("{name} is not in the same directory as {}; build it with `make build`", exe.display()))
 }
 
 /// Like [`find_binary`].

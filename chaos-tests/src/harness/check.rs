@@ -36,7 +36,7 @@ pub struct Consumed {
 pub struct Summary {
     /// The number of records, each read once.
     pub records: usize,
-    /// How many of them were never acknowledged, because their answers were lost.
+    /// The number of those that were never acknowledged, because their responses were lost.
     pub unacknowledged: usize,
 }
 
@@ -62,10 +62,10 @@ pub fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<Sum
         let place = format!("partition {partition} offset {offset}");
         let next = next_offsets.entry(*partition).or_default();
         if offset != next {
-            return Err(format!("{place}: offset {next} had to come next"));
+            return Err(format!("{place}: expected offset {next}"));
         }
         *next += 1;
-        let (writer, number) = parse(found).ok_or_else(|| format!("{place}: nobody wrote {found:?}"))?;
+        let (writer, number) = parse(found).ok_or_else(|| format!("{place}: {found:?} was never sent"))?;
         if value(writer, number) != found {
             return Err(format!("{place}: record {number} of producer {writer} was altered: {found:?}"));
         }
@@ -105,7 +105,7 @@ mod tests {
         let acknowledged = vec![of(1, 0, 0, 0), of(1, 1, 1, 0), of(2, 0, 0, 1), of(1, 3, 0, 2)];
         let mut records: Vec<_> =
             acknowledged.iter().map(|a| consumed(a.partition, a.offset, a.writer, a.number)).collect();
-        // This record was appended, but its answer was lost.
+        // This record was appended, but its response was lost.
         records.push(consumed(1, 1, 2, 7));
         (acknowledged, records)
     }
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_hole_in_the_offsets_is_caught() {
-        assert!(violation(|records| records.push(consumed(1, 3, 5, 0))).contains("offset 2 had to come next"));
+        assert!(violation(|records| records.push(consumed(1, 3, 5, 0))).contains("expected offset 2"));
     }
 
     #[test]
@@ -155,6 +155,6 @@ mod tests {
     fn an_altered_and_a_foreign_record_are_caught() {
         let altered = violation(|records| records[0].value = [&records[0].value[..99], b"!"].concat().into());
         assert!(altered.contains("was altered"), "{altered}");
-        assert!(violation(|records| records[0].value = "hello".into()).contains("nobody wrote"));
+        assert!(violation(|records| records[0].value = "hello".into()).contains("was never sent"));
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the command line `quorate`.
+//! Runs the `quorate` command.
 
 use std::{
     path::{Path, PathBuf},
@@ -13,7 +13,7 @@ use super::binary;
 /// A command that runs longer than this hangs. Every `--timeout` of the tests is far shorter.
 const HANGS_AFTER: Duration = Duration::from_secs(40);
 
-/// How to run a program.
+/// A binary and the environment to run it in.
 #[derive(Clone, Debug)]
 pub struct Cli {
     program: PathBuf,
@@ -35,7 +35,7 @@ pub struct Ran {
     pub stdout: Vec<u8>,
     /// Its standard error.
     pub stderr: String,
-    /// How long it ran.
+    /// Its running time.
     pub took: Duration,
 }
 
@@ -101,7 +101,7 @@ impl Cli {
             tokio::spawn(async move { stdin.write_all(&input).await });
         }
         let Ok(output) = timeout(self.hangs_after, child.wait_with_output()).await else {
-            panic!("{command} hangs: it still ran after {:?}", self.hangs_after)
+            panic!("{command} hangs: it was still running after {:?}", self.hangs_after)
         };
         let output = output.unwrap_or_else(|error| panic!("{command}: {error}"));
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

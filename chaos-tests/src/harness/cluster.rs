@@ -187,7 +187,7 @@ impl Cluster {
 /// Checks that every replica of the topic runs and holds all committed records.
 ///
 /// # Errors
-/// The first replica that does not, or why the cluster gave no answer.
+/// The first replica that does not, or why the cluster gave no response.
 pub async fn replicas_agree(client: &Client, topic: &TopicName) -> Result<TopicInfo, String> {
     let info = client.topic(topic).await.map_err(|error| error.to_string())?;
     for partition in &info.partitions {

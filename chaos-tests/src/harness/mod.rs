@@ -1,6 +1,6 @@
-//! Runs clusters of real processes, sends records that can be told apart, and checks what is read back.
+//! Runs clusters of real processes, sends uniquely identifiable records, and checks the records that are read back.
 //!
-//! For tests: a helper that fails panics with the reason and the last lines that the nodes logged.
+//! These are test helpers: on failure they panic with the reason and the last log lines of the nodes.
 
 mod binaries;
 mod check;

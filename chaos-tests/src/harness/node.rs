@@ -16,11 +16,11 @@ use serde::Serialize;
 use super::{eventually, find_binary, until};
 use crate::node_faults::NodeFaults;
 
-/// How long a node may take to stop after SIGTERM.
+/// Timeout for a node to stop after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(20);
 /// The unit of times in `/proc`. Linux's interface fixes it, independent of the kernel's own clock.
 const PROC_TICKS_PER_SECOND: u64 = 100;
-/// How many lines of its log are shown when a test fails.
+/// The number of log lines that are shown when a test fails.
 const LOG_LINES_SHOWN: usize = 40;
 
 /// The binary that runs a node.
@@ -32,7 +32,7 @@ pub enum NodeKind {
     PowerLoss,
 }
 
-/// How a node without data gets into a cluster.
+/// The way in which a node without data enters a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WayIn {
     /// It forms a cluster with the nodes at these peer addresses, separated by commas.
@@ -67,7 +67,7 @@ pub struct Node {
     pub peer_port: u16,
     /// The directory of its data.
     pub data_dir: PathBuf,
-    /// How it gets into a cluster.
+    /// The way in which it enters a cluster.
     pub way_in: WayIn,
     /// The address that it advertises to peers, if not its own port.
     pub peer_advertise: Option<String>,
@@ -140,7 +140,7 @@ impl Node {
     /// # Panics
     /// If it runs already or cannot be started.
     pub fn start(&mut self) {
-        assert!(self.child.is_none(), "the node runs already");
+        assert!(self.child.is_none(), "the node is already running");
         self.log_before = self.log_bytes();
         let child = self.spawn().unwrap_or_else(|error| panic!("cannot start a node: {error}"));
         self.child = Some(child);
@@ -183,7 +183,7 @@ impl Node {
             command.env("QUORATE_ADVERTISE", address);
         }
         command.envs(self.settings.iter().map(|(name, value)| (name, value)));
-        // A node of this kind ends when its stdin is closed, that is, when this process ends.
+        // A node of this kind exits when its stdin is closed, that is, when this process exits.
         let stdin = if self.kind == NodeKind::PowerLoss { Stdio::piped() } else { Stdio::null() };
         command.stdin(stdin).stdout(log.try_clone()?).stderr(log).spawn()
     }
@@ -220,8 +220,8 @@ impl Node {
     /// If it does not stop, or not with exit code 0.
     pub async fn try_stop(&mut self) -> Result<(), String> {
         self.begin_to_stop();
-        let stopped = eventually("the process ends", STOP_MAX, async || {
-            self.has_stopped().ok_or_else(|| "it still runs".to_owned())
+        let stopped = eventually("the process exits", STOP_MAX, async || {
+            self.has_stopped().ok_or_else(|| "it is still running".to_owned())
         });
         let stopped = stopped.await.and_then(|(stopped, _)| stopped);
         self.kill_9();
@@ -233,14 +233,14 @@ impl Node {
         self.signal(Signal::TERM);
     }
 
-    /// Whether the process has stopped after being asked to. An error if its exit code is not 0.
+    /// Returns `Some` once the process has stopped after being asked to, with an error if its exit code is not 0.
     pub fn has_stopped(&mut self) -> Option<Result<(), String>> {
-        let status = self.ended_by_itself()?;
+        let status = self.unexpected_exit()?;
         let is_well = status.success() || self.ended_before_it_began(status);
         Some(if is_well { Ok(()) } else { Err(format!("it stopped with {status}")) })
     }
 
-    /// Whether SIGTERM ended the process before the program could handle it. Then it has not logged anything.
+    /// Returns true if SIGTERM ended the process before the program could handle it. Then it has not logged anything.
     fn ended_before_it_began(&self, status: ExitStatus) -> bool {
         status.signal() == Some(Signal::TERM.as_raw()) && self.log_bytes() == self.log_before
     }
@@ -261,34 +261,35 @@ impl Node {
 
     fn signal(&self, signal: Signal) {
         let pid = self.child.as_ref().and_then(|child| Pid::from_raw(i32::try_from(child.id()).ok()?));
-        let pid = pid.unwrap_or_else(|| panic!("the node does not run"));
+        let pid = pid.unwrap_or_else(|| panic!("the node is not running"));
         kill_process(pid, signal).unwrap_or_else(|error| panic!("cannot signal process {pid:?}: {error}"));
     }
 
-    /// Whether the node has a process, which may have ended in the meantime.
+    /// Returns true if the node has a process, which may have ended in the meantime.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
-    /// The exit status of the process, if it ended although nobody here stopped it.
+    /// Returns the exit status of the process if it exited without being stopped by the harness.
     ///
     /// # Panics
     /// If the system does not report it.
-    pub fn ended_by_itself(&mut self) -> Option<ExitStatus> {
+    pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
         let looked = self.child.as_mut().map_or(Ok(None), Child::try_wait);
-        looked.unwrap_or_else(|error| panic!("cannot look at the node at {}: {error}", self.client_address()))
+        looked
+            .unwrap_or_else(|error| panic!("cannot check the status of the node at {}: {error}", self.client_address()))
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits until the process has exited without being stopped.
     ///
     /// # Panics
     /// If it does not.
     pub async fn exited(&mut self, within: Duration) -> ExitStatus {
-        let mut child = self.child.take().unwrap_or_else(|| panic!("the node does not run"));
-        let looked = until("the process ends", within, async || match child.try_wait() {
+        let mut child = self.child.take().unwrap_or_else(|| panic!("the node is not running"));
+        let looked = until("the process exits", within, async || match child.try_wait() {
             Ok(Some(status)) => Ok(status),
-            Ok(None) => Err("it still runs".to_owned()),
+            Ok(None) => Err("it is still running".to_owned()),
             Err(error) => Err(error.to_string()),
         });
         looked.await.0
@@ -319,7 +320,7 @@ impl Node {
     #[cfg(target_os = "linux")]
     pub fn limit_files(&self, more: Option<usize>) {
         use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
-        let pid = self.child.as_ref().map(Child::id).unwrap_or_else(|| panic!("the node does not run"));
+        let pid = self.child.as_ref().map(Child::id).unwrap_or_else(|| panic!("the node is not running"));
         let is_free = |number: &u64| !Path::new(&format!("/proc/{pid}/fd/{number}")).exists();
         let maximum = getrlimit(Resource::Nofile).maximum;
         // The limit applies to file numbers, and new files get the lowest free number.
@@ -329,9 +330,9 @@ impl Node {
         limited.unwrap_or_else(|error| panic!("cannot limit the files of process {pid}: {error}"));
     }
 
-    /// The processor time that the process has used, or `None` without `/proc`.
+    /// The CPU time that the process has used, or `None` without `/proc`.
     #[must_use]
-    pub fn processor_time(&self) -> Option<Duration> {
+    pub fn cpu_time(&self) -> Option<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.as_ref()?.id())).ok()?;
         // After the name in parentheses come the state, which is field 3, and user and system time, fields 14 and 15.
         let mut times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
@@ -378,7 +379,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("--- the node at {} wrote at last:\n{}", self.client_address(), self.log_tail());
+            eprintln!("--- last log lines of the node at {}:\n{}", self.client_address(), self.log_tail());
         }
         if let Some(mut child) = self.child.take() {
             // The process may have ended already.

@@ -1,4 +1,4 @@
-//! A consumer that reads while a cluster is changed. It must see every record once and in order.
+//! A consumer that reads while the cluster is reconfigured. It must see every record once and in order.
 
 use std::{
     sync::Arc,
@@ -11,7 +11,7 @@ use tokio::{sync::Notify, task::JoinHandle};
 use super::{Cluster, Consumed, Journal, Summary, check};
 
 const POLL_WAIT: Duration = Duration::from_millis(200);
-/// How long the consumer may take to read the rest after producing has ended.
+/// Timeout for the consumer to read the rest after producing has ended.
 const REST_MAX: Duration = Duration::from_secs(30);
 
 /// A running consumer.
@@ -43,7 +43,7 @@ impl Reader {
         let read = self.task.await.unwrap_or_else(|error| panic!("{what}: the consumer stopped: {error}"));
         let consumed = read.unwrap_or_else(|error| panic!("{what}: {error}"));
         check(&journal.acknowledged(), &consumed)
-            .unwrap_or_else(|violation| panic!("{what}, reading along: {violation}"))
+            .unwrap_or_else(|violation| panic!("{what}, concurrent consumer: {violation}"))
     }
 }
 

@@ -13,7 +13,7 @@ pub struct LoggedEntry {
     pub id: (u64, u64),
     /// Its kind and content. For a batch only the header, which includes the CRC.
     pub content: String,
-    /// Whether it is a record batch.
+    /// True if it is a record batch.
     pub is_batch: bool,
 }
 

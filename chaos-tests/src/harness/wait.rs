@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, MutexGuard};
 
-/// How often a condition is checked.
+/// The polling interval for conditions.
 const POLL: Duration = Duration::from_millis(25);
 
 static ALONE: Mutex<()> = Mutex::const_new(());

@@ -1,4 +1,4 @@
-//! Producers whose records can be told apart, and a journal of the outcome of each record.
+//! Producers that send uniquely identifiable records, and a journal of the outcome of each record.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -14,7 +14,7 @@ use tokio::{
 
 use super::{Acknowledged, Cluster, check, until};
 
-/// How often each producer sends a record.
+/// The interval at which each producer sends a record.
 const PACE: Duration = Duration::from_millis(3);
 const PROGRESS_MAX: Duration = Duration::from_secs(30);
 
@@ -29,7 +29,7 @@ pub struct Entry {
     pub partition: u32,
     /// Its offset, or why there is none.
     pub outcome: Result<u64, String>,
-    /// When the outcome was known.
+    /// The time at which the outcome was known.
     pub at: Instant,
 }
 
@@ -85,7 +85,7 @@ impl Writers {
     /// Waits until no record has been acknowledged for this long.
     ///
     /// # Panics
-    /// If acknowledgements go on.
+    /// If acknowledgments continue.
     pub async fn wait_for_silence(&self, silence: Duration) {
         let silent = async || {
             let last =
@@ -95,7 +95,7 @@ impl Writers {
                 _ => Ok(()),
             }
         };
-        until("acknowledgements cease", silence + PROGRESS_MAX / 3, silent).await;
+        until("acknowledgments stop", silence + PROGRESS_MAX / 3, silent).await;
     }
 
     /// Stops the producers and waits until the outcome of every record is known.
@@ -173,7 +173,7 @@ impl Journal {
         counts
     }
 
-    /// The longest time without an acknowledgement, for each partition.
+    /// The longest time without an acknowledgment, for each partition.
     #[must_use]
     pub fn longest_gaps(&self, partitions: u32) -> Vec<Duration> {
         let gap = |partition| {

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
-/// Kafka's clients have process numbers from here on.
+/// Kafka clients have process numbers from here on.
 pub const KAFKA_FROM: u32 = 10_000_000;
 
 /// The error for Kafka clients in a build that has none.
@@ -24,7 +24,7 @@ impl ClientKind {
     /// All kinds.
     pub const ALL: [Self; 2] = [Self::Quorate, Self::Kafka];
 
-    /// Whether this build has clients of this kind.
+    /// Returns true if this build has clients of this kind.
     #[must_use]
     pub fn is_built(self) -> bool {
         self != Self::Kafka || cfg!(feature = "librdkafka")
@@ -51,13 +51,13 @@ impl ClientKind {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// What these clients are.
+    /// Returns a description for `quorate-chaos list`.
     #[must_use]
     pub fn definition(self) -> &'static str {
         match self {
-            Self::Quorate => "programs with Quorate's own client library, the Rust SDK",
+            Self::Quorate => "clients that use Quorate's own client library, the Rust SDK",
             Self::Kafka => {
-                "programs with librdkafka, the library behind Kafka's clients of many languages, as it is released"
+                "clients that use unmodified librdkafka, the library behind the Kafka clients of many languages"
             }
         }
     }

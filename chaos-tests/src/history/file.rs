@@ -8,14 +8,14 @@ use std::{
 
 use super::Operation;
 
-/// Why a file holds no valid history.
+/// An error while reading a history file.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The file cannot be read.
     #[error("cannot read the history: {0}")]
     Io(#[from] io::Error),
     /// A line is not an operation.
-    #[error("line {line} is not an operation of a history: {source}")]
+    #[error("line {line} is not a valid history operation: {source}")]
     Malformed {
         /// The line, from 1.
         line: usize,

@@ -1,7 +1,7 @@
 //! The history of a run: the operations of all clients with their times and results.
 //!
-//! It is in memory during the run. Then it is written to `history.jsonl`, one operation per line, which `quorate-chaos check` can
-//! read again. Not here: any judgement.
+//! It is in memory during the run. Then it is written to `history.jsonl`, one operation per line, which `quorate-chaos
+//! check` can read again. The checks are in `checker`.
 
 mod clients;
 mod file;
@@ -13,5 +13,5 @@ pub use clients::{ClientKind, KAFKA_FROM, WITHOUT_LIBRDKAFKA};
 pub use file::{HistoryError, read, write};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};
-pub use recorder::{Begun, Recorder};
+pub use recorder::{PendingOperation, Recorder};
 pub use value::Value;

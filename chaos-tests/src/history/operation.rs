@@ -34,7 +34,7 @@ impl Display for PartitionKey {
     }
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome<T> {
@@ -129,7 +129,7 @@ pub enum Call {
         group: u32,
         /// The next offset that the group reads.
         offset: u64,
-        /// Whether the commit succeeded.
+        /// The outcome of the commit.
         outcome: Outcome<()>,
     },
     /// A linearizable read of a group's committed offset.
@@ -151,7 +151,7 @@ pub enum Call {
         /// The first offset that is left.
         outcome: Outcome<u64>,
     },
-    /// A consumer learnt that its next record was deleted.
+    /// A consumer learned that its next record was deleted.
     Deleted {
         /// The offset of that record.
         offset: u64,

@@ -8,7 +8,8 @@ use std::{
 
 use super::{Call, Operation, Outcome, PartitionKey};
 
-/// The most operations and read records that a history may hold: some 2 GiB. When they are reached, the run ends its faults.
+/// The maximum number of operations and read records that a history may hold: some 2 GiB. When they are reached, the
+/// run ends its faults.
 const ENTRIES_MAX: usize = 40_000_000;
 
 /// The history so far.
@@ -18,17 +19,17 @@ pub struct Recorder {
     history: Mutex<History>,
 }
 
-/// An operation that has begun.
+/// A handle to an operation in progress.
 #[derive(Debug)]
 #[must_use = "an operation that never ends is unknown"]
-pub struct Begun(u64);
+pub struct PendingOperation(u64);
 
 #[derive(Debug, Default)]
 struct History {
     operations: Vec<Operation>,
     /// Operations that have begun, by number, with the outcome that they have if their end is never seen.
     begun: BTreeMap<u64, Operation>,
-    /// How many operations have begun.
+    /// The number of operations that have begun.
     begun_count: u64,
     entries: usize,
     /// The number of acknowledged sends by producer.
@@ -56,20 +57,21 @@ impl Recorder {
         self.history().add(Operation { process, partition, invoked_ns, completed_ns, call });
     }
 
-    /// Notes the beginning of an operation that changes something. It belongs to the history even if its end is never seen;
+    /// Records the beginning of an operation that changes something. It belongs to the history even if its end is never
+    /// seen;
     /// `unseen` is then its result.
-    pub fn begin(&self, process: u32, partition: PartitionKey, unseen: Call) -> Begun {
+    pub fn begin(&self, process: u32, partition: PartitionKey, unseen: Call) -> PendingOperation {
         let now_ns = self.now_ns();
         let mut history = self.history();
         let number = history.begun_count;
         history.begun_count += 1;
         let operation = Operation { process, partition, invoked_ns: now_ns, completed_ns: now_ns, call: unseen };
         history.begun.insert(number, operation);
-        Begun(number)
+        PendingOperation(number)
     }
 
     /// Adds an operation that ends now. Ignored if its process has crashed.
-    pub fn end(&self, begun: Begun, call: Call) {
+    pub fn end(&self, begun: PendingOperation, call: Call) {
         let completed_ns = self.now_ns();
         let mut history = self.history();
         if let Some(operation) = history.begun.remove(&begun.0) {
@@ -77,7 +79,7 @@ impl Recorder {
         }
     }
 
-    /// Notes that a process has crashed. The operations that it had begun stay unseen.
+    /// Records that a process has crashed. The operations that it had begun stay unseen.
     pub fn give_up(&self, process: u32) {
         let now_ns = self.now_ns();
         self.history().give_up(now_ns, |operation| operation.process == process);
@@ -101,7 +103,7 @@ impl Recorder {
         self.history().positions.get(&(process, partition)).copied().unwrap_or_default()
     }
 
-    /// Whether the history has reached its limit.
+    /// Returns true if the history has reached its limit.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.history().entries >= ENTRIES_MAX

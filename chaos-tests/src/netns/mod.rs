@@ -1,10 +1,11 @@
-//! A network of the kernel: each node has its own network namespace, and a router between them drops packets.
+//! A kernel-level test network: each node has its own network namespace, and a router between them drops packets.
 //!
-//! This is stricter than a proxy, which terminates every connection itself. Here packets are lost, TCP retransmits them, and
-//! packets that were under way when a link was cut may arrive after it is healed. It needs no root if the system lets users create
-//! user namespaces. Everything disappears with the process.
+//! This is stricter than a proxy, which terminates every connection itself. Here packets are lost, TCP retransmits
+//! them, and packets that were in flight when a link was cut may arrive after it is healed. It does not need root if
+//! the system allows unprivileged user namespaces. All of it is removed when the process exits.
 //!
-//! Needs only `unshare`, `nsenter` (util-linux) and `ip` (iproute2). Not here: delays, rates and corruption, which only proxies do.
+//! Requires only `unshare`, `nsenter` (util-linux) and `ip` (iproute2). Delays, bandwidth limits and corruption are
+//! supported only by proxies.
 
 mod router;
 
@@ -13,7 +14,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-pub use router::{Place, Router};
+pub use router::{Namespace, Router};
 
 /// This variable holds the network namespace from which the process entered its own ones.
 const INSIDE: &str = "CHAOS_INSIDE_NAMESPACES";
@@ -23,7 +24,7 @@ const ENTER: &str = "mount -t tmpfs tmpfs /run && exec \"$0\" \"$@\"";
 const TRY: &str = "mount -t tmpfs tmpfs /run && ip netns add one && ip link add one0 type veth peer name one1 netns one \
     && ip rule add priority 100 iif one0 to 10.83.1.2/32 blackhole && nsenter --net=/run/netns/one true";
 
-/// Whether this process runs in its own namespaces.
+/// Returns true if this process runs in its own namespaces.
 #[must_use]
 pub fn is_inside() -> bool {
     std::env::var(INSIDE).is_ok_and(|outside| own_namespace().is_ok_and(|own| own != outside))
@@ -51,8 +52,8 @@ pub fn enter(program: &OsStr, arguments: &[OsString]) -> Result<u8, String> {
     let mut command = unshare();
     command.args(["sh", "-c", ENTER]).arg(program).args(arguments).env(INSIDE, own_namespace()?);
     let status = command.status().map_err(|error| format!("cannot run unshare: {error}"))?;
-    let code = status.code().ok_or_else(|| format!("the program in the namespaces ended with {status}"))?;
-    u8::try_from(code).map_err(|_| format!("the program in the namespaces ended with {status}"))
+    let code = status.code().ok_or_else(|| format!("the process in the namespaces exited with {status}"))?;
+    u8::try_from(code).map_err(|_| format!("the process in the namespaces exited with {status}"))
 }
 
 /// Makes sure that a process started by [`enter`] gets SIGTERM when its parent ends. Otherwise it would run on.
@@ -80,5 +81,5 @@ fn run(command: &mut Command, arguments: &[&str]) -> Result<Output, String> {
         return Ok(output);
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{program}: {}", said.lines().next().unwrap_or("it failed and said nothing")))
+    Err(format!("{program}: {}", said.lines().next().unwrap_or("it failed without an error message")))
 }

@@ -13,14 +13,14 @@ use crate::proxy::{CLIENTS, Link, Links, Rule};
 const ROUTER: &str = "router";
 /// Applies before the kernel's main routing table, whose rule has priority 32766.
 const PRIORITY: u32 = 100;
-/// The most places, since the place's number is the third byte of its address.
-const PLACES_MAX: u8 = 250;
+/// The maximum number of namespaces, because the namespace number is the third byte of its address.
+const NAMESPACES_MAX: u8 = 250;
 
-/// The namespace of a node. Place 0 is that of the clients, in which this process runs.
+/// The namespace of a node. Namespace 0 belongs to the clients, and this process runs in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place(u8);
+pub struct Namespace(u8);
 
-impl Place {
+impl Namespace {
     const CLIENTS: Self = Self(0);
 
     /// Its address.
@@ -35,20 +35,20 @@ impl Place {
         format!("/run/netns/n{}", self.0)
     }
 
-    /// The routing rule that drops packets from this place to another.
+    /// The routing rule that drops packets from this namespace to another.
     fn rule_to(self, to: Self) -> String {
         format!("priority {PRIORITY} iif r{} to {}/32 blackhole", self.0, to.address())
     }
 }
 
-/// Connects the places, and drops packets between some of them.
+/// Connects the namespaces, and drops packets between some of them.
 #[derive(Debug)]
 pub struct Router {
     places: u8,
-    /// The place of each node.
-    nodes: BTreeMap<u64, Place>,
-    /// Pairs of places, from and to, between which all packets are dropped.
-    cut: BTreeSet<(Place, Place)>,
+    /// The namespace of each node.
+    nodes: BTreeMap<u64, Namespace>,
+    /// Pairs of namespaces, from and to, between which all packets are dropped.
+    cut: BTreeSet<(Namespace, Namespace)>,
 }
 
 impl Router {
@@ -58,28 +58,28 @@ impl Router {
     /// If this process does not run in its own namespaces, or the system refuses.
     pub fn start() -> Result<Self, String> {
         if !super::is_inside() {
-            return Err("this process is in no namespaces of its own".to_owned());
+            return Err("this process does not run in its own namespaces".to_owned());
         }
         ip(None, &["link set lo up".to_owned(), format!("netns add {ROUTER}")])?;
         let forward = ["sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"];
         run(Command::new("nsenter").arg(format!("--net=/run/netns/{ROUTER}")), &forward)?;
         let router = Self { places: 0, nodes: BTreeMap::new(), cut: BTreeSet::new() };
-        let clients = Place::CLIENTS;
+        let clients = Namespace::CLIENTS;
         ip(None, &[format!("link add e0 type veth peer name r0 netns {ROUTER}")])?;
         connect(None, clients)?;
         Ok(router)
     }
 
-    /// Creates a place for one more node.
+    /// Creates a namespace for one more node.
     ///
     /// # Errors
     /// If there are too many, or the system refuses.
-    pub fn add(&mut self) -> Result<Place, String> {
-        if self.places == PLACES_MAX {
-            return Err(format!("there are {PLACES_MAX} places already"));
+    pub fn add(&mut self) -> Result<Namespace, String> {
+        if self.places == NAMESPACES_MAX {
+            return Err(format!("the limit of {NAMESPACES_MAX} namespaces has been reached"));
         }
         self.places += 1;
-        let place = Place(self.places);
+        let place = Namespace(self.places);
         let (number, name) = (place.0, format!("n{}", place.0));
         ip(
             None,
@@ -92,8 +92,8 @@ impl Router {
         Ok(place)
     }
 
-    /// Assigns the place to this node, in place of any earlier one.
-    pub fn put(&mut self, node: u64, place: Place) {
+    /// Assigns the namespace to this node, replacing any earlier one.
+    pub fn put(&mut self, node: u64, place: Namespace) {
         self.nodes.retain(|_, other| *other != place);
         self.nodes.insert(node, place);
     }
@@ -103,8 +103,8 @@ impl Router {
     /// # Errors
     /// If the system refuses.
     pub fn follow(&mut self, links: &Links) -> Result<(), String> {
-        let all: Vec<(u64, Place)> =
-            self.nodes.iter().map(|(node, place)| (*node, *place)).chain([(CLIENTS, Place::CLIENTS)]).collect();
+        let all: Vec<(u64, Namespace)> =
+            self.nodes.iter().map(|(node, place)| (*node, *place)).chain([(CLIENTS, Namespace::CLIENTS)]).collect();
         let is_cut = |from: u64, to: u64| matches!(links.rule(Link { from, to }), Rule::Drop | Rule::Hold);
         let mut wanted = BTreeSet::new();
         for (from, from_place) in &all {
@@ -124,8 +124,8 @@ impl Router {
     }
 }
 
-/// Sets the addresses of both ends of a place's link.
-fn connect(namespace: Option<&str>, place: Place) -> Result<(), String> {
+/// Sets the addresses of both ends of a namespace's link.
+fn connect(namespace: Option<&str>, place: Namespace) -> Result<(), String> {
     let number = place.0;
     let ends = [("r", 1, Some(ROUTER)), ("e", 2, namespace)];
     for (name, host, namespace) in ends {

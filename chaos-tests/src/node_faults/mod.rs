@@ -1,7 +1,7 @@
-//! Faults of a node's disk and clock that can change while it runs.
+//! Disk and clock faults that can change while a node runs.
 //!
-//! The file [`FAULTS`] in the node's data directory lists them, and the node reads it again and again. Not here: damage to stored
-//! bytes, for which the files are changed from outside.
+//! The file [`FAULTS`] in the node's data directory lists them, and the node polls it. Corruption of stored bytes is
+//! injected separately, by altering the files from outside.
 
 mod vfs;
 
@@ -19,7 +19,7 @@ pub use vfs::FaultyVfs;
 
 /// The file in the data directory that lists the current faults. Without it there are none.
 pub const FAULTS: &str = "faults.json";
-/// How often the file is read.
+/// The polling interval for the file.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// The faults of a node's disk and clock.
@@ -36,7 +36,7 @@ pub struct NodeFaults {
     pub reads_fail: bool,
     /// The disk is full.
     pub full: bool,
-    /// How far the clock is ahead, in milliseconds; negative if it is behind.
+    /// The time by which the clock is ahead, in milliseconds; negative if it is behind.
     pub clock_offset_ms: i64,
 }
 
@@ -54,7 +54,7 @@ impl NodeFaults {
         }
     }
 
-    /// Whether reads, writes or syncs fail. A replica that notices takes no more entries.
+    /// Returns true if reads, writes or syncs fail. A replica that notices takes no more entries.
     #[must_use]
     pub fn disk_fails(self) -> bool {
         self.syncs_fail || self.writes_fail || self.reads_fail
@@ -80,7 +80,7 @@ impl fmt::Display for NodeFaults {
             syncs_fail.then(|| "syncs fail".to_owned()),
             writes_fail.then(|| "writes fail".to_owned()),
             reads_fail.then(|| "reads fail".to_owned()),
-            full.then(|| "no room".to_owned()),
+            full.then(|| "the disk is full".to_owned()),
             (clock_offset_ms != 0).then(|| format!("the clock is {} s ahead", clock_offset_ms / 1_000)),
         ];
         formatter.write_str(&faults.into_iter().flatten().collect::<Vec<_>>().join(", "))
@@ -92,7 +92,7 @@ impl fmt::Display for NodeFaults {
 pub struct Watched(RwLock<NodeFaults>);
 
 impl Watched {
-    /// Reads the file again and again on its own thread, as long as the result lives.
+    /// Reads the file repeatedly on its own thread, as long as the result lives.
     #[must_use]
     pub fn start(file: PathBuf) -> Arc<Self> {
         let watched = Arc::new(Self::default());

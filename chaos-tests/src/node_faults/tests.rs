@@ -60,5 +60,5 @@ fn of_two_faults_the_worse_holds() {
     let slow = NodeFaults { sync_delay_ms: 50, clock_offset_ms: 5_000, ..NodeFaults::default() };
     let both = slow.and(NodeFaults { sync_delay_ms: 20, full: true, ..slow });
     assert_eq!(both, NodeFaults { sync_delay_ms: 50, full: true, clock_offset_ms: 10_000, ..NodeFaults::default() });
-    assert_eq!(both.to_string(), "syncs take 50 ms longer, no room, the clock is 10 s ahead");
+    assert_eq!(both.to_string(), "syncs take 50 ms longer, the disk is full, the clock is 10 s ahead");
 }

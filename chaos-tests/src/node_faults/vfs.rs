@@ -1,4 +1,4 @@
-//! A file system with faults. Failing syncs of data are left to the disk below it.
+//! A file system with injected faults. Failures of data syncs are implemented by the underlying disk.
 
 use std::{
     io::{self, IoSlice},

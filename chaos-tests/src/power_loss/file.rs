@@ -14,7 +14,7 @@ use crate::node_faults::Watched;
 
 /// The longest time for which a sync is held.
 const HOLD_MAX: Duration = Duration::from_secs(60);
-/// How often a held sync checks whether it may continue.
+/// The interval at which a held sync checks whether it may continue.
 const HOLD_POLL: Duration = Duration::from_millis(2);
 
 /// The unit that a power cut never tears.

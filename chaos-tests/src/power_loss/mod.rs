@@ -1,10 +1,11 @@
-//! A disk that forgets writes that were not synced. A kill of the process then loses as much as a power cut.
+//! A simulated disk that loses unsynced writes, so that killing the process loses as much as a power cut.
 //!
-//! Unsynced writes and truncations are kept in memory. Of some writes, sectors reach the disk at once, so that a kill tears them. A
-//! new file has a hidden name until its directory is synced, and a removed file stays on the disk until then. While a certain file
-//! exists, every sync of data waits. After a failed sync, reads still see its writes, but no later sync writes them.
+//! Unsynced writes and truncations are kept in memory. Some sectors of some writes reach the disk immediately, so that
+//! a kill tears those writes. A new file has a hidden name until its directory is synced, and a removed file stays on
+//! the disk until then. While a marker file exists, every data sync blocks. After a failed sync, reads still see its
+//! writes, but no later sync persists them.
 //!
-//! Not here: RocksDB, whose store buffers its write-ahead log in memory until it is flushed anyway.
+//! RocksDB is not covered: its store already buffers the write-ahead log in memory until it is flushed.
 
 mod file;
 

@@ -1,4 +1,4 @@
-//! One proxied connection: finds out who dials, whether the links let the connection be established, and when it is reset.
+//! One proxied connection: identifies the dialer, and applies the link rules that block or reset the connection.
 
 use std::{io, net::SocketAddr, sync::atomic::AtomicBool, sync::atomic::Ordering, time::Duration};
 
@@ -20,9 +20,9 @@ const HELLO_FROM: usize = 32;
 const CLIENT_MAGIC: &[u8; 4] = b"QRTC";
 /// The first bytes of clients with TLS, which notices a flipped bit whatever is inside.
 const TLS: &[u8; 2] = &[0x16, 3];
-/// More than clients send before they have an answer.
+/// More than clients send before they have a response.
 const CLIENT_HELLO_BYTES: usize = 4 << 10;
-/// How long to wait for the handshake. Nodes themselves wait less.
+/// The time to wait for the handshake. Nodes themselves wait less.
 const HELLO_MAX: Duration = Duration::from_secs(5);
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
@@ -57,7 +57,7 @@ pub(super) async fn serve(
     ended
 }
 
-/// The dialer, and the first bytes that it sent. It sends no more until it has an answer.
+/// The dialer, and the first bytes that it sent. It sends no more until it has a response.
 async fn hear(dialer: &mut TcpStream, dialers: Dialers) -> io::Result<(u64, Bytes)> {
     if dialers == Dialers::Clients {
         let mut hello = BytesMut::with_capacity(CLIENT_HELLO_BYTES);
@@ -73,8 +73,8 @@ async fn hear(dialer: &mut TcpStream, dialers: Dialers) -> io::Result<(u64, Byte
     Ok((from, hello.freeze()))
 }
 
-/// Waits while a link holds new connections. Returns false if a link drops them; then the dialer gets no answer until the link is
-/// healed or it gives up.
+/// Waits while a link holds new connections. Returns false if a link drops them; then the dialer gets no response until
+/// the link is healed or it gives up.
 async fn comes_about(
     dialer: &mut TcpStream,
     there: &mut watch::Receiver<LinkState>,
@@ -93,7 +93,7 @@ async fn comes_about(
     tokio::select! {
         biased;
         () = passing => Ok(!dropped),
-        // The dialer sends nothing before it has an answer, so this read returns only at its end.
+        // The dialer sends nothing before it has a response, so this read returns only at its end.
         read = dialer.read_u8() => read.map(|_| false),
     }
 }

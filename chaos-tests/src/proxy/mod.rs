@@ -1,11 +1,12 @@
-//! A network that can be broken: one proxy in front of each node's peer port, and one in front of its client port.
+//! A network with fault injection: one proxy in front of each node's peer port, and one in front of its client port.
 //!
-//! A node advertises the address of its proxy, so all its peers dial through it. The handshake of each connection tells the proxy
-//! who dials. Bytes from node A to node B then follow the [`Rule`] of the *directed* link (A, B), no matter which of them opened
-//! the connection. While a cluster forms, dialers have no ids yet, and their connections pass.
+//! A node advertises the address of its proxy, so all its peers dial through it. The handshake of each connection
+//! identifies the dialer to the proxy. Bytes from node A to node B then follow the [`Rule`] of the *directed* link (A,
+//! B), no matter which of them opened the connection. While a cluster forms, dialers have no ids yet, and their
+//! connections pass.
 //!
-//! A connection that has lost bytes never continues, as on a network that drops packets: it is reset once the link passes bytes
-//! again. Unlike on such a network, the other direction keeps flowing until then.
+//! A connection that has lost bytes never continues, as on a network that drops packets: it is reset once the link
+//! passes bytes again. Unlike on such a network, the other direction keeps flowing until then.
 //!
 //! All clients count as one node.
 
@@ -39,8 +40,8 @@ pub enum Dialers {
 }
 
 impl Dialers {
-    /// The most connections through one proxy; further ones wait. Nodes open only a few to each other. There may be thousands of
-    /// clients, which all connect to the same node first.
+    /// The maximum number of connections through one proxy; further ones wait. Nodes open only a few to each other.
+    /// There may be thousands of clients, which all connect to the same node first.
     const fn connections_max(self) -> usize {
         match self {
             Self::Nodes => 1_024,
@@ -96,7 +97,7 @@ async fn accept(listener: TcpListener, dialers: Dialers, to: u64, target: Socket
                 connections.spawn(async move {
                     let _permit = permit;
                     if let Err(error) = connection::serve(dialer, dialers, to, target, &links).await {
-                        tracing::debug!(to, %error, "a peer connection ended");
+                        tracing::debug!(to, %error, "a peer connection closed");
                     }
                 });
             }

@@ -23,9 +23,9 @@ use tokio::{
 
 use super::{Rule, links::LinkState};
 
-/// The most bytes under way in one direction of a connection. With a delay of 20 ms, that allows 800 MB/s.
+/// The maximum number of bytes under way in one direction of a connection. With a delay of 20 ms, that allows 800 MB/s.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
-/// The most chunks under way, which limits small ones.
+/// The maximum number of chunks under way, which limits small ones.
 const QUEUE_CHUNKS_MAX: usize = 16_384;
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -37,7 +37,8 @@ static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 pub(super) struct Pump<'a> {
     pub(super) link: watch::Receiver<LinkState>,
     pub(super) lost: &'a AtomicBool,
-    /// Whether both ends notice a flipped bit. Kafka's protocol relies on TCP for that, so its bytes are never corrupted.
+    /// True if both ends notice a flipped bit. Kafka's protocol relies on TCP for that, so its bytes are never
+    /// corrupted.
     pub(super) has_checksums: bool,
 }
 
@@ -48,7 +49,7 @@ struct Chunk {
     _room: OwnedSemaphorePermit,
 }
 
-/// What happens to bytes on a link.
+/// The treatment of bytes on a link.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Passes(Rule),
@@ -56,7 +57,7 @@ enum Fate {
 }
 
 impl Pump<'_> {
-    /// What happens to bytes that reach the link now.
+    /// Returns the treatment of bytes that reach the link now.
     fn fate(&self) -> io::Result<Fate> {
         let rule = self.link.borrow().rule;
         if rule == Rule::Drop {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What happens to bytes on a directed link. If several rules apply, the greatest wins: later variants let less through.
+/// The treatment of bytes on a directed link. If several rules apply, the greatest wins: later variants let less
+/// through.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rule {
@@ -13,9 +14,9 @@ pub enum Rule {
     Pass,
     /// Bytes arrive later by this time, with unlimited throughput.
     Delay(Duration),
-    /// This many bytes a second pass on each connection.
+    /// This many bytes per second pass on each connection.
     Throttle(u32),
-    /// About one in this many bytes arrives with a flipped bit, except between nodes and Kafka's clients.
+    /// About one in this many bytes arrives with a flipped bit, except between nodes and Kafka clients.
     Corrupt(u32),
     /// Bytes arrive after the link is healed, like retransmitted packets.
     Hold,

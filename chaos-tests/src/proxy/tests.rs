@@ -10,7 +10,7 @@ use super::*;
 use crate::harness::free_ports;
 
 const SOON: Duration = Duration::from_secs(10);
-/// How long nothing may arrive. Bytes that pass need far less time.
+/// The time during which nothing may arrive. Bytes that pass need far less time.
 const SILENCE: Duration = Duration::from_millis(150);
 
 /// Node 2 behind its proxy. The test plays the node and its peers.

@@ -1,4 +1,4 @@
-//! Every node gives the same answers.
+//! Every node returns the same responses.
 
 use std::time::Duration;
 

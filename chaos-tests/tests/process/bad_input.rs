@@ -1,4 +1,4 @@
-//! Wrong use of the command line, and input that is not text.
+//! Invalid command lines, and binary input.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Whatever keeps clients from writing to a node or reading from it is reported in every place where people look.
+//! Every condition that blocks writes to or reads from a node is reported in all status outputs.
 
 use std::time::Duration;
 

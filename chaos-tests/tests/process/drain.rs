@@ -9,7 +9,7 @@ use quorate_faulty_vfs::SplitMix64;
 use crate::{assert_exactly_once, busiest_leader, show};
 
 const PARTITIONS: u32 = 6;
-/// How long leadership may take to be balanced. The cluster waits for some calm seconds first.
+/// Timeout for leadership to be balanced. The cluster waits for some calm seconds first.
 const EVEN_WITHIN: Duration = Duration::from_secs(60);
 
 async fn nodes(client: &Client) -> (Vec<NodeInfo>, Option<NodeId>) {
@@ -73,7 +73,7 @@ async fn leaders(client: &Client, topic: &TopicName) -> Result<Vec<u64>, String>
     Ok(partitions.iter().map(|partition| partition.leader.map_or(0, |node| node.0)).collect())
 }
 
-/// Whether a node lacks records that others have.
+/// Returns true if a node lacks records that others have.
 async fn lags(client: &Client, topic: &TopicName, node: u64) -> bool {
     let partitions = client.topic(topic).await.unwrap().partitions;
     partitions.iter().any(|partition| {

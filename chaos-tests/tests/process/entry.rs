@@ -1,4 +1,4 @@
-//! How a cluster forms closed, and how nodes enter a closed one: as an operator types it.
+//! Forming a cluster that requires authentication, and adding nodes to it, using the operator's commands.
 
 use std::{
     fs,
@@ -20,9 +20,9 @@ const WITHIN: Duration = Duration::from_secs(40);
 const HOUR_MS: i64 = 3_600_000;
 
 /// The files and the nodes of a test.
-struct Place(TempDir);
+struct Fixture(TempDir);
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -70,15 +70,15 @@ fn set_secret(node: &mut Node, secret: Option<&Path>) {
 
 /// Creates the first administrator at the socket of a node, and logs in.
 async fn administrator(nodes: &[Node]) -> Cli {
-    let stranger = Cli::new(&servers(nodes));
+    let anonymous = Cli::new(&servers(nodes));
     let socket = format!("unix:{}", nodes[0].data_dir.join("admin.sock").display());
     let create = ["--server", &socket, "user", "create", "anna", "--admin", "--output", "json"];
     let created = until("the first administrator", WITHIN, async || {
-        let ran = stranger.run(&create, b"").await;
+        let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
     });
     let created: Value = serde_json::from_slice(&created.await.0).unwrap();
-    let anna = stranger.with_login(&format!("anna:{}", created["password"].as_str().unwrap()));
+    let anna = anonymous.with_login(&format!("anna:{}", created["password"].as_str().unwrap()));
     wait_until_up(&anna, nodes.len()).await;
     anna
 }
@@ -106,43 +106,43 @@ async fn wait_until_logged(node: &Node, text: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn seeds_with_one_secret_form_a_closed_cluster_which_takes_only_nodes_that_it_has_invited() {
     let _alone = alone().await;
-    let place = Place::new();
-    let secret = place.secret("secret").await;
-    let mut nodes = place.seeds(NodeKind::Shipped, &[Some(secret.as_path()); 3]);
+    let fixture = Fixture::new();
+    let secret = fixture.secret("secret").await;
+    let mut nodes = fixture.seeds(NodeKind::Shipped, &[Some(secret.as_path()); 3]);
     let anna = administrator(&nodes).await;
-    let stranger = Cli::new(&servers(&nodes));
-    let refused = stranger.refused(1, &["topic", "list"], b"").await;
+    let anonymous = Cli::new(&servers(&nodes));
+    let refused = anonymous.refused(1, &["topic", "list"], b"").await;
     assert!(refused.contains("login"), "{refused}");
     anna.ok(&["topic", "create", "orders"], b"").await;
     anna.ok(&["produce", "orders"], b"one cup\n").await;
 
     let seed = WayIn::Join(nodes[0].peer_address());
-    let reason = refusal(&mut place.newcomer("uninvited", seed.clone(), None)).await;
+    let reason = refusal(&mut fixture.newcomer("uninvited", seed.clone(), None)).await;
     println!("{reason}");
     assert!(reason.contains("only with an invitation") && reason.contains("`quorate node invite`"), "{reason}");
-    let waiting = place.newcomer("standby", WayIn::Standby, None).peer_address();
+    let waiting = fixture.newcomer("standby", WayIn::Standby, None).peer_address();
     let refused = anna.run(&["node", "add", &waiting], b"").await;
     assert!(refused.code == Some(1) && refused.stderr.contains("`quorate node invite`"), "{refused:?}");
 
     let invited = anna.ok(&["node", "invite"], b"").await;
     // As Notepad saves it.
-    let invitation = place.save("invitation", &[&b"\xef\xbb\xbf"[..], invited.trim_ascii(), b" \r\n"].concat());
-    let mut fourth = place.newcomer("invited", seed.clone(), Some(&invitation));
+    let invitation = fixture.save("invitation", &[&b"\xef\xbb\xbf"[..], invited.trim_ascii(), b" \r\n"].concat());
+    let mut fourth = fixture.newcomer("invited", seed.clone(), Some(&invitation));
     fourth.start();
     wait_until_up(&anna, 4).await;
-    let reason = refusal(&mut place.newcomer("late", seed.clone(), Some(&invitation))).await;
+    let reason = refusal(&mut fixture.newcomer("late", seed.clone(), Some(&invitation))).await;
     println!("{reason}");
     assert!(reason.contains("used already, by node 4"), "{reason}");
 
     // As the pods of a set start: with the settings of the seeds, and an invitation once there is one.
     let seeds = nodes.iter().map(Node::peer_address).collect::<Vec<_>>().join(",");
-    let awaited = place.0.path().join("awaited");
-    let mut alike = place.newcomer("alike", WayIn::Seeds(seeds), Some(&awaited));
+    let awaited = fixture.0.path().join("awaited");
+    let mut alike = fixture.newcomer("alike", WayIn::Seeds(seeds), Some(&awaited));
     alike.settings.push(("QUORATE_CLUSTER_SECRET_FILE".to_owned(), secret.to_str().unwrap().to_owned()));
     let reason = refusal(&mut alike).await;
     println!("{reason}");
     assert!(reason.contains("only with an invitation"), "{reason}");
-    place.save("awaited", &anna.ok(&["node", "invite"], b"").await);
+    fixture.save("awaited", &anna.ok(&["node", "invite"], b"").await);
     alike.start();
     wait_until_up(&anna, 5).await;
 
@@ -160,9 +160,9 @@ async fn seeds_with_one_secret_form_a_closed_cluster_which_takes_only_nodes_that
 #[tokio::test(flavor = "multi_thread")]
 async fn seeds_without_a_common_secret_say_so_and_form_a_cluster_once_they_have_one() {
     let _alone = alone().await;
-    let place = Place::new();
-    let (secret, other) = (place.secret("secret").await, place.secret("other").await);
-    let mut nodes = place.seeds(NodeKind::Shipped, &[Some(secret.as_path()), Some(other.as_path())]);
+    let fixture = Fixture::new();
+    let (secret, other) = (fixture.secret("secret").await, fixture.secret("other").await);
+    let mut nodes = fixture.seeds(NodeKind::Shipped, &[Some(secret.as_path()), Some(other.as_path())]);
     for node in &nodes {
         wait_until_logged(node, "it has another cluster secret: give all seeds the same file").await;
     }
@@ -181,11 +181,11 @@ async fn seeds_without_a_common_secret_say_so_and_form_a_cluster_once_they_have_
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invitation_that_has_expired_lets_nobody_in_nor_does_a_short_secret() {
     let _alone = alone().await;
-    let place = Place::new();
-    let secret = place.secret("secret").await;
-    let nodes = place.seeds(NodeKind::PowerLoss, &[Some(secret.as_path())]);
+    let fixture = Fixture::new();
+    let secret = fixture.secret("secret").await;
+    let nodes = fixture.seeds(NodeKind::PowerLoss, &[Some(secret.as_path())]);
     let anna = administrator(&nodes).await;
-    let invitation = place.save("invitation", &anna.ok(&["node", "invite"], b"").await);
+    let invitation = fixture.save("invitation", &anna.ok(&["node", "invite"], b"").await);
     let token = anna.ok(&["token", "create", "anna/hour", "--expires", "1h", "--output", "json"], b"").await;
     let token: Value = serde_json::from_slice(&token).unwrap();
     let for_an_hour = anna.with_login(&format!("anna/hour:{}", token["secret"].as_str().unwrap()));
@@ -197,11 +197,11 @@ async fn an_invitation_that_has_expired_lets_nobody_in_nor_does_a_short_secret()
     })
     .await;
     let seed = WayIn::Join(nodes[0].peer_address());
-    let reason = refusal(&mut place.newcomer("late", seed.clone(), Some(&invitation))).await;
+    let reason = refusal(&mut fixture.newcomer("late", seed.clone(), Some(&invitation))).await;
     println!("{reason}");
     assert!(reason.contains("has expired") && reason.contains("`quorate node invite`"), "{reason}");
-    let short = place.save("short", b"hunter2\n");
-    let reason = refusal(&mut place.newcomer("without", seed, Some(&short))).await;
+    let short = fixture.save("short", b"hunter2\n");
+    let reason = refusal(&mut fixture.newcomer("without", seed, Some(&short))).await;
     println!("{reason}");
     assert!(reason.contains("of 7 characters"), "{reason}");
 }
@@ -209,14 +209,14 @@ async fn an_invitation_that_has_expired_lets_nobody_in_nor_does_a_short_secret()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_none_of_the_seeds_joins_their_cluster() {
     let _alone = alone().await;
-    let place = Place::new();
+    let fixture = Fixture::new();
     let ports = free_ports(2);
     let (seed, way_in) = (format!("127.0.0.1:{}", ports[1]), |seed: &str| WayIn::Seeds(seed.to_owned()));
     // As the pods of a set start: all with the same settings, in any order.
-    let mut later = place.newcomer("later", way_in(&seed), None);
+    let mut later = fixture.newcomer("later", way_in(&seed), None);
     later.start();
     wait_until_logged(&later, "none of the seeds, so it joins").await;
-    let mut first = Node::new(NodeKind::Shipped, &place.0.path().join("first"), (ports[0], ports[1]), way_in(&seed));
+    let mut first = Node::new(NodeKind::Shipped, &fixture.0.path().join("first"), (ports[0], ports[1]), way_in(&seed));
     first.start();
     wait_until_up(&Cli::new(&servers(&[first, later])), 2).await;
 }
@@ -248,11 +248,11 @@ fn a_cluster_that_others_can_reach_forms_open_only_if_told_to_and_then_starts_as
         println!("skipped: a test needs a network namespace, which cannot be created here: {why}");
         return;
     }
-    let place = Place::new();
+    let fixture = Fixture::new();
     let bin = binary("quorate-node").parent().unwrap().display().to_string();
-    let script = format!("cd {} && bin={bin}\n{REACHABLE}", place.0.path().display());
+    let script = format!("cd {} && bin={bin}\n{REACHABLE}", fixture.0.path().display());
     let code = netns::enter("bash".as_ref(), &["-c".into(), script.into()]).unwrap();
-    let read = |name: &str| fs::read_to_string(place.0.path().join(name)).unwrap_or_default();
+    let read = |name: &str| fs::read_to_string(fixture.0.path().join(name)).unwrap_or_default();
     let said = ["refused", "open", "health", "again"].map(read).join("\n");
     assert_eq!(code, 0, "{said}");
 }

@@ -1,4 +1,4 @@
-//! Nodes whose disks have less free space than they must keep: they refuse records with a reason, and everything else goes on.
+//! Nodes with less free disk space than the reserve reject records with a reason, and everything else keeps working.
 
 use std::time::Duration;
 

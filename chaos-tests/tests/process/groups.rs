@@ -1,4 +1,4 @@
-//! Consumer groups whose members, and the leaders of whose coordinator, are killed.
+//! Consumer groups whose members and coordinator leaders are killed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -123,7 +123,7 @@ async fn followers_that_were_stopped_for_longer_than_any_timeout_go_on_with_new_
     }
 }
 
-/// What the members of the group have received.
+/// The records that the members of the group have received.
 #[derive(Debug, Default)]
 struct Seen {
     /// Values by partition and offset.

@@ -1,4 +1,4 @@
-//! A node that is asked to stop hands its leadership over first.
+//! A node transfers leadership before a graceful shutdown.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! A leader is killed while its disk does not sync. It may have committed records that its own disk never had.
+//! A leader is killed while its syncs are blocked. It may have committed records that never reached its own disk.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use quorate_chaos_tests::harness::{Cluster, LoggedEntry, Node, NodeKind, Writers
 
 use crate::{assert_exactly_once, busiest_leader, show};
 
-/// Far longer than any acknowledgement takes.
+/// Far longer than any acknowledgment takes.
 const SILENCE: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
-//! Tests with real processes on loopback: killed, cut off from each other, without disk space, wiped, and used wrongly.
+//! Tests with real processes on loopback: killed, partitioned, out of disk space, wiped, and given invalid input.
 //!
-//! Only behaviour that needs processes is tested here. The layers below have their own tests.
+//! Only behavior that needs processes is tested here. The layers below have their own tests.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

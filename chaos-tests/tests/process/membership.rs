@@ -1,4 +1,4 @@
-//! Nodes are added and removed while producers and a consumer go on.
+//! Nodes are added and removed while producers and a consumer keep running.
 
 use std::{
     collections::BTreeMap,
@@ -133,7 +133,7 @@ async fn three_nodes_become_five_and_then_three_others() {
     let topic = traffic.topic.clone();
     traffic.finish(&cluster).await;
     cluster.wait_until_replicas_agree(&client, &topic).await;
-    // The cluster goes on without its founding nodes, even when all others restart.
+    // The cluster continues without its founding nodes, even when all others restart.
     for id in [4, 5, 6] {
         cluster.nodes[id - 1].stop().await;
     }
@@ -357,7 +357,7 @@ async fn a_node_that_others_could_not_do_without_stays() {
     cluster.create_topic(&client, "orders", 1).await;
     let refused = cluster.cli().run(&["node", "remove", "2"], b"").await;
     assert!(refused.code == Some(1) && refused.stderr.contains("replication factor of orders"), "{refused:?}");
-    // A node joins by itself, and then a removal is cancelled.
+    // A node joins automatically, and then a removal is canceled.
     let seed = cluster.nodes[0].peer_address();
     cluster.start_another(WayIn::Join(seed));
     let joined = async || match info(&cluster).await.nodes.iter().find(|node| node.id == NodeId(4)) {

@@ -1,4 +1,4 @@
-//! Applied entries of the metadata log are removed. A node that joins later gets a snapshot in their place.
+//! Applied entries of the metadata log are purged. A node that joins later receives a snapshot instead.
 
 use std::{fs, path::PathBuf, time::Duration};
 

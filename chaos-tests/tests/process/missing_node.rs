@@ -77,7 +77,7 @@ async fn a_dead_node_costs_the_idle_others_little() {
         if health.stderr.contains("node 3") { Ok(()) } else { Err(health.stderr) }
     })
     .await;
-    let used = || cluster.nodes[..2].iter().map(|node| node.processor_time()).collect::<Option<Vec<_>>>();
+    let used = || cluster.nodes[..2].iter().map(|node| node.cpu_time()).collect::<Option<Vec<_>>>();
     let (Some(before), began) = (used(), Instant::now()) else { return };
     // This is the time of the measurement, not a wait for a condition.
     tokio::time::sleep(Duration::from_secs(3)).await;

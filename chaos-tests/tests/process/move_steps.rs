@@ -1,4 +1,4 @@
-//! The leader of the metadata is killed in each phase of moves, and the moves go on.
+//! The metadata leader is killed in each phase of a reassignment, and the reassignment continues.
 //!
 //! Each persisted step has its own test. The file does not compile if one is missing.
 
@@ -11,7 +11,7 @@ use quorate_metadata::MoveStep;
 use crate::{assert_exactly_once, show};
 
 const PARTITIONS: u32 = 24;
-/// How often a test may retry if the leader died too late for the step.
+/// The number of times that a test may retry if the leader died too late for the step.
 const ATTEMPTS: u32 = 5;
 const LOOK_INTERVAL: Duration = Duration::from_millis(3);
 const WITHIN: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ killed_while! {
     TakingBack: replicas_are_taken_back,
 }
 
-/// How many moves are at a step.
+/// The number of moves that are at a step.
 async fn at_step(client: &Client, step: MoveStep) -> usize {
     let Ok(tasks) = client.tasks().await else { return 0 };
     tasks.moves.iter().filter(|info| info.state == state_of(step)).count()
@@ -123,7 +123,7 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
             break;
         }
     }
-    // The answer to the cancellation may have been lost with its node.
+    // The response to the cancellation may have been lost with its node.
     if stays {
         cluster.cli().ok(&["node", "remove", "4", "--cancel"], b"").await;
     }

@@ -1,4 +1,4 @@
-//! A node runs out of open files, and later gets some again.
+//! A node runs out of file descriptors, and recovers when some become available.
 
 use std::time::Duration;
 

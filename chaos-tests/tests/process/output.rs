@@ -1,4 +1,4 @@
-//! The output for programs: every command with `--output json`.
+//! Machine-readable output: every command with `--output json`.
 
 use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, binary};
 use serde_json::Value;

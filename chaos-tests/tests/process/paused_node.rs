@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::{assert_exactly_once, busiest_leader, show};
 
 const PARTITIONS: u32 = 12;
-/// How long it may take until every node leads the partitions for which it is preferred. The cluster waits for some calm seconds
+/// Timeout until every node leads the partitions for which it is preferred. The cluster waits for some calm seconds
 /// before it moves leadership.
 const SPREAD_WITHIN: Duration = Duration::from_secs(60);
 /// Long enough for the node to be suspected, but too short for it to count as down.

@@ -1,4 +1,4 @@
-//! The nodes of a running cluster encrypt what they say to each other, as an operator types it.
+//! Enabling mutual TLS between the nodes of a running cluster, using the operator's commands.
 
 use std::time::Duration;
 

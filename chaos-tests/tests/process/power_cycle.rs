@@ -1,4 +1,4 @@
-//! All nodes are killed at once.
+//! All nodes are killed at the same time.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ async fn everything_is_back(kind: NodeKind) {
 
     // In the middle of writes: acknowledged records must survive, others may.
     cluster.nodes.iter_mut().for_each(Node::kill_9);
-    // One node goes on without a journal, and needs what only that has.
+    // One node continues without a journal, and needs what only that has.
     cluster.nodes[0].settings.push(("QUORATE_LOG__JOURNAL".to_owned(), "false".to_owned()));
     let began = Instant::now();
     cluster.nodes.iter_mut().for_each(Node::start);

@@ -1,4 +1,4 @@
-//! What service managers, health checks and monitoring are told by a node.
+//! The status that a node reports to service managers, health checks and monitoring.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! Replicas are moved while producers go on: nodes get racks, and the cluster is rebalanced.
+//! Replicas are reassigned while producers keep running: nodes are assigned racks, and the cluster is rebalanced.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Recovery after majorities are lost for good, or after the files of a replica are damaged.
+//! Recovery after majorities are permanently lost, or after the files of a replica are damaged.
 
 use std::{
     fs::{self, OpenOptions},

@@ -1,4 +1,4 @@
-//! A node that must not start says why in one line, and does not disturb the others.
+//! A node that must not start reports the reason in one line, and does not affect the other nodes.
 
 use std::{fs, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Data directories of released builds open completely and unchanged: one directory of a node of each release.
-//! `tests/fixtures/make-node.sh` created them with the programs of that release.
+//! Data directories of released builds open completely and unchanged: one node directory per release.
+//! `tests/fixtures/make-node.sh` created them with the binaries of that release.
 
 use std::{collections::BTreeSet, fs, path::Path};
 

@@ -1,4 +1,4 @@
-//! All nodes are restarted one after the other under load, and no client sees an error.
+//! A rolling restart of all nodes under load causes no client errors.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! `quorate local start --secure`: its owner notices nothing, and others get nothing.
+//! `quorate local start --secure`: authentication is transparent to the owner, and other users are denied access.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -90,7 +90,7 @@ async fn a_secure_cluster_serves_its_owner_by_the_same_commands_and_nobody_else(
     anna.run("local start --detach").await;
     assert_eq!(anna.reads("orders").await, "one cup\n");
 
-    // Without the context he gets another login, and his password stays.
+    // Without the context the user gets another login, and the password is unchanged.
     anna.run("local stop").await;
     anna.run(&format!("context remove local-{port}")).await;
     let again = anna.json("local start --detach").await;

@@ -1,4 +1,4 @@
-//! Programs that create a new producer for each record.
+//! Applications that create a new producer for each record.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Strangers at the ports of a node cannot fill its disk with lines of its log.
+//! Unauthenticated clients cannot fill a node's disk with log lines.
 
 use std::time::{Duration, Instant};
 

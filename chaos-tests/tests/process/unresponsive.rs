@@ -1,4 +1,4 @@
-//! Nodes that hang without dying: no command runs longer than its `--timeout`.
+//! Nodes that hang without exiting: no command runs longer than its `--timeout`.
 
 use std::time::Duration;
 

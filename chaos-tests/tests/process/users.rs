@@ -1,4 +1,4 @@
-//! From an open cluster to one that wants logins, as an operator types it.
+//! Enabling authentication on a running cluster, using the operator's commands.
 
 use std::time::Duration;
 
@@ -19,22 +19,22 @@ fn text(value: &Value) -> &str {
 async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let _alone = alone().await;
     let cluster = Cluster::start(NodeKind::Shipped, 3).await;
-    let stranger = cluster.cli();
-    let status = String::from_utf8(stranger.ok(&["security", "status"], b"").await).unwrap();
+    let anonymous = cluster.cli();
+    let status = String::from_utf8(anonymous.ok(&["security", "status"], b"").await).unwrap();
     assert!(status.contains("read, write and delete all") && status.contains("user create"), "{status}");
     // A new cluster begins at an older level of the metadata.
     let create = ["user", "create", "anna", "--admin", "--output", "json"];
     let created = until("there can be users", WITHIN, async || {
-        let ran = stranger.run(&create, b"").await;
+        let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
     });
     let created: Value = serde_json::from_slice(&created.await.0).unwrap();
-    let rights = String::from_utf8(stranger.ok(&["grant", "list", "anonymous"], b"").await).unwrap();
+    let rights = String::from_utf8(anonymous.ok(&["grant", "list", "anonymous"], b"").await).unwrap();
     assert_eq!(rights.lines().last().unwrap().split_whitespace().collect::<Vec<_>>(), ["anonymous", "admin"]);
-    let refused = stranger.refused(1, &["security", "require"], b"").await;
+    let refused = anonymous.refused(1, &["security", "require"], b"").await;
     assert!(refused.contains("log in as an administrator first"), "{refused}");
     let login = format!("anna:{}", text(&created["password"]));
-    let anna = stranger.with_login(&login);
+    let anna = anonymous.with_login(&login);
     anna.ok(&["security", "require"], b"").await;
     assert_eq!(anna.ok(&["grant", "list", "anonymous"], b"").await, b"anonymous has no rights\n");
     // A client that is refused tries the other nodes, which may hear of the change a moment later.
@@ -46,14 +46,14 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
         })
         .await;
     }
-    let refused = stranger.refused(1, &["topic", "list"], b"").await;
+    let refused = anonymous.refused(1, &["topic", "list"], b"").await;
     assert!(refused.contains("login"), "{refused}");
 
     anna.ok(&["topic", "create", "shop/orders"], b"").await;
     anna.ok(&["user", "create", "bob", "--password-stdin"], b"correct horse\n").await;
     let given = anna.ok(&["grant", "bob", "write", "shop/orders", "--group", "billing"], b"").await;
     assert_eq!(given, b"bob has: write shop/orders, read group:billing\n");
-    let bob = stranger.with_login("bob:correct horse");
+    let bob = anonymous.with_login("bob:correct horse");
     bob.ok(&["produce", "shop/orders"], b"one cup\n").await;
     let refused =
         bob.refused(1, &["topic", "trim", "shop/orders", "--partition", "0", "--before", "1", "--yes"], b"").await;
@@ -62,13 +62,13 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     assert!(refused.contains("'admin'"), "{refused}");
 
     bob.ok(&["user", "password", "--password-stdin"], b"battery staple\n").await;
-    let bob = stranger.with_login("bob:battery staple");
+    let bob = anonymous.with_login("bob:battery staple");
     let refused = bob.refused(1, &["user", "password", "anna"], b"").await;
     assert!(refused.contains("'admin'"), "{refused}");
 
     let token = ["token", "create", "bob/ci", "--expires", "90d", "--only", "read shop/*"];
     let token = json(&anna, &token).await;
-    let reader = stranger.with_login(&format!("bob/ci:{}", text(&token["secret"])));
+    let reader = anonymous.with_login(&format!("bob/ci:{}", text(&token["secret"])));
     assert_eq!(reader.ok(&["consume", "shop/orders"], b"").await, b"one cup\n");
     let refused = reader.refused(1, &["produce", "shop/orders"], b"no\n").await;
     assert!(refused.contains("the token bob/ci is limited"), "{refused}");
@@ -102,5 +102,5 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     })
     .await;
     anna.ok(&["security", "open", "--yes"], b"").await;
-    stranger.ok(&["topic", "list"], b"").await;
+    anonymous.ok(&["topic", "list"], b"").await;
 }

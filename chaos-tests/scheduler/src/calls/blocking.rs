@@ -1,4 +1,4 @@
-//! The calls in which threads block: futexes, sleeps and epoll.
+//! Blocking calls: futexes, sleeps and epoll.
 
 use std::{
     ffi::{c_int, c_long},

@@ -1,7 +1,8 @@
 //! Replaces Internet sockets with Unix domain sockets that are private to the process.
 //!
-//! The kernel's TCP has timers in real time, and its ports are shared with other tests. A Unix domain socket delivers within the call
-//! that sends. Its abstract name holds the Internet address that it stands for, so no table of sockets is needed.
+//! The kernel's TCP has timers in real time, and its ports are shared with other tests. A Unix domain socket delivers
+//! within the call that sends. Its abstract name encodes the Internet address that it replaces, so no table of sockets
+//! is needed.
 
 use std::{
     ffi::{c_int, c_void},

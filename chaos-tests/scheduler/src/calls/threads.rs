@@ -1,4 +1,4 @@
-//! The start, exit and join of threads.
+//! Thread creation, exit and join.
 
 use std::{
     ffi::{c_int, c_void},

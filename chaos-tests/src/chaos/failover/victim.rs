@@ -1,7 +1,8 @@
 //! Chooses the node to kill next: one that leads exactly a third of the partitions.
 //!
-//! After a kill and a restart, the cluster balances leadership slowly: a few partitions a second, and only after some calm
-//! seconds. The first node that leads a third is killed, so that a round does not wait for the slowest of the three.
+//! After a kill and a restart, the cluster balances leadership slowly: a few partitions per second, and only after
+//! several seconds without changes. The first node that leads a third is killed, so that a round does not wait for the
+//! slowest of the three.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +16,12 @@ use tokio::time::sleep;
 
 use super::send;
 
-/// How long to wait for a node that leads a third. After that, the node that leads most nearly a third is killed.
+/// Timeout for finding a node that leads a third. After that, the node that leads most nearly a third is killed.
 const EVEN_MAX: Duration = Duration::from_secs(120);
 /// If a partition has no leader after this time, it counts as lost.
 const LED_MAX: Duration = Duration::from_secs(180);
-/// How long a node must have led the same partitions. Hand-overs, and the delay with which nodes learn of them, take less.
+/// The minimum time for which a node must have led the same partitions. Leadership transfers, including the delay until
+/// other nodes see them, take less.
 const STEADY: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const NODES: u64 = 3;
@@ -34,7 +36,7 @@ pub(super) struct Victim {
     pub(super) node: u64,
     /// The partitions that it leads.
     pub(super) led: Vec<u32>,
-    /// Whether it leads exactly a third, with no hand-over to or from it under way.
+    /// True if it leads exactly a third, with no hand-over to or from it under way.
     pub(super) is_third: bool,
 }
 
@@ -130,7 +132,7 @@ impl Watched {
         Some(Victim { node: *node, led: led.clone(), is_third: false })
     }
 
-    /// The node's place in the order of preference of this round, from 0.
+    /// The node's rank in the order of preference of this round, from 0.
     fn turn(&self, node: u64) -> u64 {
         (node + NODES - 1 + NODES - u64::from(self.round) % NODES) % NODES
     }

@@ -1,4 +1,4 @@
-//! Latencies of the records of a time span. No I/O.
+//! Latency statistics for the records of a time span. No I/O.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
-//! Notes acknowledged records and checks that exactly these are read back, each once and in order. No I/O.
+//! Tracks acknowledged records and checks that exactly these are read back, each once and in order. No I/O.
 //!
-//! Unlike the check of the harness, this one judges records as they arrive and keeps none of them, because they are hundreds of
-//! megabytes.
+//! Unlike the harness's check, this one validates records as they arrive and keeps none of them, because they amount to
+//! hundreds of megabytes.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -37,7 +37,7 @@ pub(super) struct Ledger {
 pub struct ReadBack {
     /// The number of records, each read once.
     pub records: u64,
-    /// How many of them were never acknowledged, because their answers were lost.
+    /// The number of those that were never acknowledged, because their responses were lost.
     pub unacknowledged: u64,
 }
 
@@ -79,7 +79,7 @@ impl Ledger {
         Self { partitions, acknowledged: 0, violation: None }
     }
 
-    /// Notes that the record was acknowledged at this offset.
+    /// Records that the record was acknowledged at this offset.
     pub(super) fn note(&mut self, id: RecordId, offset: u64) {
         self.acknowledged += 1;
         let place = self.partitions.get_mut(id.partition as usize);
@@ -88,7 +88,7 @@ impl Ledger {
         }
     }
 
-    /// How many records were acknowledged.
+    /// The number of records that were acknowledged.
     pub(super) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
@@ -118,11 +118,11 @@ impl Judge {
         let next =
             self.next_offsets.get_mut(partition as usize).ok_or_else(|| format!("{place}: no such partition"))?;
         if offset != *next {
-            return Err(format!("{place}: offset {next} had to come next"));
+            return Err(format!("{place}: expected offset {next}"));
         }
         *next += 1;
         let id = RecordId::parse(value).filter(|id| id.value() == value);
-        let id = id.ok_or_else(|| format!("{place}: nobody wrote what is there"))?;
+        let id = id.ok_or_else(|| format!("{place}: the record was never sent"))?;
         if id.partition != partition {
             return Err(format!("{place}: {id:?} was sent to another partition"));
         }
@@ -134,7 +134,7 @@ impl Judge {
         }
         match self.missing.get_mut(partition as usize).and_then(|offsets| offsets.remove(&offset)) {
             Some(acknowledged) if acknowledged != (id.writer, id.number) => {
-                return Err(format!("{place}: {id:?} is there, but {acknowledged:?} was acknowledged"));
+                return Err(format!("{place}: found {id:?}, but {acknowledged:?} was acknowledged"));
             }
             Some(_) => {}
             None => self.read.unacknowledged += 1,
@@ -153,7 +153,7 @@ impl Judge {
             (0..).zip(&self.missing).find_map(|(partition, left): (u32, _)| Some((partition, left.keys().next()?)));
         match first {
             Some((partition, offset)) => Err(format!(
-                "{lost} acknowledged records are not there, the first of partition {partition} offset {offset}"
+                "{lost} acknowledged records are missing, the first at partition {partition} offset {offset}"
             )),
             None => Ok(self.read),
         }
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn a_lost_record_is_caught() {
         let lost = violation(|records| records.truncate(3));
-        assert_eq!(lost, "1 acknowledged records are not there, the first of partition 0 offset 2");
+        assert_eq!(lost, "1 acknowledged records are missing, the first at partition 0 offset 2");
     }
 
     #[test]
     fn a_hole_is_caught() {
-        assert!(violation(|records| records.retain(|(_, _, id)| id.writer != 2)).contains("offset 1 had to come next"));
+        assert!(violation(|records| records.retain(|(_, _, id)| id.writer != 2)).contains("expected offset 1"));
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
             let mut judge = ledger().judge().unwrap_or_else(|violation| panic!("{violation}"));
             let mut value = id(0, 1, 0).value().to_vec();
             value[at] = byte;
-            assert!(altered(&mut judge, &value).contains("nobody wrote"), "byte {at}");
+            assert!(altered(&mut judge, &value).contains("the record was never sent"), "byte {at}");
         }
     }
 }

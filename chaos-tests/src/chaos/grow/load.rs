@@ -24,14 +24,14 @@ const PRELOADERS: u32 = 8;
 const PACED: u32 = 4;
 const PRELOAD_MAX: Duration = Duration::from_secs(600);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long producers may take to stop. Their delivery timeout is shorter.
+/// Timeout for producers to stop. Their delivery timeout is shorter.
 const STOP_MAX: Duration = Duration::from_secs(60);
-/// The most unacknowledged records of a producer. Its buffer also limits their bytes.
+/// The maximum number of unacknowledged records of a producer. Its buffer also limits their bytes.
 const DELIVERIES_MAX: usize = 65_536;
 /// An arbitrary timestamp.
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 
-/// The ledger in which all producers note their acknowledgements.
+/// The ledger in which all producers note their acknowledgments.
 pub(super) type SharedLedger = Arc<Mutex<Ledger>>;
 
 pub(super) fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
@@ -56,11 +56,11 @@ pub(super) struct Produced {
     pub(super) latencies: Vec<(Instant, Duration)>,
     /// Records that failed.
     pub(super) failed: u64,
-    /// Why the first of them failed.
+    /// The error of the first of them.
     pub(super) failure: Option<ProduceError>,
 }
 
-/// Producers that send at a fixed rate, independent of acknowledgements.
+/// Producers that send at a fixed rate, independent of acknowledgments.
 #[derive(Debug)]
 pub(super) struct PacedLoad {
     stop: watch::Sender<bool>,
@@ -134,7 +134,7 @@ async fn note(mut deliveries: mpsc::Receiver<(RecordId, Delivery)>, ledger: Shar
 }
 
 impl PacedLoad {
-    /// Starts producers that together send `rate` records a second, to all partitions in turn.
+    /// Starts producers that together send `rate` records per second, to all partitions in turn.
     ///
     /// # Errors
     /// If a producer cannot be built.
@@ -183,7 +183,7 @@ impl PacedLoad {
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     began: Instant,
-    /// Records a second over all producers.
+    /// Records per second over all producers.
     rate: u32,
     /// The producer's index, from 0.
     at: u32,

@@ -1,7 +1,7 @@
 //! Injects and heals the faults of a plan.
 //!
-//! Faults may overlap. A process belongs to the fault that hit it last: a kill takes over a paused process. When a fault is
-//! healed, it leaves the processes alone that another fault has taken over.
+//! Faults may overlap. A process belongs to the fault that hit it last: a kill takes over a paused process. Healing a
+//! fault does not affect processes that another fault has taken over.
 
 mod damage;
 mod deletion;
@@ -39,7 +39,7 @@ const SYNC_HELD_MS_MAX: u64 = 200;
 const DOUBTED_MAX: usize = 2;
 /// The time between two checks whether a node is there or has done what it was asked.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long a node may take to stop after SIGTERM.
+/// Timeout for a node to stop after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(15);
 /// The longest time for which a process is paused before it is killed.
 const PAUSE_BEFORE_KILL_MAX: Duration = Duration::from_secs(2);
@@ -54,11 +54,11 @@ pub(in crate::chaos) struct Injected {
     pub(in crate::chaos) damaged: BTreeSet<(u64, ReplicaId)>,
     /// Nodes whose reads, writes or syncs have failed.
     pub(in crate::chaos) failed: BTreeSet<u64>,
-    /// Why the faults ended early.
+    /// The reasons why the faults ended early.
     pub(in crate::chaos) undone: Vec<String>,
 }
 
-/// How a fault holds a process.
+/// The way in which a fault holds a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Held {
     Killed,
@@ -77,14 +77,14 @@ pub(in crate::chaos) struct Injector<'a> {
     in_force: BTreeMap<u64, Action>,
     /// The faults in force, by the time at which they are to be healed and their numbers.
     due: BTreeMap<(Instant, u64), Step>,
-    /// When connections were last reset.
+    /// The time of the last connection reset.
     reset_at: Instant,
     /// The failures of disks and clocks, by fault.
     node_faults: BTreeMap<u64, (Vec<u64>, NodeFaults)>,
     admin: Client,
     /// The members of the cluster.
     members: BTreeSet<u64>,
-    /// Members that are being removed. Their processes end by themselves.
+    /// Members that are being removed. Their processes exit automatically.
     leaving: BTreeSet<u64>,
     /// The member with the bad disk.
     bad_disk: u64,
@@ -96,7 +96,7 @@ pub(in crate::chaos) struct Injector<'a> {
     altered: BTreeMap<(u64, PartitionId), ReplicaId>,
     /// The node that has joined, by fault.
     grown: BTreeMap<u64, u64>,
-    /// Requests that the cluster has yet to fulfil.
+    /// Requests that the cluster has yet to complete.
     owed: Vec<Owed>,
     /// Records written so that segments are sealed.
     written: u64,
@@ -153,7 +153,7 @@ impl<'a> Injector<'a> {
             Ok(action) => {
                 let certain = age <= ROLES_AGE_MAX || step.role.is_fixed();
                 let state = if certain { State::Installed } else { State::Indeterminate };
-                self.log_at(began_ns, step, state, format!("{action}; roles seen {} ms ago", age.as_millis()));
+                self.log_at(began_ns, step, state, format!("{action}; roles observed {} ms ago", age.as_millis()));
                 self.in_force.insert(step.fault, action);
                 self.due.insert((Instant::now() + step.lasts, step.fault), *step);
             }
@@ -215,7 +215,7 @@ impl<'a> Injector<'a> {
                 });
                 let bad = bad.count();
                 if bad >= DOUBTED_MAX {
-                    return Err(format!("{bad} replicas of node {node} that were damaged are still there"));
+                    return Err(format!("{bad} damaged replicas of node {node} have not been replaced yet"));
                 }
                 // The cluster replaces a partition's replica on the same node only once an hour.
                 replicas.retain(|(partition, ..)| !self.altered.contains_key(&(node, *partition)));
@@ -236,8 +236,7 @@ impl<'a> Injector<'a> {
                 };
                 if cut_off {
                     let what = format!("damage to the log of replica {} on node {node}", replica.0);
-                    self.defects
-                        .add(format!("{what} is taken for a torn write: what was on stable storage is cut off"));
+                    self.defects.add(format!("{what} is mistaken for a torn write: durable data is truncated"));
                 }
                 self.altered.insert((node, partition), replica);
                 self.damaged.insert((node, replica));
@@ -280,13 +279,13 @@ impl<'a> Injector<'a> {
         let stopped = loop {
             match self.node(number).has_stopped() {
                 Some(stopped) => break stopped,
-                None if Instant::now() >= deadline => break Err(format!("it still runs after {STOP_MAX:?}")),
+                None if Instant::now() >= deadline => break Err(format!("it is still running after {STOP_MAX:?}")),
                 None => self.meanwhile(sleep(PAUSE)).await,
             }
         };
         self.node(number).kill_9();
         if let Err(why) = stopped {
-            self.defects.add(format!("node {number} was asked to stop: {why}"));
+            self.defects.add(format!("node {number} did not stop cleanly: {why}"));
         }
     }
 
@@ -303,7 +302,11 @@ impl<'a> Injector<'a> {
                 break;
             }
         }
-        if rolled.is_empty() { Err("other faults hold all nodes".to_owned()) } else { Ok(Action::Rolling(rolled)) }
+        if rolled.is_empty() {
+            Err("all nodes are affected by other faults".to_owned())
+        } else {
+            Ok(Action::Rolling(rolled))
+        }
     }
 
     /// Applies the current failures of disks and clocks to these nodes.
@@ -321,8 +324,8 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Kills the nodes at the same time, so that none can go on without the others. If a kill is a power cut, syncs are held for a
-    /// moment before, like on a slow disk: records acknowledged in that time must not depend on them.
+    /// Kills the nodes at the same time, so that none can continue without the others. If a kill is a power cut, syncs
+    /// are held for a moment before, like on a slow disk: records acknowledged in that time must not depend on them.
     async fn kill(&mut self, step: &Step, nodes: &[u64]) -> Result<Vec<u64>, String> {
         let hit = self.take(step.fault, Held::Killed, nodes, |held| held != Some(Held::Killed))?;
         let at: Vec<usize> = hit.iter().map(|number| *number as usize - 1).collect();
@@ -348,7 +351,7 @@ impl<'a> Injector<'a> {
     fn has_effect(&self, mut groups: impl Iterator<Item = Vec<u64>>) -> Result<(), String> {
         let at_work = |number: &u64| *number == CLIENTS || (self.runs(*number) && !self.held.contains_key(number));
         let is_any = groups.any(|group| group.iter().all(at_work));
-        if is_any { Ok(()) } else { Err("other faults hold those it would hit".to_owned()) }
+        if is_any { Ok(()) } else { Err("its targets are affected by other faults".to_owned()) }
     }
 
     fn runs(&self, number: u64) -> bool {
@@ -366,7 +369,7 @@ impl<'a> Injector<'a> {
         let held = |number: &u64| self.held.get(number).map(|(_, held)| *held);
         let hit: Vec<u64> = nodes.iter().copied().filter(|number| may(held(number)) && self.runs(*number)).collect();
         if hit.is_empty() {
-            return Err(format!("another fault holds {nodes:?}"));
+            return Err(format!("{nodes:?} are affected by another fault"));
         }
         self.held.extend(hit.iter().map(|number| (*number, (fault, how))));
         Ok(hit)
@@ -379,8 +382,8 @@ impl<'a> Injector<'a> {
             Action::Faults(nodes, faults) => {
                 self.node_faults.remove(&step.fault);
                 self.apply_node_faults(nodes);
-                // After a failed write or sync a replica takes nothing more until its node is restarted, as an operator would do
-                // it.
+                // After a failed write or sync a replica accepts no more entries until its node is restarted, as an
+                // operator would do it.
                 if faults.disk_fails() {
                     self.restart(nodes);
                 }
@@ -433,16 +436,16 @@ impl<'a> Injector<'a> {
             let failing = self.node_faults.values().any(failing);
             let may_end = failing || self.leaving.contains(&number);
             let node = self.node(number);
-            let Some(status) = node.ended_by_itself() else { continue };
+            let Some(status) = node.unexpected_exit() else { continue };
             let last_line = node.log_tail().lines().last().unwrap_or_default().to_owned();
             node.kill_9();
             if may_end && status.code().is_some() {
-                tracing::info!(number, last_line, "a node with a failing disk, or one that leaves, has ended");
+                tracing::info!(number, last_line, "a node exited that has a failing disk or is leaving the cluster");
                 continue;
             }
             node.start();
             self.held.remove(&number);
-            self.defects.add(format!("node {number} ended by itself with {status}: {last_line}"));
+            self.defects.add(format!("node {number} exited unexpectedly with {status}: {last_line}"));
         }
     }
 

@@ -110,7 +110,7 @@ impl Role {
         Self::ALL.into_iter().find(|role| role.name() == name)
     }
 
-    /// Whether the role does not depend on who currently leads.
+    /// Returns true if the role does not depend on who currently leads.
     #[must_use]
     pub fn is_fixed(self) -> bool {
         matches!(self, Self::Majority | Self::All | Self::BadDisk)
@@ -118,7 +118,7 @@ impl Role {
 }
 
 impl NemesisKind {
-    /// Whether nodes without data come while this is done.
+    /// Returns true if this fault adds nodes without data.
     #[must_use]
     pub const fn brings_nodes(self) -> bool {
         matches!(self, Self::Grow | Self::Replace | Self::Wipe | Self::VoteLoss | Self::Corrupt)
@@ -201,62 +201,67 @@ impl NemesisKind {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// What the fault does.
+    /// Returns a description for `quorate-chaos list`.
     #[must_use]
     pub fn definition(self) -> &'static str {
         match self {
             Self::Kill => {
-                "processes are killed (kill -9) and started again; unless with --shipped, their disks forget what was not synced"
+                "processes are killed (kill -9) and restarted; without --shipped, their disks lose unsynced writes"
             }
-            Self::Pause => "processes are stopped in their tracks (SIGSTOP) and go on",
+            Self::Pause => "processes are paused (SIGSTOP) and resumed",
             Self::Isolate => {
-                "a minority is cut off from the majority: one node of three or four, up to two of five, three of seven"
+                "a minority is isolated from the majority: one node of three or four, up to two of five, three of \
+                 seven"
             }
-            Self::Split => "every node is cut off from every other: there is no majority",
-            Self::Sever => "two nodes are cut off from each other; both reach the third",
-            Self::OneWay => "bytes from one node to another, or to or from all others, vanish; the other way they flow",
-            Self::Stall => "bytes to or from a node are held back and arrive late",
-            Self::Reset => "connections between nodes are reset again and again",
-            Self::Delay => "bytes to and from nodes arrive later, as many as ever",
-            Self::Stop => "processes are asked to stop (SIGTERM) and started again",
-            Self::PauseKill => "processes are stopped in their tracks, then killed",
+            Self::Split => "every node is isolated from all others: there is no majority",
+            Self::Sever => "two nodes cannot reach each other; both can reach the third",
+            Self::OneWay => "traffic is dropped in one direction: from one node to another, or to or from all others",
+            Self::Stall => "traffic to or from a node is held back and delivered late",
+            Self::Reset => "connections between nodes are reset repeatedly",
+            Self::Delay => "traffic to and from nodes is delayed, with no limit on throughput",
+            Self::Stop => "processes are stopped gracefully (SIGTERM) and restarted",
+            Self::PauseKill => "processes are paused, then killed",
             Self::Rolling => {
-                "one process after the other is asked to stop and started again, each once the one before is back"
+                "processes are stopped gracefully and restarted one at a time, each after the previous one is back"
             }
-            Self::Ring => {
-                "every node reaches only its neighbours on a ring, a majority of all, and no two of them the same one"
-            }
-            Self::Trim => "records of a partition of one topic are deleted: half of them, most, or all",
+            Self::Ring => "each node reaches only its neighbors on a ring, so every node sees a different majority",
+            Self::Trim => "records are deleted from a partition of one topic: half of them, most, or all",
             Self::Snapshot => {
-                "a follower is cut off until what it lacks is deleted: it has to be brought up to date by snapshots"
+                "a follower is isolated until the entries it lacks are deleted, so it must catch up from snapshots"
             }
-            Self::PowerCut => "all nodes lose power at once, and are started again",
+            Self::PowerCut => "all nodes lose power simultaneously and are restarted",
             Self::Corrupt => {
-                "bits flip on their way between nodes, and between them and clients whose protocol has checksums: not Kafka's"
+                "bits are flipped in transit between nodes, and between nodes and clients whose protocol has \
+                 checksums (not Kafka clients)"
             }
-            Self::Throttle => "links to and from nodes carry few bytes a second",
-            Self::Clients => "links between clients and nodes are cut, held, reset or slow",
-            Self::SlowDisk => "every sync of a disk takes up to 300 ms longer",
-            Self::FullDisk => "there is no room on a disk",
+            Self::Throttle => "the bandwidth of links to and from nodes is limited",
+            Self::Clients => "links between clients and nodes are cut, stalled, reset or slowed down",
+            Self::SlowDisk => "every disk sync takes up to 300 ms longer",
+            Self::FullDisk => "a disk is full",
             Self::FailSync => "syncs fail on the node with the bad disk",
             Self::DiskErrors => "reads or writes fail on the node with the bad disk",
             Self::Damage => {
-                "bytes change in the files of the node with the bad disk while it is down: a bit, a block, the end of a finished segment"
+                "files on the node with the bad disk are corrupted while it is down: a bit, a block, or the end of a \
+                 sealed segment"
             }
             Self::Clock => "clocks jump by up to an hour, and back",
-            Self::Drain => "a node is drained: it hands over what it leads",
-            Self::Grow => "a node joins, gets its share, and leaves again",
-            Self::Replace => "the node with the bad disk loses all of it, is given up, and another one joins",
+            Self::Drain => "a node is drained: it transfers leadership of its partitions",
+            Self::Grow => "a node joins, receives its share of the replicas, and leaves",
+            Self::Replace => {
+                "the node with the bad disk loses all its data and is removed as dead, and another node joins"
+            }
             Self::Wipe => {
-                "the node with the bad disk loses all of it and is started as before: it has to come back as another node"
+                "the node with the bad disk loses all its data and restarts with the same settings: it must rejoin as \
+                 a new node"
             }
             Self::VoteLoss => {
-                "a leader is killed; while the others elect, one's disk is held; it loses power, and whom it may have elected is cut off"
+                "a leader is killed; one voter's syncs are blocked during the election; the voter loses power, and \
+                 the nodes it may have elected are isolated"
             }
         }
     }
 
-    /// Whether the fault needs nodes whose disk, power and clock can be made to fail.
+    /// Returns true if the fault needs nodes whose disk, power and clock can be made to fail.
     #[must_use]
     pub fn needs_seams(self) -> bool {
         matches!(
@@ -271,7 +276,7 @@ impl NemesisKind {
         )
     }
 
-    /// Whether the fault needs proxies, because a router cannot do it to packets.
+    /// Returns true if the fault needs proxies, because a router cannot do it to packets.
     #[must_use]
     pub fn needs_proxies(self) -> bool {
         matches!(self, Self::Reset | Self::Delay | Self::Throttle | Self::Corrupt)

@@ -1,7 +1,7 @@
-//! Faults: their kinds, when they come, which nodes they hit, and how they are injected and healed.
+//! Faults: their kinds, schedule and targets, and their injection and healing.
 //!
-//! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector carries
-//! out their results and decides nothing.
+//! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector
+//! executes their results and makes no decisions.
 
 mod injector;
 mod journal;

@@ -32,7 +32,7 @@ pub(in crate::chaos) struct Observer {
 
 #[derive(Debug)]
 struct Seen {
-    /// Leader epochs and leaders. Answers with an older epoch are ignored.
+    /// Leader epochs and leaders. Responses with an older epoch are ignored.
     leaders: BTreeMap<PartitionKey, (u64, u64)>,
     metadata_leader: Option<u64>,
     at: Instant,
@@ -65,7 +65,7 @@ impl Observer {
             loop {
                 tokio::time::sleep(PAUSE).await;
                 if let Err(error) = look(&client, &looking, &recorder, &defects).await {
-                    tracing::debug!(error, "cannot see who leads");
+                    tracing::debug!(error, "cannot determine the leaders");
                 }
             }
         });

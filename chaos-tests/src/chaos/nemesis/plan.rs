@@ -1,4 +1,4 @@
-//! Plans which faults come when, from the seed alone.
+//! Plans the fault schedule from the seed alone.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -15,14 +15,14 @@ const LASTS_LONG_PERCENT: u64 = 85;
 /// One in this many faults overlaps with a second one.
 const OVERLAP_ONCE_IN: u64 = 3;
 
-/// How often faults come, and which nodes they hit.
+/// The frequency and the targets of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The average length of a slot: a fault, its healing and the quiet time after it. Shorter if the kinds would not all fit.
     pub every: Duration,
     /// If set, the only role that is hit. Does not apply to kinds that cannot hit it.
     pub role: Option<Role>,
-    /// Whether faults may overlap.
+    /// True if faults may overlap.
     pub overlap: bool,
 }
 
@@ -37,9 +37,9 @@ impl Default for Pace {
 pub struct Step {
     /// The fault's number, from 1.
     pub fault: u64,
-    /// When it begins, counted from the beginning of the fault phase.
+    /// The start time, relative to the beginning of the fault phase.
     pub at: Duration,
-    /// How long it lasts.
+    /// The duration.
     pub lasts: Duration,
     /// The kind of fault.
     pub kind: NemesisKind,

@@ -1,4 +1,4 @@
-//! Chooses the nodes that a fault hits, from the current leaders.
+//! Selects the target nodes of a fault, based on the current leaders.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,9 +18,9 @@ use crate::{
 /// The delay in both directions together stays below the shortest election timeout, so that leaders stay.
 const DELAY_MS: (u64, u64) = (5, 150);
 
-/// How much longer the syncs of a slow disk take.
+/// The added sync latency of a slow disk.
 const SYNC_DELAY_MS: (u64, u64) = (50, 300);
-/// The bandwidth of throttled links, in bytes a second.
+/// The bandwidth of throttled links, in bytes per second.
 const THROTTLE_BYTES: (u32, u32) = (20_000, 400_000);
 /// One of this many bytes is corrupted.
 const CORRUPT_ONCE_IN: (u32, u32) = (2_000, 100_000);
@@ -94,17 +94,17 @@ impl Display for Action {
             Self::Reset(links) => write!(formatter, "reset{}", links.iter().map(link).collect::<String>()),
             Self::Stop(nodes) => write!(formatter, "stop nodes {nodes:?}"),
             Self::PauseKill(nodes) => write!(formatter, "pause, then kill nodes {nodes:?}"),
-            Self::Rolling(nodes) => write!(formatter, "restart nodes {nodes:?} one after the other"),
+            Self::Rolling(nodes) => write!(formatter, "restart nodes {nodes:?} one at a time"),
             Self::Faults(nodes, faults) => write!(formatter, "nodes {nodes:?}: {faults}"),
             Self::Damage(node) => write!(formatter, "damage node {node}"),
             Self::Drain(node) => write!(formatter, "drain node {node}"),
             Self::Grow => write!(formatter, "a node joins"),
             Self::Replace(node) => write!(formatter, "node {node} loses its disk"),
-            Self::Wipe(node) => write!(formatter, "node {node} loses its disk and is started as before"),
+            Self::Wipe(node) => write!(formatter, "node {node} loses its disk and restarts with the same settings"),
             Self::Trim(_) => write!(formatter, "delete records of a partition"),
-            Self::Snapshot(node, _) => write!(formatter, "cut node {node} off, delete all records of its partitions"),
+            Self::Snapshot(node, _) => write!(formatter, "isolate node {node}, delete all records of its partitions"),
             Self::VoteLoss { leader, voter, elected } => {
-                write!(formatter, "kill node {leader}, let node {voter} vote and lose power, cut off {elected:?}")
+                write!(formatter, "kill node {leader}, let node {voter} vote and lose power, isolate {elected:?}")
             }
             Self::Links(rules) => {
                 let links: String = rules.iter().map(|(of, _)| link(of)).collect();
@@ -112,7 +112,7 @@ impl Display for Action {
                     Rule::Pass => write!(formatter, "pass{links}"),
                     Rule::Delay(delay) => write!(formatter, "delay by {} ms{links}", delay.as_millis()),
                     Rule::Throttle(bytes) => write!(formatter, "throttle to {bytes} bytes/s{links}"),
-                    Rule::Corrupt(once_in) => write!(formatter, "corrupt a byte of {once_in}{links}"),
+                    Rule::Corrupt(once_in) => write!(formatter, "corrupt one byte in {once_in}{links}"),
                     Rule::Hold => write!(formatter, "hold{links}"),
                     Rule::Drop => write!(formatter, "drop{links}"),
                 }
@@ -161,7 +161,7 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
         NemesisKind::Ring => {
             let cut = ring(&roles.members, choice);
             if cut.is_empty() {
-                return Err(format!("all of {:?} are neighbours on a ring", roles.members));
+                return Err(format!("all of {:?} are neighbors on a ring", roles.members));
             }
             all(cut, Rule::Drop)
         }
@@ -250,7 +250,7 @@ fn targets(step: &Step, roles: &Roles) -> Result<Vec<u64>, String> {
     let leader = || {
         let leaders: Vec<u64> = roles.leaders.values().copied().collect();
         let at = (step.choice as usize & 0xffff) % leaders.len().max(1);
-        leaders.get(at).copied().ok_or_else(|| "no partition is known to have a leader".to_owned())
+        leaders.get(at).copied().ok_or_else(|| "no partition has a known leader".to_owned())
     };
     let metadata_leader = || roles.metadata_leader.ok_or_else(|| "the metadata group has no known leader".to_owned());
     // Rotates the remaining nodes, to choose between them.
@@ -286,8 +286,8 @@ pub(super) fn links(members: &[u64], nodes: &[u64], out: bool) -> Vec<Link> {
     links
 }
 
-/// The links to cut so that each node reaches only its neighbours on a ring. `choice` decides the order on the ring. Each node
-/// keeps enough neighbours on both sides for a majority with itself.
+/// The links to cut so that each node reaches only its neighbors on a ring. `choice` decides the order on the ring.
+/// Each node keeps enough neighbors on both sides for a majority with itself.
 fn ring(members: &[u64], choice: u64) -> Vec<Link> {
     let mut random = SplitMix64::new(choice);
     let mut ring = members.to_vec();

@@ -1,4 +1,4 @@
-//! Charts over the time of a run, as SVG.
+//! SVG time-series charts of a run.
 
 use std::fmt::Write;
 

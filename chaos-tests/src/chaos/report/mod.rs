@@ -1,4 +1,4 @@
-//! `report.html`: a summary of a run and its results in a single file without external parts.
+//! `report.html`: a summary of a run and its results in a single self-contained file.
 
 mod chart;
 mod page;
@@ -19,7 +19,7 @@ use chart::{Bar, Chart, Line, Mark};
 
 /// The number of columns for the rate and the latencies.
 const BINS: usize = 240;
-/// The most points of a chart. If there are more, evenly chosen ones are drawn.
+/// The maximum number of points of a chart. If there are more, evenly chosen ones are drawn.
 const POINTS_MAX: usize = 2_000;
 
 /// A change of a partition's leader.
@@ -69,7 +69,7 @@ fn rate(material: &Material<'_>, end_ns: u64) -> Chart {
     for (operation, _) in acknowledged(material.history) {
         counts[bin(operation.completed_ns, end_ns)] += per_second;
     }
-    Chart::lines("Acknowledged writes a second", end_ns, vec![Line::filled("acknowledged", "a", counts)])
+    Chart::lines("Acknowledged writes per second", end_ns, vec![Line::filled("acknowledged", "a", counts)])
 }
 
 fn latencies(material: &Material<'_>, end_ns: u64) -> Chart {
@@ -83,7 +83,7 @@ fn latencies(material: &Material<'_>, end_ns: u64) -> Chart {
         times.iter().map(|times| times.get(at(times.len())).map_or(0.0, |ns| *ns as f64 / 1e6)).collect()
     };
     let lines = vec![Line::plain("p99", "b", percentile(99)), Line::plain("p50", "a", percentile(50))];
-    Chart::logarithmic("Latency of acknowledged writes by the time they were sent, ms", end_ns, lines)
+    Chart::logarithmic("Latency of acknowledged writes by send time, ms", end_ns, lines)
 }
 
 fn faults(material: &Material<'_>, end_ns: u64) -> Chart {
@@ -117,7 +117,7 @@ fn leaders(material: &Material<'_>, end_ns: u64) -> Chart {
             });
         }
     }
-    Chart::lanes("Leaders: a colour for each node, a boundary for each term", end_ns, bars)
+    Chart::lanes("Leaders: one color per node, one boundary per term", end_ns, bars)
 }
 
 fn losses(lost: &[Missing], end_ns: u64) -> Chart {
@@ -128,7 +128,7 @@ fn losses(lost: &[Missing], end_ns: u64) -> Chart {
         class: "bad".to_owned(),
         title: format!("{} at offset {}", lost.value, lost.offset),
     });
-    Chart::lanes("Lost and unseen records, by the time they were sent", end_ns, bars.collect())
+    Chart::lanes("Lost and unseen records by send time", end_ns, bars.collect())
 }
 
 /// At most `POINTS_MAX` points, evenly chosen.
@@ -160,7 +160,8 @@ fn offsets(material: &Material<'_>, partition: PartitionKey, lost: &[Missing], e
     let all = times.iter().map(|(offset, at_ns)| mark(*at_ns, *offset, "ok", String::new()));
     let mut marks: Vec<Mark> = thinned(all.collect()).collect();
     let gone: Vec<&Missing> = lost.iter().filter(|lost| lost.partition == partition).collect();
-    marks.extend(thinned(gone).map(|lost| mark(lost.sent_ns, lost.offset, "bad", format!("{} is gone", lost.value))));
+    marks
+        .extend(thinned(gone).map(|lost| mark(lost.sent_ns, lost.offset, "bad", format!("{} is missing", lost.value))));
     for (kind, found) in material.verdict.anomalies.iter() {
         for example in found.examples.iter().filter(|example| example.partition == partition) {
             let Some(offset) = example.offset else { continue };
@@ -168,7 +169,7 @@ fn offsets(material: &Material<'_>, partition: PartitionKey, lost: &[Missing], e
             marks.push(mark(at_ns, offset, "bad", format!("{kind}: {}", example.detail)));
         }
     }
-    Chart::marks(&format!("Offsets acknowledged in {partition}; red: what is wrong there"), end_ns, marks)
+    Chart::marks(&format!("Offsets acknowledged in {partition}; anomalies in red"), end_ns, marks)
 }
 
 #[cfg(test)]

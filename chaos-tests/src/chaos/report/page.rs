@@ -33,7 +33,8 @@ pub(super) fn render(verdict: &Verdict, charts: &[Chart]) -> String {
         "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
          <title>Quorate chaos, seed {seed}: {outcome}</title><style>{STYLE}</style>\
          <h1><span class=\"badge {outcome}\">{outcome}</span> seed {seed}</h1><p>{sentence}</p>\
-         <div class=cards>{cards}</div>{clients}{wrong}{drawn}<footer><p>again: <code>{command}</code></p></footer></html>\n",
+         <div class=cards>{cards}</div>{clients}{wrong}{drawn}<footer><p>repeat: \
+         <code>{command}</code></p></footer></html>\n",
         seed = verdict.seed,
         sentence = sentence(verdict),
         cards = cards(verdict),
@@ -46,10 +47,11 @@ pub(super) fn render(verdict: &Verdict, charts: &[Chart]) -> String {
 fn sentence(verdict: &Verdict) -> &'static str {
     match verdict.outcome {
         Outcome::Passed => {
-            "Every acknowledged record is there once and in order, on all replicas, and nobody read anything else."
+            "Every acknowledged record is present exactly once and in order on all replicas, and no client read \
+             anything else."
         }
-        Outcome::Inconclusive => "Nothing is wrong with what happened, but it is not enough to prove anything.",
-        Outcome::Violated => "Something is wrong.",
+        Outcome::Inconclusive => "No violation was found, but the run had too little activity to be conclusive.",
+        Outcome::Violated => "A violation was found.",
     }
 }
 
@@ -65,13 +67,13 @@ fn cards(verdict: &Verdict) -> String {
         (acknowledged.to_string(), "writes acknowledged"),
         (unknown.to_string(), "writes unknown"),
         (failed.to_string(), "writes failed"),
-        (conditional.to_string(), "under a condition"),
+        (conditional.to_string(), "conditional writes"),
         (records_polled.to_string(), "records polled"),
         (end_offsets.to_string(), "end offsets"),
-        (committed_offsets.to_string(), "committed offsets of a group"),
-        (assignments.to_string(), "partitions given to members"),
+        (committed_offsets.to_string(), "committed group offsets"),
+        (assignments.to_string(), "partition assignments"),
         (replicas.to_string(), "logs compared"),
-        (format!("{:.2} s", verdict.longest_gap_of_a_partition.as_secs_f64()), "longest gap of a partition"),
+        (format!("{:.2} s", verdict.longest_gap_of_a_partition.as_secs_f64()), "longest gap on a partition"),
         (format!("{:.2} s", verdict.writable_after.as_secs_f64()), "until writable after the faults"),
         (format!("{:.2} s", verdict.converged_after.as_secs_f64()), "until all replicas had caught up"),
     ];
@@ -79,7 +81,7 @@ fn cards(verdict: &Verdict) -> String {
     cards.map(card).concat()
 }
 
-/// What the clients of each kind did.
+/// The activity of each kind of client.
 fn clients(verdict: &Verdict) -> String {
     let mut rows = String::new();
     for kind in &verdict.clients {
@@ -87,7 +89,8 @@ fn clients(verdict: &Verdict) -> String {
         let counts = [done.acknowledged, done.records_polled, done.assignments, done.commits, done.anomalies];
         rows.push_str(&format!("<tr><td>{kind}{}", counts.map(|count| format!("<td>{count}")).concat()));
     }
-    let head = "<tr><th>clients<th>writes acknowledged<th>records polled<th>partitions given<th>commits<th>anomalies";
+    let head =
+        "<tr><th>clients<th>writes acknowledged<th>records polled<th>partition assignments<th>commits<th>anomalies";
     format!("<table>{head}{rows}</table>")
 }
 
@@ -101,5 +104,5 @@ fn wrong(verdict: &Verdict) -> String {
     }
     rows.extend(verdict.defects.iter().map(|defect| format!("<tr><td>defect<td><td>{}", escape(defect))));
     rows.extend(verdict.inconclusive.iter().map(|why| format!("<tr><td>inconclusive<td><td>{}", escape(why))));
-    if rows.is_empty() { String::new() } else { format!("<h2>What is wrong</h2><table>{rows}</table>") }
+    if rows.is_empty() { String::new() } else { format!("<h2>Findings</h2><table>{rows}</table>") }
 }

@@ -1,6 +1,6 @@
-//! A client that creates a topic, writes to it, reads it back and deletes it, and then starts again with the same name.
+//! A client that repeatedly creates a topic, writes to it, reads it back and deletes it, always with the same name.
 //!
-//! The history covers only topics that stay. So errors of these topics are reported as defects of the run.
+//! The history covers only permanent topics, so errors on these topics are reported as defects of the run.
 
 use std::{
     sync::{
@@ -76,7 +76,7 @@ impl Owner {
         };
         let before = self.number;
         let acknowledged = self.write().await.unwrap_or_else(|why| {
-            tracing::debug!(why, "a passing topic was not written to");
+            tracing::debug!(why, "cannot write to the temporary topic");
             Vec::new()
         });
         let read = self.read_back().await?;
@@ -84,10 +84,10 @@ impl Owner {
         if let Some(mut read) = read {
             let lost: Vec<&Value> = acknowledged.iter().filter(|value| !read.contains(value)).collect();
             if let Some(first) = lost.first() {
-                return Err(Wrong(format!("{} acknowledged records are not there, as {first}", lost.len())));
+                return Err(Wrong(format!("{} acknowledged records are missing, for example {first}", lost.len())));
             }
             if let Some(old) = read.iter().find(|value| value.number <= before) {
-                return Err(Wrong(format!("{old} of an earlier topic of that name is in it")));
+                return Err(Wrong(format!("it contains {old} from an earlier topic with the same name")));
             }
             let count = read.len();
             read.sort_unstable();
@@ -103,11 +103,11 @@ impl Owner {
     /// Checks that the topic still exists. The metadata decide that: while it exists, no other topic can have its name.
     async fn look_for(&self, created: TopicId, config: TopicConfig) -> Result<(), Wrong> {
         match self.client.create_topic(&self.name, config).await {
-            // The answer was lost, and the client has found out that its topic was created.
+            // The response was lost, and the client has found out that its topic was created.
             Ok(found) if found.id == created => Ok(()),
-            Ok(_) => Err(Wrong("it was created, and could be created once more: the first one is lost".to_owned())),
+            Ok(_) => Err(Wrong("it could be created a second time: the first topic was lost".to_owned())),
             Err(error) if error.code() == Some(ErrorCode::TopicExists) => Ok(()),
-            Err(error) => passing("looked for", &error),
+            Err(error) => passing("looked up", &error),
         }
     }
 
@@ -146,7 +146,12 @@ impl Owner {
                             let value = record.record.value.as_deref().and_then(Value::decode);
                             match value.filter(|value| value.process == self.process.number) {
                                 Some(value) => read.push(value),
-                                None => return Err(Wrong(format!("offset {} holds what nobody sent", record.offset))),
+                                None => {
+                                    return Err(Wrong(format!(
+                                        "offset {} contains a record that was never sent",
+                                        record.offset
+                                    )));
+                                }
                             }
                         }
                     }
@@ -154,7 +159,7 @@ impl Owner {
                         return Err(Wrong(error.to_string()));
                     }
                     // The consumer continues at its position.
-                    Err(error) => tracing::debug!(%error, "a passing topic is not read just now"),
+                    Err(error) => tracing::debug!(%error, "cannot read the temporary topic at the moment"),
                 }
             }
             Ok(Some(read))

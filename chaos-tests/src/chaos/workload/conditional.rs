@@ -1,4 +1,4 @@
-//! Writers with conditions: each record must get the partition's end offset that its writer has read, or is not appended.
+//! Conditional writers. A record is appended only if it gets the end offset that its writer has read.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ async fn append(mut process: Process, client: Client, producers: Vec<Producer>) 
         let expected = match client.offset(&topic, partition.index, OffsetQuery::Last).await {
             Ok(expected) => expected,
             Err(error) => {
-                tracing::debug!(%error, "a writer cannot see where a partition ends");
+                tracing::debug!(%error, "a writer cannot read the end offset of a partition");
                 continue;
             }
         };

@@ -1,5 +1,5 @@
-//! Consumers that read a topic from its first record on without pause. Some read from the leaders and seek back now and then,
-//! others read from any replica.
+//! Consumers that continuously read a topic from its first record. Some read from the leaders and occasionally seek
+//! back; others read from any replica.
 
 use std::time::Duration;
 

@@ -1,17 +1,18 @@
-//! A client that can crash: it has its own runtime, which can end at any moment with all tasks and connections.
+//! A client that can crash: it has its own runtime, which can be shut down at any moment with all its tasks and
+//! connections.
 
 use std::{io, time::Duration};
 
 use tokio::runtime::{Builder, Runtime};
 
-/// How long to wait for tasks to yield. A task that does not is abandoned.
+/// The time to wait for tasks to yield. A task that does not is abandoned.
 const KILL_MAX: Duration = Duration::from_secs(5);
 
 /// The runtime of a client.
 #[derive(Debug)]
-pub(super) struct Mortal(Option<Runtime>);
+pub(super) struct CrashableClient(Option<Runtime>);
 
-impl Mortal {
+impl CrashableClient {
     pub(super) fn run(client: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         runtime.spawn(client);
@@ -27,7 +28,7 @@ impl Mortal {
     }
 }
 
-impl Drop for Mortal {
+impl Drop for CrashableClient {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();

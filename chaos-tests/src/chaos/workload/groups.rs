@@ -15,7 +15,7 @@ use tokio::{
 use super::{
     Process, TIMEOUT,
     consumers::{self, Overtaken},
-    crashable::Mortal,
+    crashable::CrashableClient,
 };
 use crate::{
     chaos::{
@@ -68,7 +68,7 @@ fn key(topics: &Topics, partition: PartitionId) -> Option<PartitionKey> {
     Some(PartitionKey { topic: *topics.get(&partition.topic)?, index: partition.index })
 }
 
-/// Whether the group has read and committed everything.
+/// Returns true if the group has read and committed everything.
 ///
 /// # Errors
 /// How far the group is behind, or that its lag is unknown.
@@ -81,8 +81,8 @@ pub(in crate::chaos) async fn is_at_end(client: &Client, group: Group) -> Result
     for partition in partitions() {
         match of_run.get(&partition) {
             Some(0) => {}
-            Some(behind) => return Err(format!("of {partition} {behind} records are not committed by {}", group.name)),
-            None => return Err(format!("nobody says how far {} has committed {partition}", group.name)),
+            Some(behind) => return Err(format!("{partition}: {behind} records are not committed by {}", group.name)),
+            None => return Err(format!("the committed offset of {} for {partition} is unknown", group.name)),
         }
     }
     Ok(())
@@ -107,7 +107,7 @@ pub(super) async fn start(process: Process) -> Result<JoinHandle<()>, String> {
             let (done, mut left) = watch::channel(());
             let running = {
                 let (process, topics) = (process.clone(), Arc::clone(&topics));
-                Mortal::run(async move {
+                CrashableClient::run(async move {
                     member(&process, &topics, mode, leaving).await;
                     drop(done);
                 })
@@ -179,7 +179,7 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
         }
     }
     if let Err(error) = consumer.close().await {
-        tracing::debug!(%error, "a member left badly");
+        tracing::debug!(%error, "a member did not leave cleanly");
     }
 }
 
@@ -245,7 +245,7 @@ async fn commit(process: &Process, topics: &Topics, consumer: &mut GroupConsumer
     }
 }
 
-/// Reads the committed offsets of a group again and again.
+/// Reads the committed offsets of a group repeatedly.
 pub(super) async fn start_reader(mut process: Process, group: Group) -> Result<JoinHandle<()>, String> {
     let client = connect(&process.servers, TIMEOUT).await?;
     let (topics, name) = (topics(&client).await?, group.parse()?);
@@ -263,7 +263,7 @@ pub(super) async fn start_reader(mut process: Process, group: Group) -> Result<J
                 // The group does not exist before its first member. If it were lost, this records that nothing is committed.
                 Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => Vec::new(),
                 Err(error) => {
-                    tracing::debug!(%error, "nobody says what the group has committed");
+                    tracing::debug!(%error, "cannot read the committed offsets of the group");
                     continue;
                 }
             };

@@ -1,5 +1,6 @@
-//! The clients of a run: producers, consumers, members of a group, writers with conditions, readers of offsets, and a client that
-//! creates and deletes topics. Each records what it does. Some of them crash. Kafka's clients do a part of the same.
+//! The clients of a run: producers, consumers, group members, conditional writers, offset readers, and a client that
+//! creates and deletes topics. Each records its operations, and some of them crash. Kafka clients run a subset of this
+//! workload.
 
 mod churn;
 mod conditional;
@@ -64,11 +65,11 @@ const PLAIN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 const CRASHING_DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit of all calls except sends.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a client may take to stop. All of its timeouts are shorter.
+/// Timeout for a client to stop. All of its timeouts are shorter.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
-/// Whether a process is an idempotent producer of Quorate that lives as long as the run and sends without conditions. Its records should be
-/// acknowledged.
+/// Returns true if a process is an idempotent producer of Quorate that lives as long as the run and sends without
+/// conditions. Its records should be acknowledged.
 pub(super) fn is_lasting_producer(process: u32) -> bool {
     (process as usize) < producers::DELIVERY_TIMEOUTS.len()
 }
@@ -79,7 +80,7 @@ fn paced(interval: Duration) -> Duration {
     if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { 4 * interval } else { interval }
 }
 
-/// What every client process needs.
+/// The context that every client process needs.
 #[derive(Clone, Debug)]
 struct Process {
     number: u32,
@@ -94,14 +95,14 @@ struct Process {
 }
 
 impl Process {
-    /// Whether the client is to stop, because it was told so or because the run has ended early.
+    /// Returns true if the client is to stop, because it was told so or because the run has ended early.
     #[cfg(feature = "librdkafka")]
     fn is_stopped(&self) -> bool {
         *self.stopped.borrow() || self.stopped.has_changed().is_err()
     }
 }
 
-/// What all client processes of a run share.
+/// The state that all client processes of a run share.
 struct Start<'a> {
     seed: u64,
     servers: &'a str,
@@ -224,7 +225,7 @@ impl Workload {
         Ok(())
     }
 
-    /// Starts Kafka's clients, and a reader of what their group has committed.
+    /// Starts Kafka clients, and a reader of what their group has committed.
     async fn add_kafka(&mut self, start: &Start<'_>) -> Result<(), String> {
         self.clients.push(ClientKind::Kafka);
         self.producers.extend(kafka::start_producers(|number| start.process(number, &self.stop_sending))?);
@@ -241,12 +242,12 @@ impl Workload {
         join(&mut self.producers, longest + STOP_MAX, "a producer", &self.defects).await;
     }
 
-    /// How many topics were created, read back and deleted.
+    /// The number of topics that were created, read back and deleted.
     pub(super) fn topics_deleted(&self) -> u64 {
         self.topics_deleted.load(Ordering::Relaxed)
     }
 
-    /// Whether there are clients of this kind.
+    /// Returns true if there are clients of this kind.
     pub(super) fn has(&self, clients: ClientKind) -> bool {
         self.clients.contains(&clients)
     }
@@ -293,10 +294,10 @@ async fn join(tasks: &mut Vec<JoinHandle<()>>, within: Duration, what: &str, def
     for mut task in tasks.drain(..) {
         match timeout_at(deadline, &mut task).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => defects.add(format!("{what} of the workload broke: {error}")),
+            Ok(Err(error)) => defects.add(format!("{what} of the workload failed: {error}")),
             Err(_) => {
                 task.abort();
-                defects.add(format!("{what} was told to stop and did not within {within:?}: a call hangs"));
+                defects.add(format!("{what} did not stop within {within:?}: a request hangs"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Producers: idempotent ones with several batches in flight, some of which crash again and again, and plain ones.
+//! Producers: idempotent ones with several batches in flight, some of which crash repeatedly, and non-idempotent ones.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{Process, TIMEOUT, crashable::Mortal, paced};
+use super::{Process, TIMEOUT, crashable::CrashableClient, paced};
 use crate::{
     chaos::{
         cluster::{connect, partitions, topic_name},
@@ -22,16 +22,16 @@ use crate::{
 pub(super) const DELIVERY_TIMEOUTS: [Duration; 3] =
     [Duration::from_millis(1_500), Duration::from_secs(5), Duration::from_secs(30)];
 
-/// How often each idempotent producer sends a burst to a partition.
+/// The interval at which each idempotent producer sends a burst to a partition.
 const PACE: Duration = Duration::from_millis(8);
 /// The same for plain producers. They have only one batch per partition in flight, so more would wait.
 const PLAIN_PACE: Duration = Duration::from_millis(40);
-/// The most records of a burst.
+/// The maximum number of records of a burst.
 const BURST_MAX: u64 = 8;
 /// Small, so that several batches of a partition are in flight.
 const BATCH_BYTES: usize = 600;
 const LINGER: Duration = Duration::from_millis(1);
-/// How much later than the producer's own timeout a delivery may end.
+/// The time by which a delivery may exceed the producer's own timeout.
 const GRACE: Duration = Duration::from_secs(10);
 /// An arbitrary timestamp.
 pub(super) const TIMESTAMP_MS: i64 = 1_700_000_000_000;
@@ -55,7 +55,7 @@ pub(super) fn start_crashing(process: Process, delivery_timeout: Duration) -> Jo
         let mut stopped = process.stopped.clone();
         for number in process.number.. {
             let client = Process { number, ..process.clone() };
-            let running = Mortal::run(async move {
+            let running = CrashableClient::run(async move {
                 match build(&client, true, delivery_timeout).await {
                     Ok(producers) => produce(client, producers, delivery_timeout, PACE).await,
                     Err(error) => tracing::debug!(error, "a producer could not be built"),
@@ -127,7 +127,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
     }
     while let Some(ended) = deliveries.join_next().await {
         if let Err(error) = ended {
-            process.defects.add(format!("a delivery of producer {} broke: {error}", process.number));
+            process.defects.add(format!("a delivery task of producer {} failed: {error}", process.number));
         }
     }
 }
@@ -145,13 +145,16 @@ async fn observe(
     match ended {
         Ok(ended) => outcome(ended),
         Err(_) => {
-            process.defects.add(format!("{value} had no end {within:?} after it was sent, beyond its timeout"));
-            Outcome::Info("the producer never told".to_owned())
+            process
+                .defects
+                .add(format!("{value} had no outcome {within:?} after it was sent, which exceeds its timeout"));
+            Outcome::Info("the producer never reported an outcome".to_owned())
         }
     }
 }
 
-/// The outcome of a write. A timeout is unknown, unless the client guarantees that nothing was appended. Then nobody may read it.
+/// The outcome of a write. A timeout is unknown, unless the client guarantees that nothing was appended. In that case
+/// the record must never be read.
 pub(in crate::chaos) fn outcome(ended: Result<RecordMetadata, ProduceError>) -> Outcome<u64> {
     match ended {
         Ok(metadata) => Outcome::Ok(metadata.offset),

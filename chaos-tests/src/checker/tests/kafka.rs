@@ -1,4 +1,4 @@
-//! What differs for Kafka's clients, and which clients an anomaly concerns.
+//! Checks that differ for Kafka clients, and the attribution of anomalies to kinds of clients.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ use crate::{
 
 const KAFKA_MEMBER: u32 = KAFKA_FROM + MEMBER;
 
-/// Makes the group one of Kafka's clients.
+/// Makes the group a Kafka client.
 fn as_kafka(operations: &mut [Operation]) {
     operations.iter_mut().filter(|of| of.process == MEMBER).for_each(|of| of.process = KAFKA_MEMBER);
 }
@@ -74,7 +74,7 @@ fn a_commit_may_arrive_late_and_what_it_does_not_explain_is_found() {
     assert!(!goes_back(&[Commits(5), IsAt(5), Commits(9), IsAt(9), Begins(9)]));
     assert!(goes_back(&[Commits(5), Commits(9), IsAt(5)]), "it was replaced");
     assert!(goes_back(&[Commits(5), IsAt(7)]), "nobody committed it");
-    // The answer to the first commit was lost. It arrives after the second one, and the group goes on from there.
+    // The response to the first commit was lost. It arrives after the second one, and the group continues from there.
     assert!(!goes_back(&[MayCommit(5), Commits(9), IsAt(5), Begins(5), Commits(7), IsAt(7), Begins(7)]));
     assert!(goes_back(&[MayCommit(5), Commits(9), IsAt(4)]));
     assert!(goes_back(&[Commits(3), MayCommit(5), IsAt(5), IsAt(3)]), "the commit had arrived");

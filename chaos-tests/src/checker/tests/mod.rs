@@ -265,5 +265,5 @@ fn a_history_comes_back_from_its_file() {
     assert_eq!(crate::history::read(file.path()).unwrap(), history);
     std::fs::write(file.path(), "{}\n").unwrap();
     let refused = crate::history::read(file.path()).unwrap_err();
-    assert!(refused.to_string().starts_with("line 1 is not an operation"), "{refused}");
+    assert!(refused.to_string().starts_with("line 1 is not a valid history operation"), "{refused}");
 }

@@ -19,7 +19,7 @@ struct Sent {
     value: Value,
     offset: u64,
     acknowledged: bool,
-    /// Whether it was sent with an expected offset.
+    /// True if it was sent with an expected offset.
     conditional: bool,
     invoked_ns: u64,
     completed_ns: u64,
@@ -97,7 +97,7 @@ impl History {
         })
     }
 
-    /// Swaps the offsets of two records in all reads and acknowledgements.
+    /// Swaps the offsets of two records in all reads and acknowledgments.
     fn swap_records(&mut self, one: Sent, two: Sent) {
         for (offset, value) in self.reads() {
             if *offset == one.offset {
@@ -200,7 +200,7 @@ impl History {
         self.operations.insert(at, broken);
     }
 
-    /// Whether an end offset was read between two sends, which would show their order.
+    /// Returns true if an end offset was read between two sends, which would show their order.
     fn looked_between(&self, one: &Sent, two: &Sent) -> bool {
         self.operations.iter().any(|operation| {
             matches!(operation.call, Call::EndOffset { .. })

@@ -1,11 +1,11 @@
-//! The rows of the table about one faulty node.
+//! The table rows for a single faulty node.
 
 use std::{fs, io, path::Path, time::Duration};
 
 use quorate_chaos_tests::chaos::one_node::{OneNode, Wrong, one_node};
 use serde::Serialize;
 
-/// How long to measure before the fault, and again during it.
+/// The time to measure before the fault, and again during it.
 const EACH: Duration = Duration::from_secs(10);
 /// With fewer sends, a latency means nothing.
 const ACKNOWLEDGED_MIN: usize = 1_000;
@@ -32,8 +32,8 @@ const CASES: [Case; 7] = {
     const SLOW: Wrong = Wrong::SlowDisk(Duration::from_millis(200));
     [
         case("a follower is killed", Wrong::Killed, false),
-        case("a follower's disk takes 200 ms more", SLOW, false),
-        case("the leader's disk takes 200 ms more", SLOW, true),
+        case("a follower's disk is 200 ms slower", SLOW, false),
+        case("the leader's disk is 200 ms slower", SLOW, true),
         case("the leader's clock is an hour ahead", Wrong::Clock(HOUR_MS), true),
         case("the leader's clock is an hour behind", Wrong::Clock(-HOUR_MS), true),
         Case { stopped: Some(1.0), ..case("a follower's syncs fail", Wrong::FailedSync, false) },
@@ -59,14 +59,15 @@ impl Row {
         let ratio = measured.during_p99_seconds / measured.before_p99_seconds;
         let (before, during) = (measured.before_acknowledged, measured.during_acknowledged);
         let missed = [
-            (before < ACKNOWLEDGED_MIN).then(|| format!("only {before} sends acknowledged before")),
-            (during * 2 < before).then(|| format!("{during} sends acknowledged after {before} in the same time")),
-            case.ratio.filter(|hold| ratio > *hold).map(|hold| format!("{ratio:.1} times the latency, at most {hold}")),
+            (before < ACKNOWLEDGED_MIN).then(|| format!("only {before} sends acknowledged before the fault")),
+            (during * 2 < before)
+                .then(|| format!("{during} sends acknowledged during the fault, {before} in the same time before it")),
+            case.ratio.filter(|hold| ratio > *hold).map(|hold| format!("{ratio:.1} times the latency, limit {hold}")),
             (case.leaders_stay && measured.leader_changes > 0)
-                .then(|| format!("{} changes of leaders, and there is no reason for any", measured.leader_changes)),
+                .then(|| format!("{} leader changes, expected none", measured.leader_changes)),
             case.stopped
                 .filter(|hold| measured.stopped_after_seconds.is_none_or(|stopped| stopped > *hold))
-                .map(|hold| format!("it takes longer to stop than {hold} s")),
+                .map(|hold| format!("it took longer than {hold} s to stop")),
         ];
         Self { what: case.what, measured: Some(measured), missed: missed.into_iter().flatten().collect() }
     }
@@ -89,7 +90,8 @@ impl Row {
         let stopped =
             stopped_after_seconds.map(|stopped| format!(", stopped after {stopped:.2} s")).unwrap_or_default();
         say!(
-            "{:<38} produce p99 {before:.1} ms, then {during:.1} ms ({:.2}), {leader_changes} leaders changed{stopped}{missed}",
+            "{:<38} produce p99 {before:.1} ms, then {during:.1} ms ({:.2}), {leader_changes} leader \
+             changes{stopped}{missed}",
             self.what,
             during / before
         );

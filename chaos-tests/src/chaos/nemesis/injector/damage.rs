@@ -1,4 +1,4 @@
-//! Changes bytes on a disk, as silent corruption does.
+//! Alters bytes on disk to simulate silent corruption.
 
 use std::{
     fs::{self, File},
@@ -86,7 +86,7 @@ struct Segment {
     path: PathBuf,
     /// Only bytes before this position may be altered.
     sound: u64,
-    /// Whether another segment follows.
+    /// True if another segment follows.
     finished: bool,
 }
 

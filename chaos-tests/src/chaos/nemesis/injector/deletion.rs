@@ -28,7 +28,7 @@ const TOPIC: u32 = 2;
 const PERCENT: [u64; 3] = [50, 90, 100];
 /// Written to a partition so that its logs seal their current segments. Twice a segment, since the last one may be new and empty.
 const FILL_BYTES: u64 = 2 * SEGMENT_BYTES;
-/// How long the nodes may take to remove deleted segments. After that, the fault is skipped.
+/// Timeout for the nodes to remove deleted segments. After that, the fault is skipped.
 const GIVEN_UP_MAX: Duration = Duration::from_secs(8);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -57,14 +57,14 @@ impl Injector<'_> {
             }
             concerned.push(PartitionKey { topic: TOPIC, index: partition.index });
             for replica in others {
-                let of = self.cluster.nodes.get(replica.node.0 as usize - 1).ok_or("a node that nobody knows")?;
+                let of = self.cluster.nodes.get(replica.node.0 as usize - 1).ok_or("unknown node")?;
                 let log = log_directory(&of.data_dir, replica.id);
                 let (_, end) = segments(&log).ok_or_else(|| format!("{} has no segments", log.display()))?;
                 last.insert(log, end);
             }
         }
         if concerned.is_empty() {
-            return Err(format!("node {node} has no replica of what may be deleted"));
+            return Err(format!("node {node} has no replica of a topic whose records may be deleted"));
         }
         let built = self.meanwhile(admin.producer(&topic).delivery_timeout(DELIVERY_TIMEOUT).build()).await;
         let producer = built.map_err(|error| error.to_string())?;

@@ -1,5 +1,5 @@
-//! Faults that change the members of the cluster, or drain a node. Healing such a fault needs a request to the cluster, which
-//! may be unable to fulfil it at that moment. So the request is repeated until it succeeds.
+//! Faults that change the cluster membership or drain a node. Healing them requires a request that the cluster may be
+//! temporarily unable to complete, so the request is retried until it succeeds.
 
 use std::{
     fs,
@@ -12,16 +12,16 @@ use tokio::time::sleep;
 
 use super::{Action, Injector, PAUSE, connect};
 
-/// How long the cluster may take to fulfil all requests at the end.
+/// Timeout for the cluster to complete all requests at the end.
 pub(super) const PAY_MAX: Duration = Duration::from_secs(120);
-/// How long to wait for an answer of a node that joins or was restarted.
+/// Timeout for a response from a node that joins or was restarted.
 const BACK_MAX: Duration = Duration::from_secs(10);
-/// How long to wait until a node that has joined has a replica.
+/// Timeout for a node that has joined to receive a replica.
 const SHARE_MAX: Duration = Duration::from_secs(20);
-/// The most running nodes, to limit the use of memory.
+/// The maximum number of running nodes, to limit the use of memory.
 const RUNNING_MAX: usize = 12;
 
-/// A request that the cluster has yet to fulfil.
+/// A request that the cluster has yet to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owed {
     /// Undrain the node.
@@ -43,12 +43,12 @@ impl Injector<'_> {
     /// Adds a node and waits until it has its first replica. It gets the others while the fault lasts. Returns its number.
     pub(super) async fn grow(&mut self) -> Result<u64, String> {
         if self.cluster.nodes.iter().filter(|node| node.is_running()).count() >= RUNNING_MAX {
-            return Err(format!("{RUNNING_MAX} nodes run"));
+            return Err(format!("{RUNNING_MAX} nodes are already running"));
         }
         let (number, is_back) = self.join().await?;
         let why = match is_back {
             true if self.has_replica(number).await => return Ok(number),
-            true => "got no replica in time",
+            true => "did not receive a replica in time",
             false => "did not join in time",
         };
         self.owed.push(Owed::Remove(number));
@@ -96,7 +96,7 @@ impl Injector<'_> {
         }
     }
 
-    /// What clients take to connect to this node alone, past its proxy.
+    /// Returns the connection string for this node alone, bypassing its proxy.
     fn own_servers(&mut self, number: u64) -> String {
         let address = self.node(number).own_client_address();
         self.cluster.with_login(&address)
@@ -114,7 +114,7 @@ impl Injector<'_> {
                 match info.answered_by.0 {
                     id if id == number => return,
                     id if id == before => {
-                        let defect = format!("node {before} has lost its disk and came back as the same node");
+                        let defect = format!("node {before} lost its disk and rejoined under the same id");
                         return self.defects.add(defect);
                     }
                     _ => {}
@@ -122,20 +122,20 @@ impl Injector<'_> {
             }
             self.meanwhile(sleep(PAUSE)).await;
         }
-        tracing::warn!(number, "a node that has lost its disk does not answer yet");
+        tracing::warn!(number, "a node that lost its disk is not responding yet");
     }
 
     /// Kills a node and deletes its data.
     fn erase(&mut self, node: u64) -> Result<(), String> {
         if self.held.contains_key(&node) {
-            return Err(format!("another fault holds node {node}"));
+            return Err(format!("node {node} is affected by another fault"));
         }
         // Lose one disk at a time: the replicas of the last lost disk must be rebuilt first.
         if !self.owed.is_empty() {
-            return Err(format!("the cluster has not done yet what it was asked before: {:?}", self.owed));
+            return Err(format!("the cluster has not completed earlier requests yet: {:?}", self.owed));
         }
         if self.cluster.nodes.iter().filter(|node| node.is_running()).count() >= RUNNING_MAX {
-            return Err(format!("{RUNNING_MAX} nodes run"));
+            return Err(format!("{RUNNING_MAX} nodes are already running"));
         }
         self.node(node).kill_9();
         if let Err(error) = fs::remove_dir_all(&self.node(node).data_dir) {
@@ -170,7 +170,8 @@ impl Injector<'_> {
                     id if self.members.contains(&id) => {}
                     id => {
                         // An earlier join has failed, so from now on numbers and ids differ.
-                        self.undone.push(format!("node {number} has the id {id}: nobody knows who is meant"));
+                        self.undone
+                            .push(format!("node {number} has the id {id}: node numbers and ids no longer match"));
                         return true;
                     }
                 }
@@ -183,7 +184,7 @@ impl Injector<'_> {
     /// Sends the open requests in order. Tries at least once, and repeats for at most `within`.
     ///
     /// # Errors
-    /// The first request that the cluster does not fulfil.
+    /// The first request that the cluster does not complete.
     pub(super) async fn pay(&mut self, within: Duration) -> Result<(), String> {
         let deadline = Instant::now() + within;
         while let Some(owed) = self.owed.first().copied() {
@@ -191,7 +192,7 @@ impl Injector<'_> {
                 Ok(()) => drop(self.owed.remove(0)),
                 Err(why) if Instant::now() >= deadline => return Err(format!("{owed:?}: {why}")),
                 Err(why) => {
-                    tracing::debug!(?owed, why, "the cluster does not do what it is asked");
+                    tracing::debug!(?owed, why, "the cluster did not complete a request");
                     self.meanwhile(sleep(PAUSE)).await;
                 }
             }
@@ -250,7 +251,7 @@ impl Injector<'_> {
                 self.node(node).kill_9();
                 // Its replicas are elsewhere. Free the disk, since a long run has many such nodes.
                 if let Err(error) = fs::remove_dir_all(&self.node(node).data_dir) {
-                    tracing::debug!(%error, node, "the data of a node that has left stay");
+                    tracing::debug!(%error, node, "cannot delete the data of a removed node");
                 }
                 Ok(())
             }

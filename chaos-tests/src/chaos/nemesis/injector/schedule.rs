@@ -10,7 +10,7 @@ use tokio::time::sleep_until;
 use super::{Injected, Injector, membership};
 use crate::chaos::nemesis::{Action, NemesisKind, State, Step};
 
-/// How often connections are reset while a reset is in force.
+/// The interval between connection resets while a reset is in force.
 const RESET_EVERY: Duration = Duration::from_millis(250);
 /// At the end: how long to retry a kind of fault that was never installed, and the longest time for which each then lasts.
 const CATCH_UP_MAX: Duration = Duration::from_secs(15);
@@ -24,8 +24,10 @@ impl Injector<'_> {
         let mut stood_still = Duration::ZERO;
         for step in plan {
             if self.recorder.is_full() {
-                self.undone
-                    .push(format!("the history was full after {:.0?}: there were no more faults", began.elapsed()));
+                self.undone.push(format!(
+                    "the history was full after {:.0?}: no further faults were injected",
+                    began.elapsed()
+                ));
             }
             if !self.undone.is_empty() {
                 break;
@@ -40,7 +42,7 @@ impl Injector<'_> {
         self.heal_all().await;
         self.catch_up(plan).await;
         if let Err(why) = self.pay(membership::PAY_MAX).await {
-            self.defects.add(format!("a healed cluster does not do what it is asked: {why}"));
+            self.defects.add(format!("the healed cluster did not complete a request: {why}"));
         }
         Injected { journal: self.journal, damaged: self.damaged, failed: self.failed, undone: self.undone }
     }

@@ -11,7 +11,7 @@ use crate::{
     proxy::{Link, Rule},
 };
 
-/// How long the remaining nodes have to elect a leader.
+/// The time that the remaining nodes have to elect a leader.
 const ELECTION: Duration = Duration::from_millis(1_500);
 
 impl Injector<'_> {
@@ -27,7 +27,7 @@ impl Injector<'_> {
         let both = [leader, voter];
         if self.take(fault, Held::Killed, &both, |held| held.is_none())?.len() < both.len() {
             self.held.retain(|_, (by, _)| *by != fault);
-            return Err(format!("another fault holds one of {both:?}"));
+            return Err(format!("one of {both:?} is affected by another fault"));
         }
         let power_loss = self.node(voter).kind == NodeKind::PowerLoss;
         if power_loss {

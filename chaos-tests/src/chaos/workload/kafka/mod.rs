@@ -1,7 +1,7 @@
-//! Kafka's clients: producers, consumers that read partitions by assignment, and members of a group. They are librdkafka as it is
-//! released, in this process, so that the same history has what they see.
+//! Kafka clients: producers, consumers with manually assigned partitions, and group members. They use unmodified
+//! librdkafka in this process, so that their operations are part of the same history.
 //!
-//! Without the feature `librdkafka` they cannot be started.
+//! They require the `librdkafka` feature.
 
 #[cfg(feature = "librdkafka")]
 mod librdkafka;
@@ -16,7 +16,7 @@ use crate::history::KAFKA_FROM;
 
 /// The first process number of the consumers.
 const CONSUMERS_FROM: u32 = KAFKA_FROM + 100;
-/// How each producer that lives as long as the run compresses its batches.
+/// The compression of each producer that lives as long as the run.
 const COMPRESSIONS: [&str; 2] = ["none", "lz4"];
 
 /// The group of the members.

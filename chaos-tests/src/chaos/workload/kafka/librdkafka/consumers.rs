@@ -1,4 +1,5 @@
-//! Consumers that read all partitions of a topic by assignment, from the first record on, and seek back now and then.
+//! Consumers that read all partitions of a topic by assignment, starting at the first record, and occasionally seek
+//! back.
 
 use quorate_faulty_vfs::SplitMix64;
 use rdkafka::{
@@ -26,7 +27,7 @@ pub(super) fn start(process: Process, topic: u32) -> Result<JoinHandle<()>, Stri
 
 fn build(process: &Process, topic: u32) -> KafkaResult<BaseConsumer> {
     let mut config = config(process);
-    // The client wants a group also where it commits nothing.
+    // The client requires a group id even if it commits nothing.
     config.set("group.id", format!("alone-{}", process.number)).set("enable.auto.commit", "false");
     config.set("auto.offset.reset", "earliest").set("check.crcs", "true");
     let consumer: BaseConsumer = config.create()?;

@@ -25,7 +25,7 @@ use crate::{
 
 const SESSION_TIMEOUT_MS: &str = "3000";
 const HEARTBEAT_MS: &str = "500";
-/// How long the others wait for a member that does not join again.
+/// The time that the others wait for a member that does not join again.
 const POLL_INTERVAL_MAX_MS: &str = "10000";
 /// The shortest and longest life of a member, in milliseconds.
 const LIFE_MS: (u64, u64) = (4_000, 15_000);
@@ -69,8 +69,8 @@ pub(super) fn start(process: Process, place: u32) -> JoinHandle<()> {
         for number in process.number.. {
             let process = Process { number, ..process.clone() };
             let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
-            // A static member says nothing when it ends. So to the group it is as if it were killed, and the next one may come back in
-            // its place.
+            // A static member does not leave the group when it exits. So to the group it is as if it were killed, and
+            // the next one may come back in its place.
             let instance = random.chance(1, 2).then(|| format!("member-{place}"));
             match join(&process, instance.as_deref()) {
                 Ok(consumer) => live(&process, &consumer, instance.is_some(), Instant::now() + life),

@@ -1,4 +1,4 @@
-//! Starts the clients that use librdkafka. The calls of its consumers block, so each consumer has a thread of its own.
+//! Starts the clients that use librdkafka. Its consumer API is blocking, so each consumer has its own thread.
 
 mod consumers;
 mod members;
@@ -56,15 +56,16 @@ pub(in crate::chaos::workload) fn start_readers(
     Ok(started)
 }
 
-/// What all clients have in common. They wait as long as Quorate's own clients: by default, an answer that a fault has swallowed
-/// would hold up a connection for a minute, long after all faults have ended.
+/// The settings that all clients share. Their timeouts match those of Quorate's own clients: by default, a response
+/// lost to a fault would block a connection for a minute, long after all faults have ended.
 fn config(process: &Process) -> ClientConfig {
     let timeout = TIMEOUT.as_millis().to_string();
     let mut config = ClientConfig::new();
     let KafkaServers { addresses, login } = &process.kafka;
     config.set("bootstrap.servers", addresses).set("client.id", format!("chaos-{}", process.number));
     if let Some(Credentials { login, secret, .. }) = login {
-        // As it is built here, librdkafka has neither TLS nor SCRAM. Nodes take this login over loopback addresses only.
+        // As it is built here, librdkafka has neither TLS nor SCRAM. Nodes accept this login over loopback addresses
+        // only.
         config.set("security.protocol", "sasl_plaintext").set("sasl.mechanism", "PLAIN");
         config.set("sasl.username", login.to_string()).set("sasl.password", secret.expose());
     }

@@ -1,7 +1,7 @@
-//! Idempotent producers with several batches in flight. One of them crashes again and again.
+//! Idempotent producers with several batches in flight. One of them crashes repeatedly.
 //!
-//! They give up a record after five minutes, the default, and so during none of the faults. Once librdkafka has given up a record, it
-//! may append others twice, whatever the nodes do.
+//! They use the default delivery timeout of five minutes, so no record times out during a fault. After a record has
+//! timed out, librdkafka may append other records twice, regardless of what the nodes do.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,16 +19,16 @@ use super::{COMPRESSIONS, Process, config};
 use crate::chaos::workload::paced;
 use crate::{
     chaos::{cluster::partitions, options::TOPICS, workload::producers::TIMESTAMP_MS},
-    history::{Begun, Call, Outcome, PartitionKey, Recorder, Value},
+    history::{Call, Outcome, PartitionKey, PendingOperation, Recorder, Value},
 };
 
-/// How often each producer sends a burst to a partition.
+/// The interval at which each producer sends a burst to a partition.
 const PACE: Duration = Duration::from_millis(25);
-/// The most records of a burst.
+/// The maximum number of records of a burst.
 const BURST_MAX: u64 = 8;
 /// Small, so that several batches of a partition are in flight.
 const BATCH_RECORDS: &str = "3";
-/// How long the last records may take in a healed cluster.
+/// Timeout for the last records in a healed cluster.
 const FLUSH_MAX: Duration = Duration::from_secs(30);
 /// The shortest and longest life of a crashing producer, in milliseconds.
 const LIFE_MS: (u64, u64) = (500, 4_000);
@@ -38,7 +38,7 @@ struct Deliveries(Arc<Recorder>);
 
 struct Sent {
     number: u64,
-    begun: Begun,
+    begun: PendingOperation,
 }
 
 impl ClientContext for Deliveries {}
@@ -74,7 +74,7 @@ pub(super) fn start(mut process: Process, compression: &str) -> Result<JoinHandl
             let number = process.number;
             process
                 .defects
-                .add(format!("records of Kafka producer {number} had no end {FLUSH_MAX:?} after the last one"));
+                .add(format!("records of Kafka producer {number} had no outcome {FLUSH_MAX:?} after the last send"));
         }
     }))
 }
@@ -114,7 +114,7 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
             _ = process.stopped.changed() => return,
         }
         if let Some((_, why)) = producer.client().fatal_error() {
-            return process.defects.add(format!("Kafka producer {} has given up for good: {why}", process.number));
+            return process.defects.add(format!("Kafka producer {} had a fatal error: {why}", process.number));
         }
         let partition = partitions[random.below(partitions.len() as u64) as usize];
         for _ in 0..=random.below(BURST_MAX) {

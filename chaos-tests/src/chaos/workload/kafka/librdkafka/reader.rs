@@ -1,4 +1,4 @@
-//! Polls a consumer, and adds what it returns to the history.
+//! Polls a consumer, and adds the results to the history.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 const POLL_WAIT: Duration = Duration::from_millis(100);
-/// The most records of one operation of the history.
+/// The maximum number of records of one operation of the history.
 const RECORDS_MAX: usize = 500;
 
 /// The number of the run's topic with this name.
@@ -28,7 +28,7 @@ pub(super) fn topic(name: &str) -> Option<u32> {
 pub(super) struct Reader {
     /// The next offset of each partition, once it is known.
     pub(super) next: BTreeMap<PartitionKey, u64>,
-    /// Whether its client does nothing more.
+    /// True if its client has had a fatal error.
     pub(super) has_given_up: bool,
 }
 
@@ -48,7 +48,9 @@ impl Reader {
                 Some(Ok(record)) => {
                     let place = topic(record.topic()).zip(u32::try_from(record.partition()).ok());
                     let Some(((topic, index), offset)) = place.zip(u64::try_from(record.offset()).ok()) else {
-                        process.defects.add(format!("consumer {} was given a record of {record:?}", process.number));
+                        process
+                            .defects
+                            .add(format!("consumer {} received an unexpected record: {record:?}", process.number));
                         continue;
                     };
                     records.push((PartitionKey { topic, index }, (offset, record.payload().and_then(Value::decode))));
@@ -62,10 +64,11 @@ impl Reader {
             && let Some((code, why)) = consumer.client().fatal_error()
         {
             self.has_given_up = true;
-            // A static member whose coordinator is silent for too long joins again under a new id. If a commit is still under way under the
-            // old one, it is refused, and librdkafka ends its consumer. The program has to make another one.
+            // A static member whose coordinator is silent for too long joins again under a new id. If a commit is still
+            // under way under the old one, it is rejected, and librdkafka fails its consumer. The application must
+            // create a new one.
             if code != RDKafkaErrorCode::FencedInstanceId {
-                process.defects.add(format!("Kafka consumer {} has given up for good: {why}", process.number));
+                process.defects.add(format!("Kafka consumer {} had a fatal error: {why}", process.number));
             }
         }
         // Those of a partition keep their order.
@@ -82,8 +85,8 @@ impl Reader {
         for range in records.chunk_by(follows) {
             let (partition, (first, _)) = range[0];
             let next = self.next.insert(partition, range[range.len() - 1].1.0.saturating_add(1));
-            // These clients go on by themselves at the first record that is left, and do not say so. It counts as a seek to the record
-            // that is gone, after which only deleted records may be missing.
+            // These clients silently resume at the first remaining record. This counts as a seek to the deleted record,
+            // after which only deleted records may be missing.
             if let Some(offset) = next.filter(|next| *next < first) {
                 process.recorder.record(process.number, partition, invoked_ns, Call::Seek { offset });
             }
