@@ -234,9 +234,9 @@ fn few_writes_and_an_unfinished_drain_are_inconclusive() {
             *outcome = Outcome::Info("no time".to_owned());
         }
     }
-    assert_eq!(reasons(&history), "the drain of topic 0 partition 0 did not finish");
+    assert_eq!(reasons(&history), "the final read of topic 0 partition 0 did not finish");
     history.retain(|operation| !matches!(operation.call, Call::Drain { .. }));
-    assert_eq!(reasons(&history), "the drain of topic 0 partition 0 did not finish");
+    assert_eq!(reasons(&history), "the final read of topic 0 partition 0 did not finish");
     assert_eq!(reasons(&[]), "0 writes were acknowledged, fewer than 1000");
 }
 
