@@ -15,32 +15,33 @@ const DNS_LABEL_BYTES_MAX: usize = 63;
 /// `HOST:PORT`, where the host is a DNS name, an IPv4 address or an IPv6 address in brackets, and the port is 1 to
 /// 65535.
 ///
-/// Every `Address` is valid, also a deserialized one, and has one spelling: DNS names are lower case and IPv6 addresses
-/// canonical. So nodes that compare their lists of seeds do not differ in spelling only. Names are not resolved here.
+/// Every `Address` is valid, including a deserialized one, and is normalized: DNS names are lower case and IPv6
+/// addresses are canonical. Nodes can therefore compare their seed lists regardless of spelling. Names are not resolved
+/// here.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address {
     host: String,
     port: NonZeroU16,
 }
 
-/// Why a text is no valid [`Address`].
+/// An error from parsing an [`Address`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{found:?} is not an address, {problem}: write HOST:PORT, such as node1.example.com:7101 or [::1]:7101")]
+#[error("{found:?} is not a valid address, {problem}: use HOST:PORT, such as node1.example.com:7101 or [::1]:7101")]
 pub struct AddressError {
     /// The text found.
     pub found: String,
-    /// What is wrong with it.
+    /// The reason it is invalid.
     pub problem: AddressProblem,
 }
 
-/// What is wrong with a text that should be an [`Address`].
+/// The reason a string is not a valid [`Address`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressProblem {
     /// There is no port.
     #[error("the port is missing")]
     PortMissing,
     /// The port is not a number from 1 to 65535.
-    #[error("the port is not a number within 1..=65535")]
+    #[error("the port must be a number between 1 and 65535")]
     Port,
     /// There is no host.
     #[error("the host is missing")]
@@ -51,16 +52,16 @@ pub enum AddressProblem {
     /// The host ends in a number like an IPv4 address, but is not a valid one.
     #[error("the host is not a valid IPv4 address")]
     Ipv4,
-    /// The brackets do not hold a valid IPv6 address. Zones, as in `fe80::1%eth0`, are not supported.
-    #[error("the brackets do not hold a valid IPv6 address")]
+    /// The brackets do not contain a valid IPv6 address. Zones, as in `fe80::1%eth0`, are not supported.
+    #[error("the brackets do not contain a valid IPv6 address")]
     Ipv6,
-    /// An IPv6 address without brackets. Without them, its end cannot be told from the port.
+    /// An IPv6 address has no brackets, which are needed to separate it from the port.
     #[error("an IPv6 address needs brackets")]
     BracketsMissing,
 }
 
 impl Address {
-    /// Parses `HOST:PORT`. Blanks are not trimmed.
+    /// Parses `HOST:PORT`. Whitespace is not trimmed.
     ///
     /// # Errors
     ///
@@ -71,8 +72,8 @@ impl Address {
             .map_err(|problem| AddressError { found: text.to_owned(), problem })
     }
 
-    /// Parses a list of addresses separated by commas. Blanks around an address are ignored. The list must hold at least
-    /// one address; duplicates are kept.
+    /// Parses a comma-separated list of addresses. Whitespace around an address is ignored. The list must contain at
+    /// least one address; duplicates are kept.
     ///
     /// # Errors
     ///
@@ -99,20 +100,21 @@ impl Address {
         self.port.get()
     }
 
-    /// Whether the host is `0.0.0.0` or `[::]`. A node can listen there, but nothing can connect to it.
+    /// Returns true if the host is `0.0.0.0` or `[::]`. A node can listen on it, but nothing can connect to it.
     #[must_use]
     pub fn is_unspecified(&self) -> bool {
         self.host.parse().is_ok_and(|address: IpAddr| address.is_unspecified())
     }
 
-    /// Whether only this machine can reach the host. A name counts as one that others can reach, unless it is `localhost`.
+    /// Returns true if the host is reachable only from this machine. Every DNS name except `localhost` is assumed to be
+    /// reachable from other machines.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         let ip: Result<IpAddr, _> = self.host.parse();
         ip.map_or(self.host == "localhost", |ip| ip.to_canonical().is_loopback())
     }
 
-    /// Whether a process cannot listen on both addresses, as far as their text tells.
+    /// Returns true if a process cannot listen on both addresses. Does not resolve names.
     pub(crate) fn collides(&self, other: &Self) -> bool {
         let one_host = self.host == other.host || self.is_unspecified() || other.is_unspecified();
         one_host && self.port == other.port
@@ -264,8 +266,8 @@ mod tests {
     fn an_error_is_one_line_that_shows_what_an_address_looks_like() {
         assert_eq!(
             Address::parse("node1").unwrap_err().to_string(),
-            "\"node1\" is not an address, the port is missing: \
-             write HOST:PORT, such as node1.example.com:7101 or [::1]:7101"
+            "\"node1\" is not a valid address, the port is missing: \
+             use HOST:PORT, such as node1.example.com:7101 or [::1]:7101"
         );
         assert!(!Address::parse("a\nb:1").unwrap_err().to_string().contains('\n'));
     }

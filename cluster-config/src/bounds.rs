@@ -1,22 +1,22 @@
-//! Checks that a setting lies within its bounds.
+//! Range checks for settings.
 
 use std::ops::RangeInclusive;
 
-/// A setting lies outside its bounds.
+/// A setting is out of range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{key} is {found}, but must lie within {min}..={max}: set it to a value in that range")]
+#[error("{key} is {found}, but must be between {min} and {max}: set it to a value in that range")]
 pub struct OutOfBounds {
     /// The setting, such as `log.writer_threads`.
     pub key: &'static str,
-    /// Its value, in the notation of the configuration.
+    /// Its value, in configuration syntax.
     pub found: String,
-    /// The smallest allowed value, in the notation of the configuration.
+    /// The smallest allowed value, in configuration syntax.
     pub min: String,
-    /// The greatest allowed value, in the notation of the configuration.
+    /// The largest allowed value, in configuration syntax.
     pub max: String,
 }
 
-/// Checks that `value` lies within `bounds`. `show` formats values for the error message.
+/// Checks that `value` is within `bounds`. `show` formats values for the error message.
 pub(crate) fn check<T: PartialOrd + Copy>(
     key: &'static str,
     value: T,
@@ -54,7 +54,8 @@ mod tests {
     #[test]
     fn the_error_names_the_setting_the_value_and_the_bounds() {
         let error = check_size("log.tail_cache_bytes", 1024, &(4 << 20..=1 << 40)).map_err(|error| error.to_string());
-        let expected = "log.tail_cache_bytes is 1KiB, but must lie within 4MiB..=1TiB: set it to a value in that range";
+        let expected =
+            "log.tail_cache_bytes is 1KiB, but must be between 4MiB and 1TiB: set it to a value in that range";
         assert_eq!(error, Err(expected.to_owned()));
     }
 }

@@ -1,4 +1,4 @@
-//! What the cluster knows the certificate of a client by.
+//! The fingerprint that identifies a client certificate.
 
 use std::fmt;
 
@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeKey;
 
-/// The SHA-256 of the public key in a client's certificate (the SubjectPublicKeyInfo in DER). As text `sha256:` and 64 hexadecimal digits.
+/// The SHA-256 hash of the public key in a client certificate (the DER-encoded SubjectPublicKeyInfo). Displayed as
+/// `sha256:` followed by 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClientKey(pub [u8; 32]);
 

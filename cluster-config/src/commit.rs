@@ -1,4 +1,4 @@
-//! How a program was built: from which commit, and whether it is optimized.
+//! Build information: the commit that a binary was built from, and whether it is optimized.
 
 /// A notice for users if this is the `dev` build of `make demo` and `make test`; `None` in the optimized build.
 pub const UNOPTIMIZED_NOTICE: Option<&str> = if cfg!(development_build) {
@@ -9,22 +9,22 @@ pub const UNOPTIMIZED_NOTICE: Option<&str> = if cfg!(development_build) {
     None
 };
 
-/// The commit that a program was built from: `given` by whoever built it, or else that of the directory into which cargo has checked it
-/// out, as it does for `cargo install --git`. `None` for a build in a checkout of one's own, which may have other changes. Whoever
-/// gives the commit of such a checkout appends `-dirty` if it has any.
+/// Returns the commit that a binary was built from: `given` if the builder supplied it, otherwise the commit in the
+/// path of cargo's checkout, as with `cargo install --git`. Returns `None` for a local checkout, which may have
+/// uncommitted changes. A builder that supplies the commit of a modified checkout appends `-dirty`.
 #[must_use]
 pub fn built_from(given: Option<&'static str>, manifest_directory: &'static str) -> Option<&'static str> {
     let of_checkout = || manifest_directory.split_once("/git/checkouts/")?.1.split('/').nth(1);
     given.filter(|commit| !commit.is_empty()).or_else(of_checkout)
 }
 
-/// A version as programs print it: `0.1.0 (commit 1a2b3c4)`.
+/// Formats a version for display: `0.1.0 (commit 1a2b3c4)`.
 #[must_use]
 pub fn version_text(version: &str, commit: Option<&str>) -> String {
     commit.map_or_else(|| version.to_owned(), |commit| format!("{version} (commit {commit})"))
 }
 
-/// The output of `--version` after the program's name: [`version_text`], and [`UNOPTIMIZED_NOTICE`] on a second line.
+/// The output of `--version` after the binary name: [`version_text`], and [`UNOPTIMIZED_NOTICE`] on a second line.
 #[must_use]
 pub fn version_output(version: &str, commit: Option<&str>) -> String {
     let version = version_text(version, commit);

@@ -1,7 +1,7 @@
 //! Detects the encoding of a file from its first bytes, because editors, shells and spreadsheets do not all write plain
 //! UTF-8.
 //!
-//! Not here: guesses. Text without a byte-order mark is taken as it is.
+//! There are no heuristics: text without a byte-order mark is passed through unchanged.
 
 /// The encoding of a file, as its first bytes show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub enum Encoding {
     Utf8,
     /// UTF-16 with a byte-order mark.
     Utf16 {
-        /// Whether the high byte of each unit comes first.
+        /// True if the high byte of each code unit comes first.
         big_endian: bool,
     },
     /// A format that another program has to convert to text.
@@ -32,7 +32,7 @@ const fn foreign(is: &'static str, filter: &'static str) -> Encoding {
     Encoding::Foreign(Foreign { is, filter })
 }
 
-/// The first bytes of each encoding; `?` matches any byte. If two match, the longer one counts.
+/// The signature of each encoding; `?` matches any byte. If two match, the longer one wins.
 const MARKS: [(&[u8], Encoding); 10] = [
     (b"\xef\xbb\xbf", Encoding::Utf8),
     (b"\xff\xfe", Encoding::Utf16 { big_endian: false }),
@@ -43,7 +43,7 @@ const MARKS: [(&[u8], Encoding); 10] = [
     (b"\x04\x22\x4d\x18", foreign("compressed with lz4", "lz4 -dc")),
     (b"\xfd7zXZ\0", foreign("compressed with xz", "xz -dc")),
     (b"BZh?1AY&SY", foreign("compressed with bzip2", "bunzip2 -c")),
-    (b"PK\x03\x04", foreign("a ZIP archive, as office documents are", "funzip")),
+    (b"PK\x03\x04", foreign("a ZIP archive or an office document", "funzip")),
 ];
 
 impl Encoding {
@@ -71,14 +71,14 @@ impl Encoding {
     }
 }
 
-/// Why bytes are not valid text.
+/// An error from decoding text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
     /// The bytes must be converted first.
     #[error("it is {}, not text: convert it with `{}`", .0.is, .0.filter)]
     Foreign(Foreign),
     /// The byte-order mark says UTF-16, but the rest is invalid.
-    #[error("it begins like UTF-16, but is none: save it as UTF-8")]
+    #[error("it has a UTF-16 byte-order mark, but is not valid UTF-16: save it as UTF-8")]
     Utf16,
     /// Some bytes are not valid UTF-8.
     #[error("line {line} is not UTF-8: save it as UTF-8")]

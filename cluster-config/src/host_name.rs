@@ -10,12 +10,12 @@ use crate::address::parse_host;
 
 /// A DNS name, an IPv4 address or an IPv6 address, without a port.
 ///
-/// Every `HostName` is valid, also a deserialized one, and has one spelling: DNS names are lower case and IPv6 addresses canonical and
-/// without brackets.
+/// Every `HostName` is valid, including a deserialized one, and is normalized: DNS names are lower case, and IPv6
+/// addresses are canonical and have no brackets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostName(String);
 
-/// Why a text is no valid [`HostName`].
+/// An error from parsing a [`HostName`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is neither a DNS name nor an IP address: write it without a port, such as quorate.example.com or 10.0.0.9"
@@ -23,11 +23,11 @@ pub struct HostName(String);
 pub struct HostNameError(pub String);
 
 impl HostName {
-    /// Parses a name or an address. Blanks are not trimmed.
+    /// Parses a name or an address. Whitespace is not trimmed.
     ///
     /// # Errors
     ///
-    /// A [`HostNameError`] that shows valid ones.
+    /// A [`HostNameError`] with valid examples.
     pub fn parse(text: &str) -> Result<Self, HostNameError> {
         let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
         if let Ok(address) = bare.parse::<Ipv6Addr>() {
@@ -36,7 +36,7 @@ impl HostName {
         parse_host(text).map(Self).map_err(|_| HostNameError(text.to_owned()))
     }
 
-    /// As text.
+    /// Returns the host name as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

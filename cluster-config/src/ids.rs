@@ -26,12 +26,13 @@ macro_rules! id {
 }
 
 id! {
-    /// A node: a process with a data directory. The cluster assigns the ids from 1 on and never reuses one.
+    /// A node: a process with a data directory. The cluster assigns ids starting at 1 and never reuses one.
     NodeId
 }
 id! {
-    /// A replica: one copy of the log of one Raft group. The metadata group assigns a new id at every placement and never
-    /// reuses one. If an old id came back with an empty log, its votes could elect a leader that lacks committed entries.
+    /// A replica: one copy of the log of one Raft group. The metadata group assigns a new id at every placement and
+    /// never reuses one. If an old id came back with an empty log, its votes could elect a leader that lacks committed
+    /// entries.
     ReplicaId
 }
 id! {

@@ -1,17 +1,18 @@
 //! Ids, names, limits and configuration shared by every crate of the workspace.
 //!
-//! * [`NodeId`] and the other ids of the cluster. [`NodeKey`], [`ClientKey`]: what nodes know each other by, and clients with certificates.
-//! * [`Name`], [`TopicName`], [`Address`]: text written by people, always valid.
-//! * [`limits`]: every limit of the system, and the relations between them.
+//! * [`NodeId`] and the other ids of the cluster.
+//! * [`NodeKey`], [`ClientKey`]: the key fingerprints that identify nodes and client certificates.
+//! * [`Name`], [`TopicName`], [`Address`]: validated user input.
+//! * [`limits`]: the limits shared across crates, and the relations between them.
 //! * [`TopicConfig`]: the settings of one topic.
 //! * [`NodeConfig`]: the settings of one node process, loaded from defaults, TOML, environment and flags.
 //! * [`Encoding`]: the encoding of a text file.
-//! * [`moment`]: points in time as people write them.
-//! * [`visible()`]: text of others, for terminals and logs.
-//! * [`Grant`], [`LoginName`]: rights and who has them, as people write them.
-//! * [`Quota`]: how much of each node a user may use.
+//! * [`moment`]: parsing of timestamps that users enter.
+//! * [`visible()`]: escaping of untrusted text for terminals and logs.
+//! * [`Grant`], [`LoginName`]: permissions and login names, and their text syntax.
+//! * [`Quota`]: the limits of a user on each node.
 //!
-//! Not here: anything that opens a socket or a file other than a configuration file.
+//! This crate opens no sockets, and no files other than the configuration file.
 
 mod access;
 mod address;

@@ -1,10 +1,10 @@
 //! Loads the settings of a node. Flags take precedence over the environment, then TOML, then defaults.
 //!
 //! A key has one name in each source: `log.writer_threads` in TOML, `QUORATE_LOG__WRITER_THREADS` in the environment
-//! and `--log-writer-threads` as a flag. An unknown name is an error in every source, so that a misspelt setting does not
-//! silently keep its default. Only variables that Kubernetes adds for a service named `quorate…` are ignored.
+//! and `--log-writer-threads` as a flag. An unknown name is an error in every source, so that a misspelled setting does
+//! not silently keep its default. Only variables that Kubernetes adds for a service named `quorate…` are ignored.
 //!
-//! Not here: the parsing of the command line, and every rule about values (see [`NodeConfig::validate`]).
+//! The node binary parses the command line, and [`NodeConfig::validate`] checks the values.
 
 mod error;
 mod file;
@@ -35,7 +35,7 @@ pub struct Loaded {
 pub struct Setting {
     /// The dotted key, such as `log.writer_threads`.
     pub key: &'static str,
-    /// The value in the notation of the environment, such as `128MiB`. If a setting was not given and falls back to another
+    /// The value in environment variable syntax, such as `128MiB`. If a setting was not given and falls back to another
     /// one, as `advertise` does to `listen`, this is the value of the other setting.
     pub value: String,
     /// The source of the value. [`Origin::Default`] also if the setting falls back to another one.
@@ -45,7 +45,7 @@ pub struct Setting {
 impl NodeConfig {
     /// Loads the settings of a node from `sources`, and validates them.
     ///
-    /// Reads the file that `sources` names, and nothing else: the environment, too, comes from `sources`.
+    /// Reads the file that `sources` names, and nothing else: the environment also comes from `sources`.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! Points in time as people write them after an `@`: the time since 1970 in any unit that `date` prints, RFC 3339, or a time before
-//! now.
+//! Parses the timestamp that follows an `@`: a Unix time in any unit that `date` prints, an RFC 3339 time, or a time
+//! relative to now.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,10 +16,10 @@ pub fn parse(text: &str, now: SystemTime) -> Result<i64, String> {
         None if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => since_1970(text),
         None => rfc3339(text),
     };
-    read.ok_or_else(|| format!("@{text} is no point in time since 1970: write it like {EXAMPLES}"))
+    read.ok_or_else(|| format!("@{text} is not a valid time since 1970: use a format such as {EXAMPLES}"))
 }
 
-/// The number of digits tells the unit: from 2001 to 2286 it differs between the units.
+/// Infers the unit from the number of digits, which is distinct for each unit from 2001 to 2286.
 fn since_1970(digits: &str) -> Option<i64> {
     let number: i64 = digits.parse().ok()?;
     match digits.len() {
@@ -134,7 +134,7 @@ mod tests {
             "é",
         ] {
             let error = read(text).err().unwrap_or_default();
-            assert_eq!(error, format!("@{text} is no point in time since 1970: write it like {EXAMPLES}"));
+            assert_eq!(error, format!("@{text} is not a valid time since 1970: use a format such as {EXAMPLES}"));
         }
     }
 }

@@ -11,24 +11,25 @@ use crate::limits::NAME_BYTES_MAX;
 
 /// The name of a stream or of a topic: 1 to 249 of `A-Z`, `a-z`, `0-9`, `.`, `_` and `-`, but neither `.` nor `..`.
 ///
-/// Every `Name` is valid, also a deserialized one. Names are case-sensitive. Clones share the text, so cloning is cheap.
+/// Every `Name` is valid, including a deserialized one. Names are case-sensitive. Clones share the string, so cloning
+/// is cheap.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(Arc<str>);
 
-/// Why a text is no valid [`Name`].
+/// An error from parsing a [`Name`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The text is empty.
-    #[error("a name must not be empty: use 1 to {NAME_BYTES_MAX} of A-Z a-z 0-9 . _ -")]
+    #[error("a name must not be empty: use 1 to {NAME_BYTES_MAX} characters from A-Z a-z 0-9 . _ -")]
     Empty,
     /// The text is longer than [`NAME_BYTES_MAX`].
-    #[error("a name has at most {NAME_BYTES_MAX} bytes, found {bytes}: use a shorter one")]
+    #[error("a name must be at most {NAME_BYTES_MAX} bytes, found {bytes}: use a shorter one")]
     TooLong {
         /// The length found, in bytes.
         bytes: usize,
     },
     /// The text contains a character that is not allowed.
-    #[error("{name:?} is not a name, it contains {character:?}: use only A-Z a-z 0-9 . _ -")]
+    #[error("{name:?} is not a valid name, it contains {character:?}: use only A-Z a-z 0-9 . _ -")]
     Character {
         /// The text found.
         name: String,
@@ -44,7 +45,7 @@ pub enum NameError {
 }
 
 impl Name {
-    /// Parses a name. Blanks are not trimmed.
+    /// Parses a name. Whitespace is not trimmed.
     ///
     /// # Errors
     ///
@@ -149,7 +150,7 @@ mod tests {
     #[test]
     fn an_error_is_one_line_that_says_what_to_do() {
         let message = Name::parse("a\nb").unwrap_err().to_string();
-        assert_eq!(message, r#""a\nb" is not a name, it contains '\n': use only A-Z a-z 0-9 . _ -"#);
+        assert_eq!(message, r#""a\nb" is not a valid name, it contains '\n': use only A-Z a-z 0-9 . _ -"#);
     }
 
     #[test]

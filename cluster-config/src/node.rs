@@ -43,17 +43,17 @@ pub const CLIENT_PORT_DEFAULT: NonZeroU16 = port(7101);
 /// The default port on which a node listens for other nodes.
 pub const PEER_PORT_DEFAULT: NonZeroU16 = port(7201);
 
-/// The default port on which a node answers HTTP.
+/// The default port on which a node serves HTTP.
 pub const HTTP_PORT_DEFAULT: NonZeroU16 = port(7301);
 
 /// The settings of one node process. [`NodeConfig::load`] reads them from flags, environment, TOML and defaults.
 ///
-/// Invariants, checked by [`validate`](Self::validate): every setting lies within its bounds; no two listeners collide;
-/// other processes can connect to the advertised addresses and to every seed; the Raft timeouts fit together.
+/// Invariants, checked by [`validate`](Self::validate): every setting is within its bounds; no two listeners collide;
+/// other processes can connect to the advertised addresses and to every seed; the Raft timeouts are consistent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// The directory for all data of the node. Required; a relative path starts at the working directory.
+    /// The directory for all data of the node. Required; a relative path is resolved against the working directory.
     pub data_dir: PathBuf,
     /// The address on which the node listens for clients. Default `127.0.0.1:7101`.
     #[serde(default = "listen_default")]
@@ -67,70 +67,73 @@ pub struct NodeConfig {
     /// The address at which other nodes reach the node. Default `peer_listen`; required if that is `0.0.0.0` or `[::]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_advertise: Option<Address>,
-    /// The address for HTTP: the console for browsers, records and administration for programs, `GET /metrics` (Prometheus), `/livez` and
-    /// `/readyz`. Default `127.0.0.1:7301`; `off` disables HTTP.
+    /// The address on which the node serves HTTP: the web console, the API for records and administration,
+    /// `GET /metrics` (Prometheus), `/livez` and `/readyz`. Default `127.0.0.1:7301`; `off` disables HTTP.
     #[serde(default = "http_listen_default", with = "listener")]
     pub http_listen: Option<Address>,
-    /// The peer addresses of the nodes that form the cluster, the same list on each of them. A node that is not among them joins their
-    /// cluster. At most 64, without duplicates. Default: only the node itself, which then forms a cluster of one.
+    /// The peer addresses of the nodes that form the cluster. Use the same list on each of them. A node that is not in
+    /// the list joins their cluster. At most 64, without duplicates. Default: only the node itself, which then forms a
+    /// single-node cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "addresses::deserialize")]
     pub seeds: Vec<Address>,
     /// Peer addresses of nodes of an existing cluster, which the node joins if it has no data yet. At most 64, without
     /// duplicates; cannot be combined with `seeds`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "addresses::deserialize")]
     pub join: Vec<Address>,
-    /// Whether a node without data waits until it is added to a cluster. Default `false`; cannot be combined with `seeds` or
-    /// `join`.
+    /// If true, a node without data waits until it is added to a cluster. Default `false`; cannot be combined with
+    /// `seeds` or `join`.
     #[serde(default)]
     pub standby: bool,
-    /// Whether a new cluster may form open although other machines can reach it: everybody who does may then read, write and delete
-    /// everything. Default `false`. Clusters that exist, and nodes that join one, do not need it. Cannot be combined with
-    /// `cluster_secret_file`.
+    /// Allows a new cluster to form without authentication even though other machines can reach it. Anyone who can
+    /// connect can then read, write and delete everything. Default `false`. Existing clusters and joining nodes do not
+    /// need it. Cannot be combined with `cluster_secret_file`.
     #[serde(default)]
     pub open: bool,
-    /// The file with the secret of a new cluster, the same secret on all nodes that form it: `quorate tls secret` makes one. The cluster
-    /// then forms closed: its nodes speak only with each other, and clients must log in. Once the cluster has formed, the file is not
-    /// needed any more.
+    /// The file that contains the secret of a new cluster. All nodes that form the cluster must use the same secret;
+    /// generate one with `quorate tls secret`. The cluster then uses mutual TLS between nodes and requires clients to
+    /// log in. The file is no longer needed after the cluster has formed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_secret_file: Option<PathBuf>,
-    /// The file with the invitation that a closed cluster wants of a new node: `quorate node invite` makes one. Once the node has joined,
-    /// the file is not needed any more. With `cluster_secret_file` it may be missing until the node is invited, so that all nodes can have
-    /// the same settings.
+    /// The file that contains the invitation that a new node needs to join a cluster with mutual TLS between nodes;
+    /// create one with `quorate node invite`. The file is no longer needed after the node has joined. If
+    /// `cluster_secret_file` is set, the file may be missing until the node is invited, so that all nodes can have the
+    /// same settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invitation_file: Option<PathBuf>,
-    /// The failure domain of the node: a rack, a zone, a host. The replicas of a partition are spread over as many domains as
-    /// possible. Default: each node is a domain of its own.
+    /// The failure domain of the node, such as a rack, zone or host. The replicas of a partition are spread over as
+    /// many domains as possible. Default: each node is its own domain.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "optional_name::deserialize")]
     pub rack: Option<Name>,
-    /// The number of threads that run the tasks of the node, 1 to 1,024. Default: one for each core, at least two. Nodes that share
-    /// a machine do more with fewer: give each its share of the cores.
+    /// The number of threads that run the tasks of the node, 1 to 1,024. Default: one per core, at least two. Nodes
+    /// that share a machine perform better with fewer threads: divide the cores among them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_threads: Option<u32>,
-    /// Further addresses for clients, each with a name: `outside=0.0.0.0:7102 advertise=localhost:7102`, separated by commas; in the
-    /// file a table `[[listeners]]` each, with `name`, `listen` and `advertise`. A client is told the addresses of the listener that
-    /// it came by. With `stream=shop`, Kafka's clients see only the topics of the stream `shop` there, `shop/orders` as `orders`. See
-    /// [Kafka clients](kafka.md#inside-and-outside). At most 16.
+    /// Additional named client listeners, separated by commas: `outside=0.0.0.0:7102 advertise=localhost:7102`. In the
+    /// configuration file, each is a `[[listeners]]` table with `name`, `listen` and `advertise`. A client receives the
+    /// advertised addresses of the listener that it connected to. With `stream=shop`, Kafka clients on that listener
+    /// see only the topics of the stream `shop`, and `shop/orders` appears as `orders`. See [Kafka
+    /// clients](kafka.md#listeners). At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "listeners_text::deserialize")]
     pub listeners: Vec<ListenerConfig>,
-    /// The Raft timeouts, and the speed at which lagging replicas catch up.
+    /// The Raft timeouts, and the rate at which lagging replicas catch up.
     #[serde(default)]
     pub raft: RaftConfig,
-    /// The logs: writing, caching, checking, and the disk space left free.
+    /// Log settings: writing, caching, scrubbing, and reserved disk space.
     #[serde(default)]
     pub log: LogConfig,
-    /// Limits on the work that the node accepts at once.
+    /// Limits on the concurrent work that the node accepts.
     #[serde(default)]
     pub limits: LimitsConfig,
-    /// How often the node checks for records to delete, and when it forgets producers.
+    /// The retention check interval and the producer expiry time.
     #[serde(default)]
     pub retention: RetentionConfig,
-    /// What Kafka's clients may do.
+    /// Settings for Kafka clients.
     #[serde(default)]
     pub kafka: KafkaConfig,
-    /// The certificate for clients with TLS.
+    /// TLS certificates for client connections.
     #[serde(default)]
     pub tls: TlsConfig,
-    /// Whose web pages may use the node.
+    /// The host names and origins allowed for browsers.
     #[serde(default)]
     pub http: HttpConfig,
 }
@@ -183,13 +186,13 @@ impl NodeConfig {
         if self.seeds.is_empty() { std::slice::from_ref(self.peer_advertised()) } else { &self.seeds }
     }
 
-    /// Whether a node with these settings and no data forms a new cluster, instead of joining one.
+    /// Returns true if a node with these settings and no data forms a new cluster instead of joining one.
     #[must_use]
     pub fn forms(&self) -> bool {
         self.join.is_empty() && !self.standby
     }
 
-    /// Checks every rule for single settings and for their combinations.
+    /// Validates the individual settings and their combinations.
     ///
     /// # Errors
     ///
@@ -267,7 +270,7 @@ impl NodeConfig {
         }
     }
 
-    /// Every setting as a dotted key and its value in the notation of the environment. If a setting has no value and falls
+    /// Every setting as a dotted key and its value in environment variable syntax. If a setting has no value and falls
     /// back to another one, this is the value of the other setting.
     #[must_use]
     pub(crate) fn settings(&self) -> Vec<(&'static str, String)> {

@@ -1,10 +1,11 @@
-//! What nodes know each other by.
+//! The fingerprint that identifies a node to its peers.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The SHA-256 of a node's public key (the SubjectPublicKeyInfo in DER). As text `sha256:` and 64 hexadecimal digits.
+/// The SHA-256 hash of a node's public key (the DER-encoded SubjectPublicKeyInfo). Displayed as `sha256:` followed by
+/// 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeKey(pub [u8; 32]);
 

@@ -1,6 +1,6 @@
-//! The notation of durations, sizes and lists of addresses in TOML, in the environment and on the command line.
+//! The syntax of durations, sizes and address lists in TOML, in the environment and on the command line.
 //!
-//! Each module holds `format`, and `serialize` and `deserialize` for `#[serde(with = "…")]`.
+//! Each module provides `format`, and `serialize` and `deserialize` for `#[serde(with = "…")]`.
 
 pub(crate) mod addresses;
 pub(crate) mod duration;

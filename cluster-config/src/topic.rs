@@ -14,22 +14,23 @@ use crate::text::{duration, unlimited};
 pub struct TopicConfig {
     /// The number of partitions. Default 1, bounds 1 to [`limits::PARTITIONS_PER_TOPIC_MAX`].
     pub partitions: u32,
-    /// The number of replicas of each partition, each on another node. Default 3, bounds 1 to
-    /// [`limits::REPLICATION_FACTOR_MAX`]. An even number is allowed, but survives no more losses than the odd number below it.
+    /// The number of replicas of each partition, each on a different node. Default 3, bounds 1 to
+    /// [`limits::REPLICATION_FACTOR_MAX`]. An even number is allowed, but tolerates no more failures than the odd
+    /// number below it.
     pub replication_factor: u32,
     /// The size at which a segment is sealed and the next one begins, in bytes. Default 256 MiB, bounds
-    /// [`limits::SEGMENT_BYTES_BOUNDS`]: 1 MiB to 4 GiB. Retention deletes whole sealed segments, so smaller segments follow it
-    /// more closely but make more files.
+    /// [`limits::SEGMENT_BYTES_BOUNDS`]: 1 MiB to 4 GiB. Retention deletes whole sealed segments, so smaller segments
+    /// follow it more closely but create more files.
     pub segment_bytes: u64,
-    /// The shortest time for which a record is kept, counted from when its leader received it. Default 7 days, bounds
-    /// [`limits::RETENTION_TIME_BOUNDS`]: 1 s to 100 years; `None`, written `unlimited`, keeps records for ever. Segments are
-    /// sealed early enough that a record stays longer by at most a tenth, or by the nodes' `retention.check_interval` if that is
-    /// more.
+    /// The minimum time for which a record is kept, measured from when the leader received it. Default 7 days, bounds
+    /// [`limits::RETENTION_TIME_BOUNDS`]: 1 s to 100 years; `None`, written `unlimited`, keeps records forever.
+    /// Segments are sealed early enough that a record outlives the retention time by at most a tenth of it, or by the
+    /// nodes' `retention.check_interval` if that is longer.
     #[serde(with = "unlimited::duration")]
     pub retention_time: Option<Duration>,
-    /// The bytes that each partition keeps at least; older records are deleted. Default 10 GiB, bounds
-    /// [`limits::RETENTION_BYTES_BOUNDS`]: 1 MiB to 1 EiB; `None`, written `unlimited`, keeps everything. Only whole sealed
-    /// segments are deleted, so a partition may hold more. Every replica needs the space.
+    /// The minimum number of bytes that each partition keeps; older records are deleted. Default 10 GiB, bounds
+    /// [`limits::RETENTION_BYTES_BOUNDS`]: 1 MiB to 1 EiB; `None`, written `unlimited`, keeps everything. Only whole
+    /// sealed segments are deleted, so a partition may hold more. Every replica needs this much space.
     #[serde(with = "unlimited::size")]
     pub retention_bytes: Option<u64>,
 }
@@ -119,21 +120,21 @@ mod tests {
         for partitions in [0, 1_001] {
             let message = refused(|config| config.partitions = partitions);
             assert!(
-                message.starts_with(&format!("partitions is {partitions}, but must lie within 1..=1000")),
+                message.starts_with(&format!("partitions is {partitions}, but must be between 1 and 1000")),
                 "{message}"
             );
         }
         for factor in [0, 8] {
             let message = refused(|config| config.replication_factor = factor);
             assert!(
-                message.starts_with(&format!("replication_factor is {factor}, but must lie within 1..=7")),
+                message.starts_with(&format!("replication_factor is {factor}, but must be between 1 and 7")),
                 "{message}"
             );
         }
         for bytes in [(1 << 20) - 1, (4 << 30) + 1] {
             let message = refused(|config| config.segment_bytes = bytes);
             assert!(
-                message.starts_with(&format!("segment_bytes is {bytes}B, but must lie within 1MiB..=4GiB")),
+                message.starts_with(&format!("segment_bytes is {bytes}B, but must be between 1MiB and 4GiB")),
                 "{message}"
             );
         }
@@ -144,14 +145,14 @@ mod tests {
         ] {
             let message = refused(|config| config.retention_time = Some(time));
             assert!(
-                message.starts_with(&format!("retention_time is {shown}, but must lie within 1s..=100years")),
+                message.starts_with(&format!("retention_time is {shown}, but must be between 1s and 100years")),
                 "{message}"
             );
         }
         for bytes in [0, (1 << 20) - 1, (1 << 60) + 1] {
             let message = refused(|config| config.retention_bytes = Some(bytes));
             assert!(
-                message.starts_with(&format!("retention_bytes is {bytes}B, but must lie within 1MiB..=1EiB")),
+                message.starts_with(&format!("retention_bytes is {bytes}B, but must be between 1MiB and 1EiB")),
                 "{message}"
             );
         }

@@ -10,13 +10,13 @@ use crate::{Name, NameError};
 /// The stream of topics whose name does not include one.
 pub const DEFAULT_STREAM: &str = "default";
 
-/// The stream of the cluster's own topics. Only the cluster creates them and writes to them.
+/// The stream of the cluster's internal topics. Only the cluster creates them and writes to them.
 pub const SYSTEM_STREAM: &str = "_quorate";
 
 /// The full name of a topic. `orders` means `default/orders`; `shop/orders` names the stream.
 ///
-/// Displayed and serialized in the shortest form, without the stream if it is [`DEFAULT_STREAM`]. Ordered by stream, then
-/// by topic.
+/// Displayed and serialized in the shortest form, without the stream if it is [`DEFAULT_STREAM`]. Ordered by stream,
+/// then by topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName {
     /// The stream that holds the topic.
@@ -25,19 +25,19 @@ pub struct TopicName {
     pub topic: Name,
 }
 
-/// Why a text is no valid [`TopicName`].
+/// An error from parsing a [`TopicName`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicNameError {
     /// The text has more than one slash.
-    #[error("{found:?} is not a topic: write TOPIC or STREAM/TOPIC, with at most one slash")]
+    #[error("{found:?} is not a valid topic name: use TOPIC or STREAM/TOPIC, with at most one slash")]
     Slashes {
         /// The text found.
         found: String,
     },
-    /// The part before the slash is no valid name.
+    /// The part before the slash is not a valid name.
     #[error("the stream is not valid: {0}")]
     Stream(#[source] NameError),
-    /// The part after the slash, or the text without a slash, is no valid name.
+    /// The part after the slash, or the whole text if it has no slash, is not a valid name.
     #[error("the topic is not valid: {0}")]
     Topic(#[source] NameError),
 }
@@ -49,32 +49,32 @@ impl TopicName {
         Self { stream: Name::from_static(DEFAULT_STREAM), topic }
     }
 
-    /// The cluster's own topic whose partitions hold the consumer groups.
+    /// Returns the internal topic that stores consumer group state.
     #[must_use]
     pub fn consumer_groups() -> Self {
         Self { stream: Name::from_static(SYSTEM_STREAM), topic: Name::from_static("consumer-groups") }
     }
 
-    /// The cluster's own topic that tells who has changed what, who has logged in, and who was refused.
+    /// Returns the internal topic of the audit log, which records changes, logins and denied requests.
     #[must_use]
     pub fn audit() -> Self {
         Self { stream: Name::from_static(SYSTEM_STREAM), topic: Name::from_static("audit") }
     }
 
-    /// Whether the topic belongs to the cluster itself.
+    /// Returns true if this is an internal topic of the cluster.
     #[must_use]
     pub fn is_system(&self) -> bool {
         self.stream.as_str() == SYSTEM_STREAM
     }
 
-    /// Whether clients may read the topic as any other, if they have the right. Of the cluster's own topics, that is only
+    /// Returns true if clients with permission may read the topic. The only such internal topic is
     /// [`audit`](Self::audit).
     #[must_use]
     pub fn is_for_readers(&self) -> bool {
         !self.is_system() || *self == Self::audit()
     }
 
-    /// Parses `TOPIC` or `STREAM/TOPIC`. Blanks are not trimmed.
+    /// Parses `TOPIC` or `STREAM/TOPIC`. Whitespace is not trimmed.
     ///
     /// # Errors
     ///

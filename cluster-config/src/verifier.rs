@@ -1,4 +1,4 @@
-//! What the cluster keeps of a secret.
+//! Verifiers: the stored form of passwords, tokens and invitations.
 
 use std::fmt;
 
@@ -13,17 +13,17 @@ pub enum ScramHash {
     Sha512,
 }
 
-/// What the cluster keeps of a secret: enough to check a SCRAM login (RFC 5802), not enough to log in. Whoever has it can try out
-/// secrets, so it is not printed.
+/// The stored form of a secret: enough to verify a SCRAM login (RFC 5802), but not to log in. It allows offline
+/// guessing of the secret, so it is never printed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verifier {
-    /// The hash function that all of it was made with.
+    /// The hash function used to derive the keys.
     pub hash: ScramHash,
-    /// Random bytes, other ones for each verifier.
+    /// Random bytes, different for each verifier.
     pub salt: Vec<u8>,
-    /// Rounds of PBKDF2.
+    /// The PBKDF2 iteration count.
     pub iterations: u32,
-    /// The hash of the key that a client proves to have.
+    /// The hash of the key that a client proves it has.
     pub stored_key: Vec<u8>,
     /// The key with which a node proves that it knows the verifier.
     pub server_key: Vec<u8>,
@@ -35,12 +35,12 @@ impl fmt::Debug for Verifier {
     }
 }
 
-/// What the cluster keeps of an invitation: enough to check it, not enough to use it. It is not printed.
+/// The stored form of an invitation: enough to verify it, but not to use it. It is never printed.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitationVerifier {
-    /// The hash of the key that an invited node proves to have. It stands for the invitation in the metadata.
+    /// The hash of the key that an invited node proves it has. It identifies the invitation in the metadata.
     pub stored_key: [u8; 32],
-    /// The key with which the cluster proves to the node that it has made the invitation.
+    /// The key with which the cluster proves to the node that it issued the invitation.
     pub cluster_key: [u8; 32],
 }
 

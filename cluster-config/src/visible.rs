@@ -1,24 +1,24 @@
-//! Text of others, made safe to read on a terminal and in a log.
+//! Escapes untrusted text for display in terminals and logs.
 //!
-//! Escape codes act on the terminal of whoever reads them, and a line break begins a line that nobody has written. Nothing is
-//! refused for them here: they are written out, and everything else stays as it is.
+//! Escape sequences affect the reader's terminal, and a line break can forge a log line. This module rejects nothing:
+//! it escapes such characters and leaves all others unchanged.
 
 use std::ascii;
 use std::borrow::Cow;
 use std::io::{self, Write};
 
-/// Whether a character does something to its surroundings instead of being shown: the control characters of ASCII and Unicode,
-/// line and paragraph separators, and what changes the direction of text (Unicode's property `Bidi_Control`).
+/// Returns true if a character affects the display instead of being shown: ASCII and Unicode control characters, line
+/// and paragraph separators, and text direction controls (the Unicode property `Bidi_Control`).
 #[must_use]
 pub fn is_control(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The text with its control characters written out: `\n`, `\x1b`, `\u{202e}`. Those in `allowed` stay. With `\n` among them, a
-/// `\r` before a `\n` stays, too. Borrows the text if nothing changes.
+/// Returns the text with its control characters escaped: `\n`, `\x1b`, `\u{202e}`. Characters in `allowed` are kept. If
+/// `\n` is allowed, a `\r` before a `\n` is also kept. Borrows the text if nothing changes.
 ///
-/// A `\` stays a single one. So the result is for people, and cannot be turned back.
+/// A `\` is not escaped, so the result is for display only and cannot be reversed.
 #[must_use]
 pub fn visible<'a>(text: &'a str, allowed: &str) -> Cow<'a, str> {
     let ends_line = |at: usize| allowed.contains('\n') && text[at..].starts_with("\r\n");
@@ -38,7 +38,7 @@ pub fn visible<'a>(text: &'a str, allowed: &str) -> Cow<'a, str> {
     Cow::Owned(written)
 }
 
-/// The same for bytes that are text most of the time. Bytes that are no UTF-8 are written out as well: `\xff`.
+/// Like [`visible()`], for bytes that are usually text. Bytes that are not valid UTF-8 are also escaped: `\xff`.
 #[must_use]
 pub fn visible_bytes<'a>(bytes: &'a [u8], allowed: &str) -> Cow<'a, [u8]> {
     if let Ok(text) = str::from_utf8(bytes) {
@@ -55,10 +55,10 @@ pub fn visible_bytes<'a>(bytes: &'a [u8], allowed: &str) -> Cow<'a, [u8]> {
     Cow::Owned(written)
 }
 
-/// Writes a log of text. Whatever is in an event, it stays one line, and nothing in it acts on a terminal.
+/// A writer for text logs that keeps each event on one line and escapes terminal control characters.
 ///
-/// Each write has to be one event with the `\n` at its end, as `tracing_subscriber::fmt` writes them. Not for logs in JSON, which
-/// has escapes of its own.
+/// Each write must be one event that ends in `\n`, as `tracing_subscriber::fmt` writes them. Not intended for JSON
+/// logs, which have their own escaping.
 #[derive(Debug)]
 pub struct LogLines<W>(pub W);
 

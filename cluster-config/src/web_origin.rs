@@ -6,25 +6,23 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::{Address, HostName};
 
-/// Where a web page comes from, as browsers say it: `https://shop.example` or `http://localhost:8080`.
+/// The origin of a web page, in the form that browsers send: `https://shop.example` or `http://localhost:8080`.
 ///
-/// Every `WebOrigin` is valid, also a deserialized one, and in lower case.
+/// Every `WebOrigin` is valid, including a deserialized one, and is in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebOrigin(String);
 
-/// Why a text is no valid [`WebOrigin`].
+/// An error from parsing a [`WebOrigin`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{0:?} is no origin of web pages: write it without a path, such as https://shop.example or http://localhost:8080"
-)]
+#[error("{0:?} is not a valid origin: write it without a path, such as https://shop.example or http://localhost:8080")]
 pub struct WebOriginError(pub String);
 
 impl WebOrigin {
-    /// Parses an origin. Blanks are not trimmed.
+    /// Parses an origin. Whitespace is not trimmed.
     ///
     /// # Errors
     ///
-    /// A [`WebOriginError`] that shows valid ones.
+    /// A [`WebOriginError`] with valid examples.
     pub fn parse(text: &str) -> Result<Self, WebOriginError> {
         let lower = text.to_ascii_lowercase();
         let place = lower.strip_prefix("https://").or_else(|| lower.strip_prefix("http://"));
@@ -36,7 +34,7 @@ impl WebOrigin {
         if is_valid { Ok(Self(lower)) } else { Err(WebOriginError(text.to_owned())) }
     }
 
-    /// As text.
+    /// Returns the origin as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

@@ -57,7 +57,7 @@ fn the_data_directory_alone_is_enough() {
 #[test]
 fn without_a_data_directory_the_error_says_how_to_give_one() {
     let expected =
-        "data_dir is not set: give --data-dir, set QUORATE_DATA_DIR, or put data_dir into the configuration file";
+        "data_dir is not set: pass --data-dir, set QUORATE_DATA_DIR, or add data_dir to the configuration file";
     assert_eq!(message(NodeConfig::load(&Sources::default())), expected);
     assert_eq!(message(load_file("no_data_dir", "listen = 'a:1'")), expected);
 }
@@ -170,7 +170,8 @@ standby = false
     assert_eq!(found, expected);
     assert!(loaded.settings.iter().all(|setting| matches!(setting.origin, Origin::File(_))));
 
-    // The shown values can be given back as flags and as variables with the same result. Settings without a value are left out.
+    // The shown values can be given back as flags and as variables with the same result. Settings without a value are
+    // left out.
     let expected: Vec<_> = expected.into_iter().filter(|(_, value)| !value.is_empty()).collect();
     assert_eq!(load_flags(&expected).unwrap().config, loaded.config);
     let named: Vec<_> =
@@ -313,13 +314,17 @@ fn an_unknown_flag_is_named() {
 fn a_value_of_the_wrong_type_is_told_with_its_origin() {
     let data_dir = ("data_dir", "/data");
     for (key, value, expected) in [
-        ("listen", "node1", "listen from flag --listen is not valid: \"node1\" is not an address, the port is missing"),
-        ("seeds", "a:1,b", "seeds from flag --seeds is not valid: \"b\" is not an address"),
-        ("seeds", "", "seeds from flag --seeds is not valid: \"\" is not an address"),
+        (
+            "listen",
+            "node1",
+            "listen from flag --listen is not valid: \"node1\" is not a valid address, the port is missing",
+        ),
+        ("seeds", "a:1,b", "seeds from flag --seeds is not valid: \"b\" is not a valid address"),
+        ("seeds", "", "seeds from flag --seeds is not valid: \"\" is not a valid address"),
         (
             "listeners",
             "a:1",
-            "listeners from flag --listeners is not valid: \"a:1\" is not a listener: write NAME=HOST:PORT",
+            "listeners from flag --listeners is not valid: \"a:1\" is not a valid listener: use NAME=HOST:PORT",
         ),
         ("log.writer_threads", "two", "log.writer_threads from flag --log-writer-threads is not valid: invalid type"),
         ("log.writer_threads", "-1", "log.writer_threads from flag --log-writer-threads is not valid: invalid value"),
@@ -329,7 +334,7 @@ fn a_value_of_the_wrong_type_is_told_with_its_origin() {
             "200",
             "raft.heartbeat_interval from flag --raft-heartbeat-interval is not valid: ",
         ),
-        ("advertise", "a\nb:1", "advertise from flag --advertise is not valid: \"a\\nb:1\" is not an address"),
+        ("advertise", "a\nb:1", "advertise from flag --advertise is not valid: \"a\\nb:1\" is not a valid address"),
         ("log.tail_cache_bytes", "a\nb", "log.tail_cache_bytes from flag --log-tail-cache-bytes is not valid: "),
     ] {
         let found = message(load_flags(&[data_dir, (key, value)]));
@@ -368,7 +373,7 @@ fn a_broken_rule_is_told_with_the_origins_of_its_settings() {
     let found = message(load_variables(&[("QUORATE_DATA_DIR", "/data"), ("QUORATE_LOG__WRITER_THREADS", "17")]));
     assert_eq!(
         found,
-        "log.writer_threads is 17, but must lie within 1..=16: set it to a value in that range \
+        "log.writer_threads is 17, but must be between 1 and 16: set it to a value in that range \
          (log.writer_threads: environment variable QUORATE_LOG__WRITER_THREADS)"
     );
     let found = message(load_flags(&[("data_dir", "/data"), ("raft.heartbeat_interval", "300ms")]));

@@ -1,5 +1,5 @@
-//! `docs/configuration.md` contains the settings with their documentation and defaults, taken from the types.
-//! `make expectations` writes the file.
+//! Checks that `docs/configuration.md` matches the documentation and defaults of the settings types.
+//! `make expectations` regenerates the file.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -57,10 +57,11 @@ fn reference() -> String {
     let defaults: BTreeMap<String, String> =
         settings.into_iter().map(|setting| (setting.key.to_string(), setting.value.to_string())).collect();
     let mut text = String::from(
-        "# Configuration of a node\n\nMade from the types; do not edit. A flag goes before the environment, the environment before the \
-         file (TOML, `--config FILE`), the file before the default. A key `log.writer_threads` is `writer_threads` in the table `[log]` \
-         of the file and `QUORATE_LOG__WRITER_THREADS` in the environment. Unknown keys are refused. `quorate-node config show` prints each \
-         value and where it comes from.\n\n| key | default | meaning |\n|---|---|---|\n",
+        "# Configuration of a node\n\nThis page is generated from the source code; do not edit it. Flags override \
+         environment variables, which override the configuration file (TOML, `--config FILE`), which overrides the \
+         defaults. The key `log.writer_threads` is `writer_threads` in the `[log]` table of the file and \
+         `QUORATE_LOG__WRITER_THREADS` in the environment. Unknown keys are rejected. `quorate-node config show` \
+         prints each value and its source.\n\n| key | default | meaning |\n|---|---|---|\n",
     );
     for (prefix, file) in DECLARED {
         let documented = fields(&fs::read_to_string(crate_directory.join(file)).unwrap());

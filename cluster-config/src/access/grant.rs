@@ -1,4 +1,4 @@
-//! One right on something.
+//! A grant: one permission on a resource.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,59 +7,60 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterRight, GroupRight, NamePattern, PatternError, TopicPattern, TopicRight};
 
-/// What marks the name of a consumer group. No topic has a colon in its name.
+/// The prefix that marks a consumer group name. Topic names cannot contain a colon.
 const GROUP_MARK: &str = "group:";
 
-/// One right on something: `read shop/orders`, `manage shop/*`, `read group:billing`, `monitor`, `admin`.
+/// One permission on a resource: `read shop/orders`, `manage shop/*`, `read group:billing`, `monitor`, `admin`.
 ///
-/// Serialized as an enum, whose variants and rights are only ever added to at the end.
+/// Serialized as an enum, so new variants and permissions may only be appended.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Grant {
-    /// On the cluster.
+    /// A permission on the cluster.
     Cluster(ClusterRight),
-    /// On topics.
+    /// A permission on topics.
     Topics(TopicRight, TopicPattern),
-    /// On consumer groups.
+    /// A permission on consumer groups.
     Groups(GroupRight, NamePattern),
 }
 
-/// Why a text is no right.
+/// An error from parsing a [`Grant`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GrantError {
-    /// There is no such right.
+    /// The permission is unknown.
     #[error(
-        "{found:?} is no right: write read, write or manage and a topic, such as 'read shop/*', or monitor, or admin"
+        "{found:?} is not a valid permission: use read, write or manage with a topic, such as 'read shop/*', or \
+         monitor, or admin"
     )]
     Unknown {
         /// The text found.
         found: String,
     },
-    /// The right is on something, which is missing.
+    /// The permission requires a resource, but none was given.
     #[error(
-        "{right} needs what it is on: a topic, such as '{right} shop/orders', or a group, such as 'read group:billing'"
+        "{right} requires a resource: a topic, such as '{right} shop/orders', or a group, such as 'read group:billing'"
     )]
     NoObject {
-        /// The right.
+        /// The permission.
         right: String,
     },
-    /// The right is on the whole cluster.
-    #[error("{right} is a right on the whole cluster: write it alone, without {found:?}")]
+    /// The permission applies to the whole cluster, but a resource was given.
+    #[error("{right} is a permission on the whole cluster: specify it without {found:?}")]
     OnCluster {
-        /// The right.
+        /// The permission.
         right: ClusterRight,
-        /// What came after it.
+        /// The text after the permission.
         found: String,
     },
-    /// Groups have no such right.
-    #[error("there is no right to write on a group: read lets members join and commit, manage resets and deletes")]
+    /// Consumer groups have no `write` permission.
+    #[error("groups have no write permission: use read to join and commit, or manage to reset and delete")]
     WriteOnGroup,
-    /// What it is on is not valid.
+    /// The resource pattern is invalid.
     #[error("{0}")]
     Pattern(#[from] PatternError),
 }
 
 impl Grant {
-    /// Whether who has this right has the other one, too.
+    /// Returns true if this permission implies `other`.
     #[must_use]
     pub fn holds(&self, other: &Self) -> bool {
         match (self, other) {
@@ -71,7 +72,7 @@ impl Grant {
         }
     }
 
-    /// Parses `RIGHT TOPICS`, `RIGHT group:GROUPS` or the name of a right on the cluster.
+    /// Parses `PERMISSION TOPICS`, `PERMISSION group:GROUPS` or the name of a cluster permission.
     ///
     /// # Errors
     /// A [`GrantError`] that says what is wrong.

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Name, NameError};
 
-/// The user that every client is until it logs in.
+/// The user of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
-/// The credential of a login that names none.
+/// The credential used when a login name does not specify one.
 pub const PASSWORD: &str = "password";
 
-/// The name with which a client logs in: a user and one of its credentials. `anna/ci` names a token; `anna` means the user's
-/// [`PASSWORD`]. Displayed in the shortest form.
+/// The name with which a client logs in: a user and one of its credentials. `anna/ci` names a token; `anna` means the
+/// user's [`PASSWORD`]. Displayed in the shortest form.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LoginName {
     /// The user.
@@ -22,25 +22,25 @@ pub struct LoginName {
     pub credential: Name,
 }
 
-/// Why a text is no name to log in with.
+/// An error from parsing a [`LoginName`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginNameError {
     /// The text has more than one slash.
-    #[error("{found:?} is no login: write USER, or USER/TOKEN for a token")]
+    #[error("{found:?} is not a valid login name: use USER, or USER/TOKEN for a token")]
     Slashes {
         /// The text found.
         found: String,
     },
-    /// The part before the slash is no valid name.
+    /// The part before the slash is not a valid name.
     #[error("the user is not valid: {0}")]
     User(#[source] NameError),
-    /// The part after the slash is no valid name.
+    /// The part after the slash is not a valid name.
     #[error("the token is not valid: {0}")]
     Credential(#[source] NameError),
 }
 
 impl LoginName {
-    /// The login of a user with its password.
+    /// Returns the login name for the user's password.
     #[must_use]
     pub fn of_password(user: Name) -> Self {
         Self { user, credential: Name::from_static(PASSWORD) }

@@ -1,7 +1,7 @@
-//! Rights: what they allow, what they are on, and how people write them. And quotas: how much users may use.
+//! Permissions, the resources they apply to, and their text syntax. Also user quotas.
 //!
-//! There are only grants and no denials. Not here: who has which rights (`metadata/src/state/users.rs`), and what each call needs
-//! (`node/src/access/`).
+//! There are only grants, no deny rules. Users' permissions are stored in `metadata/src/state/users.rs`; the node's
+//! access control defines the permission that each request requires.
 
 mod grant;
 mod login_name;

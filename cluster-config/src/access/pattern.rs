@@ -1,4 +1,4 @@
-//! Names that a right is on: one, or all with a prefix.
+//! Resource patterns for permissions: an exact name or a prefix.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,16 +12,16 @@ use crate::{DEFAULT_STREAM, Name, NameError, SYSTEM_STREAM, TopicName};
 pub enum NamePattern {
     /// This name only.
     Exactly(Name),
-    /// All names that begin so.
+    /// All names with this prefix.
     Prefix(String),
     /// All names.
     Any,
 }
 
-/// The topics that a right is on: `shop/orders`, `shop/or*`, `shop/*`, `*/*`. A pattern without a stream is about the stream
-/// [`DEFAULT_STREAM`], as the name of a topic is.
+/// The topics that a permission applies to: `shop/orders`, `shop/or*`, `shop/*`, `*/*`. As in a topic name, the stream
+/// defaults to [`DEFAULT_STREAM`].
 ///
-/// The cluster's own stream, [`SYSTEM_STREAM`], must be named: no prefix holds it.
+/// The internal stream, [`SYSTEM_STREAM`], must be named explicitly: no wildcard matches it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicPattern {
     /// The streams.
@@ -30,31 +30,31 @@ pub struct TopicPattern {
     pub topic: NamePattern,
 }
 
-/// Why a text names no topics or groups.
+/// An error from parsing a topic or group pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
-    /// A part of it is no name.
+    /// Part of the pattern is not a valid name.
     #[error("{0}")]
     Name(#[from] NameError),
-    /// A star is only understood at the end.
-    #[error("{found:?} has a * before its end: only a prefix can be given, such as or*")]
+    /// A `*` is only allowed at the end.
+    #[error("{found:?} has a * that is not at the end: only prefix patterns are supported, such as or*")]
     Star {
         /// The text found.
         found: String,
     },
     /// The text has more than one slash.
-    #[error("{found:?} names no topics: write TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*")]
+    #[error("{found:?} is not a valid topic pattern: use TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*")]
     Slashes {
         /// The text found.
         found: String,
     },
-    /// People may mean either.
-    #[error("* alone is not clear: write {DEFAULT_STREAM}/* for the topics without a stream, or */* for all topics")]
+    /// A lone `*` is ambiguous: it could mean the default stream or all streams.
+    #[error("* alone is ambiguous: use {DEFAULT_STREAM}/* for topics without a stream, or */* for all topics")]
     Unclear,
 }
 
 impl NamePattern {
-    /// Whether a name is among these.
+    /// Returns true if the pattern matches `name`.
     #[must_use]
     pub fn holds(&self, name: &Name) -> bool {
         match self {
@@ -64,7 +64,7 @@ impl NamePattern {
         }
     }
 
-    /// Whether all names that the other pattern holds are among these.
+    /// Returns true if this pattern matches every name that `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         match (self, other) {
@@ -90,7 +90,7 @@ impl NamePattern {
     }
 }
 
-/// What names begin with. `.` and `..` are no names, but names may begin so.
+/// Validates a prefix. `.` and `..` are not valid names, but they are valid prefixes.
 fn prefix(text: &str) -> Result<String, NameError> {
     match Name::parse(text) {
         Ok(_) | Err(NameError::Reserved { .. }) => Ok(text.to_owned()),
@@ -99,7 +99,7 @@ fn prefix(text: &str) -> Result<String, NameError> {
 }
 
 impl TopicPattern {
-    /// Whether a topic is among these.
+    /// Returns true if the pattern matches `topic`.
     #[must_use]
     pub fn holds(&self, topic: &TopicName) -> bool {
         let is_named = || matches!(&self.stream, NamePattern::Exactly(_));
@@ -108,7 +108,7 @@ impl TopicPattern {
             && (topic.stream.as_str() != SYSTEM_STREAM || is_named())
     }
 
-    /// Whether all topics that the other pattern holds are among these.
+    /// Returns true if this pattern matches every topic that `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let is_system = matches!(&other.stream, NamePattern::Exactly(stream) if stream.as_str() == SYSTEM_STREAM);
@@ -155,7 +155,7 @@ impl fmt::Display for NamePattern {
 impl fmt::Display for TopicPattern {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.stream {
-            // A star alone would not be clear.
+            // A lone `*` would be ambiguous.
             NamePattern::Exactly(stream) if stream.as_str() == DEFAULT_STREAM && self.topic != NamePattern::Any => {
                 self.topic.fmt(formatter)
             }

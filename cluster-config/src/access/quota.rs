@@ -1,6 +1,6 @@
-//! How much of each node a user may use.
+//! User quotas, which apply per node.
 //!
-//! Not here: what happens beyond that (`node/src/clients/usage/`).
+//! The node enforces them; this module only defines them.
 
 use std::fmt;
 
@@ -8,59 +8,59 @@ use serde::{Deserialize, Serialize};
 
 use crate::Name;
 
-/// Whose quota it is.
+/// The subject of a quota.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum QuotaOf {
-    /// Each user who has no number of his own.
+    /// Every user, for each limit that is not set for that user.
     Default,
-    /// This user; `anonymous` is everybody who has not logged in, together.
+    /// One user. All unauthenticated clients share the quota of `anonymous`.
     User(Name),
 }
 
-/// One of the numbers of a quota.
+/// One of the limits in a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum QuotaKind {
-    /// Bytes of records that the user writes a second.
+    /// Record bytes written per second.
     In,
-    /// Bytes of records that the user reads a second.
+    /// Record bytes read per second.
     Out,
-    /// Requests of any kind a second.
+    /// Requests per second, of any kind.
     Requests,
-    /// Connections at the same time.
+    /// Concurrent connections.
     Connections,
 }
 
-/// What a user may use of each node. `None` is as much as there is.
+/// The limits of a user on each node. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
-    /// Bytes of records that the user writes a second.
+    /// Record bytes written per second.
     pub in_bytes_per_second: Option<u64>,
-    /// Bytes of records that the user reads a second.
+    /// Record bytes read per second.
     pub out_bytes_per_second: Option<u64>,
-    /// Requests of any kind a second.
+    /// Requests per second, of any kind.
     pub requests_per_second: Option<u64>,
-    /// Connections at the same time.
+    /// Concurrent connections.
     pub connections: Option<u64>,
 }
 
 impl QuotaKind {
-    /// All of them.
+    /// All quota kinds.
     pub const ALL: [Self; 4] = [Self::In, Self::Out, Self::Requests, Self::Connections];
 }
 
 impl Quota {
-    /// Sets one of its numbers, or removes it.
+    /// Sets or removes one limit.
     pub fn set(&mut self, kind: QuotaKind, number: Option<u64>) {
-        let place = match kind {
+        let limit = match kind {
             QuotaKind::In => &mut self.in_bytes_per_second,
             QuotaKind::Out => &mut self.out_bytes_per_second,
             QuotaKind::Requests => &mut self.requests_per_second,
             QuotaKind::Connections => &mut self.connections,
         };
-        *place = number;
+        *limit = number;
     }
 
-    /// These numbers, and those of `other` in place of the missing ones.
+    /// Returns these limits, with unset ones taken from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -71,7 +71,7 @@ impl Quota {
         }
     }
 
-    /// Whether it has no number.
+    /// Returns true if no limit is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()

@@ -1,10 +1,10 @@
-//! What one may do. Each right holds those before it.
+//! Permission levels. Each level includes the ones before it.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A right on topics.
+/// A permission on topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TopicRight {
     /// Fetch records.
@@ -15,21 +15,21 @@ pub enum TopicRight {
     Manage,
 }
 
-/// A right on consumer groups.
+/// A permission on consumer groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GroupRight {
-    /// Be a member, commit offsets, and look at the group.
+    /// Join the group, commit offsets, and describe the group.
     Read,
-    /// Reset offsets and delete the group, and all of the former.
+    /// Reset offsets and delete the group. Includes `Read`.
     Manage,
 }
 
-/// A right on the cluster.
+/// A permission on the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ClusterRight {
     /// See the state of all nodes, topics and groups, but no records.
     Monitor,
-    /// Everything: all topics, groups, nodes and users.
+    /// Full access to all topics, groups, nodes and users.
     Admin,
 }
 

@@ -106,15 +106,15 @@ fn rights_are_written_in_the_shortest_form() {
 #[test]
 fn a_text_that_is_no_right_is_refused_in_one_line_that_says_what_to_write() {
     for (text, part) in [
-        ("reed orders", "is no right"),
-        ("", "is no right"),
+        ("reed orders", "is not a valid permission"),
+        ("", "is not a valid permission"),
         ("read", "'read shop/orders'"),
-        ("admin shop/*", "right on the whole cluster"),
-        ("write group:billing", "no right to write on a group"),
+        ("admin shop/*", "permission on the whole cluster"),
+        ("write group:billing", "groups have no write permission"),
         ("read *", "*/* for all topics"),
-        ("read or*ers", "only a prefix"),
+        ("read or*ers", "only prefix patterns"),
         ("read a/b/c", "STREAM/TOPIC"),
-        ("read  orders", "is not a name"),
+        ("read  orders", "is not a valid name"),
         ("read group:", "must not be empty"),
     ] {
         let message = Grant::parse(text).unwrap_err().to_string();

@@ -4,16 +4,16 @@ use std::ops::RangeInclusive;
 
 use super::{BATCH_BYTES_MAX, GIB, MIB, assert_default};
 
-/// The default for the most connections of a node by HTTP: followers stay for long.
+/// The default HTTP connection limit of a node. Subscribers keep their connections open for a long time.
 pub const HTTP_CONNECTIONS_DEFAULT: u32 = 4_096;
 
-/// The bounds of the most connections by HTTP.
+/// The bounds of the HTTP connection limit.
 pub const HTTP_CONNECTIONS_BOUNDS: RangeInclusive<u32> = 1..=65_536;
 
-/// The default for the most bytes of requests and answers by HTTP that a node has in memory.
+/// The default limit on the bytes of HTTP requests and responses that a node holds in memory.
 pub const HTTP_BYTES_IN_FLIGHT_DEFAULT: u64 = 32 * MIB as u64;
 
-/// The bounds of the bytes of requests and answers by HTTP.
+/// The bounds of the limit on the bytes of HTTP requests and responses.
 pub const HTTP_BYTES_IN_FLIGHT_BOUNDS: RangeInclusive<u64> = 16 * MIB as u64..=64 * GIB as u64;
 
 const _: () = {
@@ -22,6 +22,6 @@ const _: () = {
     assert_default(HTTP_BYTES_IN_FLIGHT_DEFAULT, &HTTP_BYTES_IN_FLIGHT_BOUNDS);
     assert!(
         *HTTP_BYTES_IN_FLIGHT_BOUNDS.start() >= 2 * BATCH_BYTES_MAX as u64,
-        "the largest request and the largest answer must fit"
+        "the largest request and the largest response must fit"
     );
 };

@@ -1,4 +1,4 @@
-//! Errors of loading the settings of a node.
+//! Errors from loading the settings of a node.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::Origin;
 use crate::{EncodingError, NodeConfigError};
 
-/// Why the settings of a node could not be loaded. Each message is one line that says what to do.
+/// An error from loading the settings of a node. Each message is one line that says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -14,7 +14,7 @@ pub enum ConfigError {
     FileUnreadable {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The operating system error.
         source: io::Error,
     },
     /// The file is not text.
@@ -22,7 +22,7 @@ pub enum ConfigError {
     FileNotText {
         /// The file.
         path: PathBuf,
-        /// Why it is not text, and what to do.
+        /// The decoding error.
         source: EncodingError,
     },
     /// The file is not valid TOML.
@@ -30,9 +30,9 @@ pub enum ConfigError {
     FileSyntax {
         /// The file.
         path: PathBuf,
-        /// The line of the first mistake, from 1.
+        /// The line of the first error, starting at 1.
         line: usize,
-        /// The column of the first mistake, in characters, from 1.
+        /// The column of the first error, in characters, starting at 1.
         column: usize,
         /// The message of the parser.
         message: String,
@@ -56,13 +56,13 @@ pub enum ConfigError {
         known: String,
     },
     /// The value of an environment variable is not UTF-8.
-    #[error("environment variable {variable} is not valid UTF-8: set it to a value that is")]
+    #[error("environment variable {variable} is not valid UTF-8: set it to a UTF-8 value")]
     VariableNotUtf8 {
         /// The variable.
         variable: String,
     },
     /// A required setting was not given.
-    #[error("{key} is not set: give {flag}, set {variable}, or put {key} into the configuration file")]
+    #[error("{key} is not set: pass {flag}, set {variable}, or add {key} to the configuration file")]
     Missing {
         /// The dotted key.
         key: &'static str,
@@ -81,10 +81,10 @@ pub enum ConfigError {
         /// The value that was found, and what was expected.
         reason: String,
     },
-    /// The settings break a rule.
+    /// The settings fail validation.
     #[error("{source} ({origins})")]
     Rule {
-        /// The broken rule.
+        /// The validation error.
         source: NodeConfigError,
         /// The origins of the settings involved.
         origins: String,

@@ -34,7 +34,7 @@ pub fn variable_name(key: &str) -> String {
     format!("QUORATE_{}", key.to_ascii_uppercase().replace('.', "__"))
 }
 
-/// Whether a node reads a setting from the environment variable of this name.
+/// Returns true if a node reads a setting from the environment variable with this name.
 #[must_use]
 pub fn is_variable_of_node(name: &str) -> bool {
     crate::NodeConfig::new("data").settings().into_iter().any(|(key, _)| variable_name(key) == name)

@@ -1,12 +1,12 @@
-//! Recognises the environment variables that Kubernetes, and Docker before it, add to containers for each service.
+//! Recognizes the environment variables that Kubernetes, and Docker before it, add to containers for each service.
 //!
-//! A Service named `quorate-clients` becomes `QUORATE_CLIENTS_SERVICE_HOST`, `QUORATE_CLIENTS_SERVICE_PORT` (and one more for
-//! each named port), `QUORATE_CLIENTS_PORT` and `QUORATE_CLIENTS_PORT_7101_TCP` with `_PROTO`, `_PORT` and `_ADDR`. They are
-//! generated, so they are not misspelt settings.
+//! A Service named `quorate-clients` becomes `QUORATE_CLIENTS_SERVICE_HOST`, `QUORATE_CLIENTS_SERVICE_PORT` (and one
+//! more for each named port), `QUORATE_CLIENTS_PORT` and `QUORATE_CLIENTS_PORT_7101_TCP` with `_PROTO`, `_PORT` and
+//! `_ADDR`. They are generated, so they are not misspelled settings.
 
 const PROTOCOLS: [&str; 3] = ["TCP", "UDP", "SCTP"];
 
-/// Whether a variable looks like one that was added for a service.
+/// Returns true if a variable looks like one that was generated for a service.
 #[must_use]
 pub fn is_service_link(name: &str, value: &str) -> bool {
     let upper = name.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
@@ -27,7 +27,7 @@ fn is_port(name: &str) -> bool {
     PROTOCOLS.contains(&protocol) && number.parse::<u16>().is_ok() && rest.ends_with("_PORT")
 }
 
-/// `tcp://10.0.0.7:7101`. A bare number is more likely from a person who takes `QUORATE_PORT` for a setting.
+/// `tcp://10.0.0.7:7101`. A bare number more likely comes from a user who mistook `QUORATE_PORT` for a setting.
 fn is_url(value: &str) -> bool {
     value.split_once("://").is_some_and(|(scheme, _)| PROTOCOLS.iter().any(|known| known.eq_ignore_ascii_case(scheme)))
 }

@@ -21,11 +21,11 @@ pub const FOREIGN_VARIABLES: &[&str] =
 pub struct Sources {
     /// The path of a TOML file, which must exist.
     pub file: Option<PathBuf>,
-    /// Environment variables: name and value. Ignored are names that do not begin with `QUORATE_`, the
-    /// [`FOREIGN_VARIABLES`], and variables for services ([`is_service_link`](crate::is_service_link)).
+    /// Environment variables, as name and value. Names that do not begin with `QUORATE_`, the [`FOREIGN_VARIABLES`],
+    /// and service variables ([`is_service_link`](crate::is_service_link)) are ignored.
     pub variables: Vec<(OsString, OsString)>,
-    /// Settings from the command line: dotted key and value, such as `("log.writer_threads", "4")`. If a key is repeated,
-    /// its last value counts.
+    /// Settings from the command line: dotted key and value, such as `("log.writer_threads", "4")`. If a key is
+    /// repeated, the last value wins.
     pub flags: Vec<(String, String)>,
 }
 

@@ -1,11 +1,11 @@
-//! Who may enter a cluster, and who can reach it.
+//! Settings for forming and joining a cluster, and whether other machines can reach the node.
 
 use super::{NodeConfig, NodeConfigError};
 use crate::Address;
 
 impl NodeConfig {
-    /// The address of a client port, or else of the peer port, at which other machines reach the node; `None` if only its own machine
-    /// does.
+    /// Returns the address at which other machines reach the node: that of a client port, or else of the peer port.
+    /// Returns `None` if the node listens only on loopback addresses.
     #[must_use]
     pub fn exposed(&self) -> Option<&Address> {
         self.exposed_to_clients().or_else(|| self.exposed_to_nodes())
@@ -25,22 +25,23 @@ impl NodeConfig {
         (!self.peer_listen.is_loopback()).then(|| self.peer_advertised())
     }
 
-    /// Whether a new cluster may form in which everybody may do everything. Otherwise somebody would have to say so first.
+    /// Returns true if a new cluster may form without authentication: either `open` is set, or no other machine can
+    /// reach the node.
     #[must_use]
     pub fn may_form_open(&self) -> bool {
         self.open || self.exposed().is_none()
     }
 
-    /// Refuses settings that would do nothing beside each other.
+    /// Rejects combinations of settings in which one would have no effect.
     pub(super) fn validate_entry(&self) -> Result<(), NodeConfigError> {
         let (secret, invitation) = (self.cluster_secret_file.is_some(), self.invitation_file.is_some());
-        let for_seeds = "the secret is for the nodes that form a cluster, and a node that joins one needs an invitation: \
+        let for_seeds = "the secret is only for nodes that form a cluster; a joining node needs an invitation: \
              `quorate node invite`";
         let disputes = [
             (
                 secret && self.open,
                 ("cluster_secret_file", "open"),
-                "a cluster forms either closed or open, keep one of them",
+                "a cluster forms either with or without authentication, keep only one of them",
             ),
             (secret && !self.join.is_empty(), ("cluster_secret_file", "join"), for_seeds),
             (secret && self.standby, ("cluster_secret_file", "standby"), for_seeds),

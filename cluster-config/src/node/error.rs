@@ -1,4 +1,4 @@
-//! The rules that the settings of a node can break.
+//! Validation errors for the settings of a node.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use crate::limits::HEARTBEATS_PER_ELECTION_TIMEOUT_MIN;
 use crate::text::duration::format;
 use crate::{Address, ListenersError, OutOfBounds};
 
-/// A broken rule of the settings of a node.
+/// A validation error in the settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeConfigError {
-    /// A setting lies outside its bounds.
+    /// A setting is out of range.
     #[error(transparent)]
     OutOfBounds(#[from] OutOfBounds),
     /// The data directory is the empty path.
-    #[error("data_dir is empty: set it to the directory that is to hold the node's data")]
+    #[error("data_dir is empty: set it to the directory for the node's data")]
     DataDirEmpty,
     /// Two listeners have the same address.
     #[error("{one} and {other} collide at {found}: give them different ports")]
@@ -36,7 +36,7 @@ pub enum NodeConfigError {
         found: Address,
     },
     /// The node advertises the same address to clients and to nodes, so one of them would reach the wrong listener.
-    #[error("clients and other nodes are both told {found}: set advertise and peer_advertise to different addresses")]
+    #[error("{found} is advertised to both clients and nodes: set advertise and peer_advertise to different addresses")]
     AdvertisedAlike {
         /// The advertised address.
         found: Address,
@@ -46,7 +46,7 @@ pub enum NodeConfigError {
     Listeners(#[from] ListenersError),
     /// A seed is `0.0.0.0` or `[::]`.
     #[error(
-        "{key} has {found}, to which no node can connect: name the address which that node advertises to its peers"
+        "{key} contains {found}, to which no node can connect: use the address that the node advertises to its peers"
     )]
     SeedUnreachable {
         /// `seeds` or `join`.
@@ -54,8 +54,8 @@ pub enum NodeConfigError {
         /// The address.
         found: Address,
     },
-    /// A node is named more than once.
-    #[error("{key} has {found} more than once: name each node once")]
+    /// A node is listed more than once.
+    #[error("{key} contains {found} more than once: list each node once")]
     SeedRepeated {
         /// `seeds` or `join`.
         key: &'static str,
@@ -63,7 +63,7 @@ pub enum NodeConfigError {
         found: Address,
     },
     /// `join` contains the node's own address.
-    #[error("join has {found}, which is this node: name nodes of the cluster that it is to join")]
+    #[error("join contains {found}, which is this node: list nodes of the cluster to join")]
     JoinsItself {
         /// The address.
         found: Address,
@@ -78,29 +78,29 @@ pub enum NodeConfigError {
         /// Another of the settings.
         other: &'static str,
     },
-    /// Two settings about the way into a cluster contradict each other.
+    /// Two settings for forming or joining a cluster conflict.
     #[error("{one} and {other} are both set: {advice}")]
     EntryDisputed {
         /// One of the settings.
         one: &'static str,
         /// The other one.
         other: &'static str,
-        /// What they are for.
+        /// The reason for the conflict, and how to resolve it.
         advice: &'static str,
     },
-    /// There is an invitation, and no node to show it to.
-    #[error("invitation_file is set, but no node of the cluster is named: set join")]
+    /// An invitation is set, but there is no node to present it to.
+    #[error("invitation_file is set, but no node of the cluster is specified: set join")]
     NowhereToJoin,
-    /// Only one of the two files of a certificate is named.
-    #[error("{set} is set and {missing} is not: a certificate and its key are used together, set both or none")]
+    /// Only one of the certificate file and the key file is set.
+    #[error("{set} is set and {missing} is not: a certificate and its key are used together, set both or neither")]
     TlsFileMissing {
-        /// The setting that is there.
+        /// The setting that is set.
         set: &'static str,
         /// The setting that is missing.
         missing: &'static str,
     },
     /// A Raft timeout has a fraction of a millisecond, but its timer counts whole milliseconds.
-    #[error("{key} is {}, which is no whole number of milliseconds: round it", format(*.found))]
+    #[error("{key} is {}, which is not a whole number of milliseconds: round it", format(*.found))]
     FractionOfMillisecond {
         /// The setting.
         key: &'static str,
@@ -121,7 +121,7 @@ pub enum NodeConfigError {
         /// The time between two heartbeats.
         heartbeat_interval: Duration,
     },
-    /// The range of election timeouts is empty, so all replicas would become candidates at once.
+    /// The range of election timeouts is empty, so all replicas would become candidates at the same time.
     #[error(
         "raft.election_timeout_max is {}, but must be above raft.election_timeout_min, which is {}: raise the first or \
          lower the second",

@@ -1,13 +1,13 @@
-//! What Kafka's clients may do.
+//! Settings for Kafka clients.
 
 use serde::{Deserialize, Serialize};
 
-/// What Kafka's clients may do. They use the same port as Quorate's own clients.
+/// Settings for Kafka clients. They use the same port as native clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KafkaConfig {
-    /// Whether a topic that does not exist is created when a Kafka client asks for it by name. It gets 4 partitions, and 3 replicas
-    /// of each, or as many as there are nodes. Default `false`, because a mistyped name would create a topic, too; `quorate local
-    /// start` turns it on.
+    /// If true, a topic that does not exist is created automatically when a Kafka client requests it by name. It gets 4
+    /// partitions with 3 replicas each, or one replica per node in a smaller cluster. Default `false`, because a
+    /// mistyped name would also create a topic; `quorate local start` enables it.
     pub create_topics: bool,
 }

@@ -1,4 +1,4 @@
-//! Limits on the work that a node accepts at once.
+//! Limits on the concurrent work that a node accepts.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,30 +6,32 @@ use crate::bounds::{self, OutOfBounds};
 use crate::limits;
 use crate::text::size;
 
-/// Limits on the work that a node accepts at once, so that many clients slow it down instead of exhausting its memory.
+/// Limits on the concurrent work that a node accepts, so that a heavy load slows it down instead of exhausting its
+/// memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// The most bytes of record batches that are admitted and not yet answered. At the limit, the node admits no more until it
-    /// has answered one. Default 64 MiB, bounds 16 MiB to 64 GiB.
+    /// The maximum bytes of record batches that are admitted and awaiting a response. At the limit, the node admits no
+    /// more batches until it has responded to one. Default 64 MiB, bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub append_bytes_in_flight: u64,
-    /// The most bytes of record batches that are read for fetches and not yet handed to the network. At the limit, further
-    /// fetches wait, at most for their own time limit. Default 64 MiB, bounds 8 MiB to 64 GiB.
+    /// The maximum bytes of record batches that are read for fetches and not yet sent. At the limit, additional fetches
+    /// wait, up to their own timeout. Default 64 MiB, bounds 8 MiB to 64 GiB.
     #[serde(with = "size")]
     pub fetch_bytes_in_flight: u64,
-    /// The most bytes of entries that are received from other nodes and not yet on stable storage. At the limit, the node reads
-    /// no more entries until some are; heartbeats go on. Default 64 MiB, bounds 16 MiB to 64 GiB.
+    /// The maximum bytes of entries that are received from other nodes and not yet on stable storage. At the limit, the
+    /// node stops reading entries until some are synced; heartbeats continue. Default 64 MiB, bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub replication_bytes_in_flight: u64,
-    /// The most open client connections; further ones are refused. Default 1,024, bounds 1 to 65,536.
+    /// The maximum number of open client connections; additional ones are rejected. Default 1,024, bounds 1 to 65,536.
     pub client_connections: u32,
-    /// The most bytes of requests and answers by HTTP that are in memory. At the limit, further ones wait for a moment and are then
-    /// refused. Default 32 MiB, bounds 16 MiB to 64 GiB.
+    /// The maximum bytes of HTTP requests and responses held in memory. At the limit, additional requests wait briefly
+    /// and are then rejected. Default 32 MiB, bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub http_bytes_in_flight: u64,
-    /// The most open connections by HTTP, such as those of browsers and of programs that follow a topic; further ones are refused. One
-    /// address gets three quarters of them. Probes and metrics have places of their own. Default 4,096, bounds 1 to 65,536.
+    /// The maximum number of open HTTP connections, such as those of browsers and topic subscribers; additional ones
+    /// are rejected. One IP address can use at most three quarters of them. Probes and metrics have reserved slots.
+    /// Default 4,096, bounds 1 to 65,536.
     pub http_connections: u32,
 }
 

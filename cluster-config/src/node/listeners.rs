@@ -1,4 +1,4 @@
-//! Further listeners of a node for clients, beside `listen`.
+//! Client listeners of a node in addition to `listen`.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +7,21 @@ use serde::{Deserialize, Serialize};
 use crate::limits::LISTENERS_MAX;
 use crate::{Address, Name, NodeConfig, OutOfBounds, SYSTEM_STREAM};
 
-/// A further address on which a node listens for clients.
+/// An additional address on which a node listens for clients.
 ///
 /// In the environment and as a flag: `outside=0.0.0.0:7102 advertise=localhost:7102 stream=shop`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListenerConfig {
-    /// The name, by which the listeners of different nodes belong together.
+    /// The listener name. Listeners with the same name on different nodes belong together.
     pub name: Name,
     /// The address on which the node listens.
     pub listen: Address,
     /// The address at which clients reach the listener. Default `listen`; required if that is `0.0.0.0` or `[::]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise: Option<Address>,
-    /// The only stream whose topics Kafka's clients see here, under their names without the stream. Default: all streams.
+    /// The only stream whose topics Kafka clients see on this listener, named without the stream prefix. Default: all
+    /// streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<Name>,
 }
@@ -33,23 +34,23 @@ impl ListenerConfig {
     }
 }
 
-/// A broken rule of the further listeners of a node.
+/// A validation error in the additional listeners of a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ListenersError {
-    /// There are too many.
+    /// There are too many listeners.
     #[error(transparent)]
     OutOfBounds(#[from] OutOfBounds),
     /// Two listeners have the same name.
-    #[error("listeners has {0} more than once: give each listener a name of its own")]
+    #[error("listeners contains {0} more than once: give each listener a unique name")]
     Repeated(Name),
     /// A listener has the address of another one.
     #[error("the listener {name} and {other} collide at {found}: give them different ports")]
     Collides {
         /// The listener.
         name: Name,
-        /// The other one, or the setting that it is of.
+        /// The conflicting listener or setting.
         other: String,
-        /// The address of the other one.
+        /// The conflicting address.
         found: Address,
     },
     /// The node would advertise `0.0.0.0` or `[::]`.
@@ -62,22 +63,22 @@ pub enum ListenersError {
         /// The address that the node would advertise.
         found: Address,
     },
-    /// Something else is advertised at the same address, so that one of the two cannot be reached.
+    /// Two listeners advertise the same address, so one of them is unreachable.
     #[error("the listener {name} and {other} are both advertised at {found}: advertise different addresses")]
     AdvertisedAlike {
         /// The listener.
         name: Name,
-        /// The other one, or the setting that it is of.
+        /// The conflicting listener or setting.
         other: String,
         /// The address.
         found: Address,
     },
-    /// The stream holds the cluster's own topics, which clients do not see.
-    #[error("the listener {0} has the stream {SYSTEM_STREAM}, which is the cluster's own: give it another one")]
+    /// The stream contains the cluster's internal topics, which clients do not see.
+    #[error("the listener {0} has the stream {SYSTEM_STREAM}, which is internal to the cluster: use another stream")]
     SystemStream(Name),
 }
 
-/// Checks the further listeners, among themselves and beside the other addresses of the node.
+/// Validates the additional listeners against each other and against the other addresses of the node.
 pub(super) fn validate(config: &NodeConfig) -> Result<(), ListenersError> {
     let listeners = &config.listeners;
     if listeners.len() > LISTENERS_MAX {
@@ -141,7 +142,7 @@ mod tests {
     #[test]
     fn each_broken_rule_is_told_in_a_line_that_names_the_listener() {
         for (listeners, expected) in [
-            ("a=b:1,a=b:2", "listeners has a more than once: give each listener a name of its own"),
+            ("a=b:1,a=b:2", "listeners contains a more than once: give each listener a unique name"),
             ("a=b:1,c=0.0.0.0:1", "the listener c and the listener a collide at b:1: give them different ports"),
             ("a=0.0.0.0:7101", "the listener a and listen collide at 127.0.0.1:7101: give them different ports"),
             ("a=127.0.0.1:7201", "the listener a and peer_listen collide at 127.0.0.1:7201: give them different ports"),
@@ -168,7 +169,7 @@ mod tests {
             ),
             (
                 "a=b:1 stream=_quorate",
-                "the listener a has the stream _quorate, which is the cluster's own: give it another one",
+                "the listener a has the stream _quorate, which is internal to the cluster: use another stream",
             ),
         ] {
             assert_eq!(refused(listeners).as_deref(), Some(expected));
@@ -180,6 +181,6 @@ mod tests {
         let many = |count: usize| (1..=count).map(|n| format!("l{n}=a:{n}")).collect::<Vec<_>>().join(",");
         assert_eq!(refused(&many(LISTENERS_MAX)), None);
         let found = refused(&many(LISTENERS_MAX + 1)).unwrap();
-        assert!(found.starts_with("listeners is 17 listeners, but must lie within 0..=16"), "{found}");
+        assert!(found.starts_with("listeners is 17 listeners, but must be between 0 and 16"), "{found}");
     }
 }

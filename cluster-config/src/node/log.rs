@@ -8,32 +8,33 @@ use crate::bounds::{self, OutOfBounds};
 use crate::limits;
 use crate::text::{duration, size};
 
-/// How the node writes, caches and checks the logs of all its replicas.
+/// Settings for writing, caching and scrubbing the logs of all replicas on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogConfig {
-    /// The number of threads that write and sync logs. Default 2, bounds 1 to 16. More threads help if the disk can sync
-    /// several files at once; each log belongs to one thread.
+    /// The number of threads that write and sync logs. Default 2, bounds 1 to 16. More threads help if the disk can
+    /// sync several files concurrently; each log belongs to one thread.
     pub writer_threads: u32,
-    /// Whether small writes of many partitions are synced together, in a journal. Default true. It takes 64 MiB of disk for
-    /// each writer thread.
+    /// If true, small writes to many partitions are synced together in a journal (group commit). Default `true`. The
+    /// journal uses 64 MiB of disk space per writer thread.
     pub journal: bool,
-    /// The memory for recent frames, in bytes. It serves replication and consumers that keep up. Default 128 MiB,
-    /// bounds 4 MiB to 1 TiB.
+    /// The size of the cache for recent log frames, in bytes. It serves replication and consumers that are caught up.
+    /// Default 128 MiB, bounds 4 MiB to 1 TiB.
     #[serde(with = "size")]
     pub tail_cache_bytes: u64,
-    /// The number of sealed segments kept open for reading. Default 256, bounds 1 to 65,536. Each takes a file descriptor and
-    /// at most 32 KiB of memory.
+    /// The number of sealed segments kept open for reading. Default 256, bounds 1 to 65,536. Each uses a file
+    /// descriptor and at most 32 KiB of memory.
     pub open_segments_max: u32,
-    /// The speed at which sealed segments are reread to find damage early, in bytes per second. Default 16 MiB, bounds 64 KiB
-    /// to 1 TiB; 0 turns rereading off.
+    /// The rate at which sealed segments are scrubbed (reread to detect corruption early), in bytes per second. Default
+    /// 16 MiB, bounds 64 KiB to 1 TiB; 0 disables scrubbing.
     #[serde(with = "size")]
     pub scrub_bytes_per_second: u64,
-    /// The shortest time between the starts of two rereadings of all sealed segments. Default 24 h, bounds 1 min to 365 days.
+    /// The minimum time between the starts of two scrubs of all sealed segments. Default 24 h, bounds 1 min to 365
+    /// days.
     #[serde(with = "duration")]
     pub scrub_interval: Duration,
-    /// The bytes kept free on the disk of `data_dir` for trims, membership changes and votes. While less is free, the node
-    /// refuses writes of clients. Default 1 GiB, bounds 16 MiB to 1 TiB; 0 turns the check off.
+    /// The space kept free on the disk of `data_dir` for trims, membership changes and votes. While less space is free,
+    /// the node rejects client writes. Default 1 GiB, bounds 16 MiB to 1 TiB; 0 disables the check.
     #[serde(with = "size")]
     pub reserve_bytes: u64,
 }

@@ -1,4 +1,4 @@
-//! The Raft timeouts, and the speed at which lagging replicas catch up.
+//! The Raft timeouts, and the rate at which lagging replicas catch up.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use super::NodeConfigError;
 use crate::text::{duration, size};
 use crate::{bounds, limits};
 
-/// The timeouts of all Raft groups of the node, and the speed at which lagging replicas catch up. The timeouts are whole
-/// milliseconds and must be the same on every node.
+/// The timeouts of all Raft groups of the node, and the speed at which lagging replicas catch up. The timeouts are
+/// whole milliseconds and must be the same on every node.
 ///
 /// Invariant, checked by [`NodeConfig::validate`](crate::NodeConfig::validate):
 /// `3 * heartbeat_interval <= election_timeout_min < election_timeout_max`.
@@ -19,14 +19,16 @@ pub struct RaftConfig {
     /// The time between two heartbeats of a leader. Default 150 ms, bounds 10 ms to 10 s.
     #[serde(with = "duration")]
     pub heartbeat_interval: Duration,
-    /// The shortest time without a leader after which a replica of the metadata becomes a candidate. Default 500 ms, bounds 30 ms to 60 s.
+    /// The minimum time without a leader after which a metadata replica becomes a candidate. Default 500 ms, bounds 30
+    /// ms to 60 s.
     #[serde(with = "duration")]
     pub election_timeout_min: Duration,
-    /// The longest time without a leader after which a replica of the metadata becomes a candidate. Default 750 ms, bounds 30 ms to 60 s.
+    /// The maximum time without a leader after which a metadata replica becomes a candidate. Default 750 ms, bounds 30
+    /// ms to 60 s.
     #[serde(with = "duration")]
     pub election_timeout_max: Duration,
-    /// The speed at which the node sends old entries, read from its disk, to lagging replicas, in bytes per second over all of
-    /// them. Default 100 MiB, bounds 64 KiB to 1 TiB; 0 is unlimited.
+    /// The total rate at which the node sends old entries from its disk to lagging replicas, in bytes per second.
+    /// Default 100 MiB, bounds 64 KiB to 1 TiB; 0 means unlimited.
     #[serde(with = "size")]
     pub catch_up_bytes_per_second: u64,
 }
@@ -98,10 +100,10 @@ mod tests {
     #[test]
     fn each_time_has_its_bounds() {
         for (config, expected) in [
-            (config(9, 600, 1_000), "raft.heartbeat_interval is 9ms, but must lie within 10ms..=10s"),
-            (config(10_001, 40_000, 50_000), "raft.heartbeat_interval is 10s 1ms, but must lie within 10ms..=10s"),
-            (config(10, 29, 1_000), "raft.election_timeout_min is 29ms, but must lie within 30ms..=1m"),
-            (config(200, 600, 60_001), "raft.election_timeout_max is 1m 1ms, but must lie within 30ms..=1m"),
+            (config(9, 600, 1_000), "raft.heartbeat_interval is 9ms, but must be between 10ms and 10s"),
+            (config(10_001, 40_000, 50_000), "raft.heartbeat_interval is 10s 1ms, but must be between 10ms and 10s"),
+            (config(10, 29, 1_000), "raft.election_timeout_min is 29ms, but must be between 30ms and 1m"),
+            (config(200, 600, 60_001), "raft.election_timeout_max is 1m 1ms, but must be between 30ms and 1m"),
         ] {
             assert!(message(&config).starts_with(expected), "{}", message(&config));
         }
@@ -115,7 +117,7 @@ mod tests {
         }
         for bytes in [1, (64 << 10) - 1, (1 << 40) + 1] {
             let found = message(&RaftConfig { catch_up_bytes_per_second: bytes, ..RaftConfig::default() });
-            let expected = format!("raft.catch_up_bytes_per_second is {bytes}B, but must lie within 64KiB..=1TiB");
+            let expected = format!("raft.catch_up_bytes_per_second is {bytes}B, but must be between 64KiB and 1TiB");
             assert!(found.starts_with(&expected), "{found}");
         }
     }
@@ -148,6 +150,6 @@ mod tests {
     #[test]
     fn times_are_whole_milliseconds() {
         let config = RaftConfig { heartbeat_interval: Duration::from_micros(10_500), ..RaftConfig::default() };
-        assert!(message(&config).starts_with("raft.heartbeat_interval is 10ms 500us, which is no whole number"));
+        assert!(message(&config).starts_with("raft.heartbeat_interval is 10ms 500us, which is not a whole number"));
     }
 }

@@ -1,4 +1,4 @@
-//! How often a node checks for records to delete, and when it forgets producers.
+//! Settings for retention checks and producer expiry.
 
 use std::time::Duration;
 
@@ -8,20 +8,20 @@ use crate::bounds::{self, OutOfBounds};
 use crate::limits;
 use crate::text::duration;
 
-/// How often the node checks the partitions that it leads for records to delete, and when they forget idle producers. How long
-/// and how much a topic keeps is a setting of the [topic](crate::TopicConfig).
+/// Settings for retention checks and producer expiry on the partitions that the node leads. Retention time and size are
+/// settings of the [topic](crate::TopicConfig).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RetentionConfig {
-    /// How long a record may stay after its topic's retention time; a tenth of the retention time if that is more. Expired
-    /// producers are checked for at the same interval. Default 30 s, bounds 100 ms to 1 day.
+    /// The maximum time a record may remain after its topic's retention time, or a tenth of the retention time if that
+    /// is longer. The node checks for expired producers at the same interval. Default 30 s, bounds 100 ms to 1 day.
     #[serde(with = "duration")]
     pub check_interval: Duration,
-    /// How long a producer must have been idle before a partition forgets it, measured by the clock that most nodes agree on. If a
-    /// forgotten producer returns, one of our own clients is refused, because its retries could not be recognised any more; one of
-    /// Kafka's clients goes on. Less than 30 min counts as 30 min, because a producer may retry a batch for that long. A partition
-    /// that remembers more than 5,000 producers forgets the longest idle ones earlier, but not before 30 min either. Default 7
-    /// days, bounds 1 min to 365 days.
+    /// The idle time after which a partition discards a producer's state, measured by the clock that a majority of
+    /// nodes agree on. If an expired producer returns, a native client is rejected, because its retries could no longer
+    /// be recognized; a Kafka client continues. Values below 30 min are treated as 30 min, because a producer may retry
+    /// a batch for that long. A partition that tracks more than 5,000 producers expires the longest-idle ones earlier,
+    /// but never before 30 min. Default 7 days, bounds 1 min to 365 days.
     #[serde(with = "duration")]
     pub producer_expiry: Duration,
 }

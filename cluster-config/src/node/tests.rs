@@ -1,4 +1,4 @@
-//! Tests the rules for the settings of a node, and their notation.
+//! Tests the validation and syntax of node settings.
 
 use super::*;
 
@@ -123,7 +123,7 @@ fn a_node_has_one_way_into_a_cluster_and_does_not_join_itself() {
 fn there_are_no_more_seeds_than_nodes() {
     let with = |count: u16| after(|config| config.seeds = (1..=count).map(|n| address(&format!("a:{n}"))).collect());
     assert_eq!(with(64), Ok(()));
-    assert!(with(65).unwrap_err().to_string().starts_with("seeds is 65 addresses, but must lie within 1..=64"));
+    assert!(with(65).unwrap_err().to_string().starts_with("seeds is 65 addresses, but must be between 1 and 64"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     deserializer.deserialize_any(DurationVisitor)
 }
 
-/// Refuses bare numbers, since they could be seconds or milliseconds.
+/// Rejects bare numbers, since they could be seconds or milliseconds.
 pub(super) struct DurationVisitor;
 
 impl de::Visitor<'_> for DurationVisitor {

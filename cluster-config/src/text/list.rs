@@ -1,4 +1,4 @@
-//! A list as a setting: an array in TOML, a text with commas everywhere else.
+//! A list setting: an array in TOML, a comma-separated string everywhere else.
 
 use std::fmt::{self, Display};
 

@@ -1,4 +1,4 @@
-//! Further listeners: an array of tables in TOML, `outside=0.0.0.0:7102 advertise=localhost:7102,…` everywhere else.
+//! Additional listeners: an array of tables in TOML, `outside=0.0.0.0:7102 advertise=localhost:7102,…` elsewhere.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use serde::{Deserializer, de};
 use crate::node::ListenerConfig;
 use crate::{Address, AddressError, Name, NameError};
 
-/// Why a text is no list of listeners.
+/// An error from parsing a list of listeners.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ListenersTextError {
-    #[error("{0:?} is not a listener: write NAME=HOST:PORT, then advertise=HOST:PORT and stream=NAME if wanted")]
+    #[error("{0:?} is not a valid listener: use NAME=HOST:PORT, then optionally advertise=HOST:PORT and stream=NAME")]
     Listener(String),
     #[error(
         "{word:?} after the listener {name} is neither advertise=HOST:PORT nor stream=NAME: separate listeners by commas"
@@ -117,13 +117,16 @@ mod tests {
     #[test]
     fn each_mistake_is_told_in_a_line() {
         for (text, expected) in [
-            ("", "\"\" is not a listener: write NAME=HOST:PORT, then advertise=HOST:PORT and stream=NAME if wanted"),
-            ("0.0.0.0:7102", "\"0.0.0.0:7102\" is not a listener: write NAME=HOST:PORT, then "),
-            ("a=b:1,", "\"\" is not a listener: "),
+            (
+                "",
+                "\"\" is not a valid listener: use NAME=HOST:PORT, then optionally advertise=HOST:PORT and stream=NAME",
+            ),
+            ("0.0.0.0:7102", "\"0.0.0.0:7102\" is not a valid listener: use NAME=HOST:PORT, then "),
+            ("a=b:1,", "\"\" is not a valid listener: "),
             ("=b:1", "a name must not be empty: "),
-            ("a=b:0", "\"b:0\" is not an address, the port is not a number within 1..=65535: "),
-            ("a=b", "\"b\" is not an address, the port is missing: "),
-            ("a=b:1 advertise=", "\"\" is not an address, the port is missing: "),
+            ("a=b:0", "\"b:0\" is not a valid address, the port must be a number between 1 and 65535: "),
+            ("a=b", "\"b\" is not a valid address, the port is missing: "),
+            ("a=b:1 advertise=", "\"\" is not a valid address, the port is missing: "),
             (
                 "a=b:1 c=d:2",
                 "\"c=d:2\" after the listener a is neither advertise=HOST:PORT nor stream=NAME: separate listeners by commas",

@@ -1,4 +1,5 @@
-//! A name that may be missing. An empty text is none: templates of containers set variables also where there is nothing to say.
+//! An optional name. An empty string means none, because container templates set variables even when they have no
+//! value.
 
 use serde::{Deserialize, Deserializer, de};
 

@@ -36,6 +36,6 @@ mod tests {
             assert_eq!(format(&toml::from_str::<Holder>(text).unwrap().origins), "https://a.example,http://b");
         }
         let error = toml::from_str::<Holder>("origins = 'a.example'").err().unwrap();
-        assert!(error.message().contains("\"a.example\" is no origin"), "{error}");
+        assert!(error.message().contains("\"a.example\" is not a valid origin"), "{error}");
     }
 }
