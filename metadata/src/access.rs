@@ -1,33 +1,33 @@
-//! Who may do what: pure functions of the metadata.
+//! Authorization: pure functions that compute a client's permissions from the metadata.
 //!
-//! Not here: what each call of clients needs, and the memory of earlier answers (`node/src/access/`).
+//! The node's access control defines the permission that each request requires, and caches the results.
 
 use quorate_cluster_config::{ANONYMOUS, ClusterRight, Grant, GroupRight, LoginName, Name, TopicName, TopicRight};
 use serde::{Deserialize, Serialize};
 
 use crate::MetadataState;
 
-/// The rights of an administrator.
+/// The permissions of an administrator.
 pub(crate) const EVERYTHING: &[Grant] = &[Grant::Cluster(ClusterRight::Admin)];
 
 #[cfg(test)]
 mod tests;
 
-/// Who asks.
+/// The identity of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Identity {
-    /// Somebody who has not logged in.
+    /// An unauthenticated client.
     Anonymous,
-    /// A user, with the password, token or certificate that was shown.
+    /// A user, with the password, token or certificate that they presented.
     User(LoginName),
-    /// Who may open files in the data directory of a node. He is always an administrator.
+    /// A local user with access to the data directory of a node. Always an administrator.
     Owner,
-    /// A user whom a certificate names that the authority for clients has signed (`tls.client_ca`). Since level 6.
+    /// The user named in a certificate that the client CA signed (`tls.client_ca`). Since level 6.
     Certified(Name),
 }
 
 impl Identity {
-    /// The user, if it is one.
+    /// Returns the user name, if there is one.
     #[must_use]
     pub fn user(&self) -> Option<&Name> {
         match self {
@@ -38,12 +38,12 @@ impl Identity {
     }
 }
 
-/// What one may do with a topic. Each holds those before it.
+/// The access level on a topic. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TopicAccess {
-    /// Nothing: for this client it does not exist.
+    /// No access: the client cannot see that it exists.
     Hidden,
-    /// See that it exists, where it is and how much it holds.
+    /// See that it exists, its placement and its size.
     See,
     /// Read records.
     Read,
@@ -53,38 +53,39 @@ pub enum TopicAccess {
     Manage,
 }
 
-/// What one may do with a consumer group. Each holds those before it.
+/// The access level on a consumer group. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GroupAccess {
-    /// Nothing: for this client it does not exist.
+    /// No access: the client cannot see that it exists.
     Hidden,
-    /// Look at it.
+    /// Describe it.
     See,
-    /// Be a member and commit.
+    /// Join it and commit offsets.
     Read,
     /// Reset and delete it.
     Manage,
 }
 
-/// The rights of one client: those of the user that its token has, too.
+/// The effective permissions of a client: those of the user, restricted to the scope of the token.
 #[derive(Clone, Copy, Debug)]
 pub struct Rights<'a> {
     grants: &'a [Grant],
-    /// Those of everybody. A login takes nothing away but what everybody may do with the cluster: otherwise, all users of an open cluster
-    /// would be its administrators.
+    /// The permissions of `anonymous`. Logged-in users keep these, except for cluster permissions; otherwise every user
+    /// of a cluster without authentication would be an administrator.
     public: &'a [Grant],
     only: Option<&'a [Grant]>,
 }
 
 impl MetadataState {
-    /// The rights of a user, whatever its tokens are limited to.
+    /// Returns the permissions of a user, ignoring token scopes.
     #[must_use]
     pub fn rights_of_user(&self, user: &Name) -> Option<Rights<'_>> {
         let public = self.anonymous_grants();
         self.user(user).map(|user| Rights { grants: &user.grants, public, only: None })
     }
 
-    /// The rights of a client; `None` if its user, password or token does not exist any more. Whether that has expired is not looked at.
+    /// Returns the permissions of a client, or `None` if its user, password or token no longer exists. Does not check
+    /// expiry.
     #[must_use]
     pub fn rights(&self, identity: &Identity) -> Option<Rights<'_>> {
         match identity {
@@ -102,12 +103,12 @@ impl MetadataState {
 }
 
 impl Rights<'_> {
-    /// The rights of the user, whatever its token is limited to.
+    /// The permissions of the user, ignoring the token scope.
     fn of_user(&self) -> impl Iterator<Item = &Grant> {
         self.grants.iter().chain(self.public.iter().filter(|grant| !matches!(grant, Grant::Cluster(_))))
     }
 
-    /// The greatest of what the rights give, of the user and of its token, of which the smaller one counts.
+    /// Returns the lower of the user's highest level and the token's highest level.
     fn greatest<T: Ord>(self, of: impl Fn(&Grant) -> Option<T>) -> Option<T> {
         let of_user = self.of_user().filter_map(&of).max();
         match self.only {
@@ -117,7 +118,7 @@ impl Rights<'_> {
         }
     }
 
-    /// The right on the cluster.
+    /// Returns the permission on the cluster.
     #[must_use]
     pub fn on_cluster(self) -> Option<ClusterRight> {
         self.greatest(|grant| match grant {
@@ -126,13 +127,13 @@ impl Rights<'_> {
         })
     }
 
-    /// Whether everything is allowed.
+    /// Returns true if the client is an administrator.
     #[must_use]
     pub fn is_admin(self) -> bool {
         self.on_cluster() == Some(ClusterRight::Admin)
     }
 
-    /// What is allowed with the topic of this name, whether it exists or not.
+    /// Returns the access level on the topic with this name, whether or not it exists.
     #[must_use]
     pub fn on_topic(self, topic: &TopicName) -> TopicAccess {
         let access = self.greatest(|grant| match grant {
@@ -148,7 +149,7 @@ impl Rights<'_> {
         access.unwrap_or(TopicAccess::Hidden)
     }
 
-    /// What is allowed with the consumer group of this name, whether it exists or not.
+    /// Returns the access level on the consumer group with this name, whether or not it exists.
     #[must_use]
     pub fn on_group(self, group: &Name) -> GroupAccess {
         let access = self.greatest(|grant| match grant {
@@ -163,20 +164,20 @@ impl Rights<'_> {
         access.unwrap_or(GroupAccess::Hidden)
     }
 
-    /// Whether this right is among them, or follows from one of them.
+    /// Returns true if the permissions include or imply `wanted`.
     #[must_use]
     pub fn hold(self, wanted: &Grant) -> bool {
         let holds = |grant: &Grant| grant.holds(wanted);
         self.of_user().any(holds) && self.only.is_none_or(|only| only.iter().any(holds))
     }
 
-    /// All of them, and what the token is limited to.
+    /// Returns all permissions, and the token scope.
     #[must_use]
     pub fn all(self) -> (Vec<Grant>, Option<Vec<Grant>>) {
         (self.of_user().cloned().collect(), self.only.map(<[Grant]>::to_vec))
     }
 
-    /// Whether there is any right at all.
+    /// Returns true if there is at least one permission.
     #[must_use]
     pub fn are_any(self) -> bool {
         self.of_user().next().is_some() && self.only.is_none_or(|only| !only.is_empty())

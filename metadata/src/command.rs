@@ -15,11 +15,11 @@ use crate::{
 /// A node that asks to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Join {
-    /// What it calls itself until it has an id: random, made durable before it is first used, never 0.
+    /// Identifies the node until it has an id: random, persisted before first use, never 0.
     pub token: u128,
     /// Its addresses and its rack.
     pub place: NodePlace,
-    /// The metadata levels it understands.
+    /// The metadata levels it supports.
     pub levels: Levels,
 }
 
@@ -28,7 +28,7 @@ pub struct Join {
 pub enum MetadataCommand {
     /// Gives a new node its id. A repeated request with the same token gets the same id.
     AddNode(Join),
-    /// A node reports its addresses and levels, at each of its starts.
+    /// Registers a node's addresses and levels. Sent every time the node starts.
     RegisterNode {
         /// The node.
         node: NodeId,
@@ -36,51 +36,51 @@ pub enum MetadataCommand {
         metadata_replica: ReplicaId,
         /// Its addresses and its rack.
         place: NodePlace,
-        /// The metadata levels it understands.
+        /// The metadata levels it supports.
         levels: Levels,
     },
-    /// Drains a node, so that it leads nothing, or ends that. Its replicas stay.
+    /// Drains a node of leaderships, or undrains it. Its replicas stay.
     SetDrained {
         /// The node.
         node: NodeId,
-        /// Whether it is to lead nothing.
+        /// True to drain the node.
         drained: bool,
     },
-    /// Makes a node leave the cluster, or stay.
+    /// Starts or cancels the removal of a node.
     SetLeaving {
         /// The node.
         node: NodeId,
         /// How it leaves; `None` if it stays.
         leaving: Option<Leaving>,
     },
-    /// Forgets a node that leaves and has no replicas any more.
+    /// Removes a leaving node that has no replicas left.
     ForgetNode {
         /// The node.
         node: NodeId,
     },
-    /// Starts or stops evening out replicas over the nodes.
+    /// Starts or stops rebalancing replicas across the nodes.
     SetEvening {
-        /// Whether to even them out.
+        /// True to rebalance.
         evening: bool,
     },
-    /// Begins the moves that fit the current placement, and ignores the others.
+    /// Starts the reassignments that are valid for the current placement, and ignores the others.
     StartMoves {
         /// The changes, in order.
         changes: Vec<Change>,
     },
-    /// Notes that a step of a move is done.
+    /// Records that a step of a reassignment is done.
     AdvanceMove {
-        /// The move as it was when the step was asked for.
+        /// The reassignment as it was when the step was requested.
         done: MoveRow,
     },
-    /// Takes a move back, unless its new replica votes already.
+    /// Cancels a reassignment, unless its new replica is already a voter.
     CancelMove {
         /// The partition.
         partition: PartitionId,
     },
-    /// Continues a cancelled move whose new replica votes already.
+    /// Resumes a canceled reassignment whose new replica is already a voter.
     ResumeMove {
-        /// The move when it was cancelled.
+        /// The reassignment as it was when it was canceled.
         row: MoveRow,
     },
     /// Creates a topic and places its replicas.
@@ -89,110 +89,111 @@ pub enum MetadataCommand {
         name: TopicName,
         /// Its configuration.
         config: TopicConfig,
-        /// The nodes that answered the proposer lately: preferred for leaders.
+        /// The nodes that recently responded to the proposer. They are preferred as leaders.
         live: Vec<NodeId>,
     },
     /// Changes a topic.
     AlterTopic {
-        /// Its id: a topic of the same name created meanwhile stays as it is.
+        /// Its id, so that a topic that was re-created under the same name is not affected.
         topic: TopicId,
         /// Its name.
         name: TopicName,
-        /// What changes.
+        /// The changes.
         alteration: TopicAlteration,
-        /// The nodes that answered the proposer lately: preferred for leaders of new partitions.
+        /// The nodes that recently responded to the proposer. They are preferred as leaders of new partitions.
         live: Vec<NodeId>,
     },
     /// Deletes a topic; its replicas get tombstones.
     DeleteTopic {
-        /// Its id: a topic of the same name created meanwhile stays.
+        /// Its id, so that a topic that was re-created under the same name is not affected.
         topic: TopicId,
         /// Its name.
         name: TopicName,
     },
-    /// Reserves producer ids for a node to give away.
+    /// Reserves producer ids for a node to allocate.
     ReserveProducerIds {
-        /// How many, at least 1.
+        /// The number of ids, at least 1.
         count: u32,
     },
-    /// Forgets tombstones, once nothing of their replicas is on the node any more, nor will be.
+    /// Removes tombstones, once their replicas are permanently gone from the node.
     ForgetTombstones {
-        /// The node, which reports that itself.
+        /// The reporting node.
         node: NodeId,
         /// The replicas.
         replicas: Vec<ReplicaId>,
     },
-    /// Makes a partition go on from one of its replicas alone, after the others are lost for good.
+    /// Recovers a partition from a single replica, after the others are permanently lost.
     RecoverPartition(RecoverPartition),
-    /// Makes the metadata go on from one of their replicas alone.
+    /// Recovers the metadata from a single replica.
     RecoverMetadata(RecoverMetadata),
     /// Raises the cluster to a metadata level that all nodes understand.
     RaiseLevel {
         /// The level.
         level: u32,
     },
-    /// Changes users, their passwords and tokens, or rights.
+    /// Changes users, credentials or permissions.
     ChangeUsers(ChangeUsers),
-    /// Replaces or forgets the certificate authority of the cluster.
+    /// Replaces or removes the certificate authority (CA) of the cluster.
     SetAuthority {
-        /// The revision of the one that it replaces; 0 if there never was one.
+        /// The revision of the CA that it replaces; 0 if there never was one.
         revision: u64,
-        /// The new one; `None` to forget it.
+        /// The new CA; `None` to remove it.
         authority: Option<Authority>,
     },
-    /// Notes the key by which the others know a node.
+    /// Registers the key that identifies a node to its peers.
     SetNodeKey {
         /// The node.
         node: NodeId,
         /// Its key.
         key: NodeKey,
     },
-    /// Sets how the nodes speak to each other.
+    /// Sets the security mode between nodes.
     SetPeerSecurity {
-        /// The revision of the keys that the decision is about; `None` if it is about none.
+        /// The revision of the keys that the decision is based on; `None` if it does not depend on them.
         revision: Option<u64>,
-        /// How they speak.
+        /// The security mode.
         security: PeerSecurity,
     },
-    /// Remembers an invitation for a new node.
+    /// Stores an invitation for a new node.
     Invite {
         /// The invitation.
         invitation: Invitation,
-        /// The time of the cluster, milliseconds since 1970.
+        /// The cluster time, in milliseconds since 1970.
         now_ms: i64,
     },
-    /// Gives a new node its id if its invitation still counts. A repeated request with the same token gets the same id.
+    /// Assigns an id to a new node if its invitation is still valid. A repeated request with the same token gets the
+    /// same id.
     AddInvitedNode(InvitedNode),
-    /// Changes what somebody has asked for, and keeps a record of that for the audit.
+    /// Applies a requested change together with its audit record.
     As {
         /// The record.
         record: AuditRecord,
         /// The change.
         command: RecordedCommand,
     },
-    /// Forgets the records of changes that are in the audit by now.
+    /// Removes the audit records that have been written to the audit log.
     ForgetRecords {
         /// The metadata index of the last one.
         until: u64,
-        /// How many lost records the audit tells of.
+        /// The number of lost records that the audit log has reported.
         lost: u64,
     },
 }
 
-/// A command within another one. It stays encoded until it is applied: if a command could hold itself, a message of nested ones would use
-/// up the stack of whoever decodes it.
+/// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested
+/// message could overflow the stack of the decoder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedCommand(Vec<u8>);
 
 impl From<&MetadataCommand> for RecordedCommand {
     fn from(command: &MetadataCommand) -> Self {
-        // What cannot be encoded is refused when it is applied.
+        // A command that cannot be encoded is rejected when it is applied.
         Self(bincode::serialize(command).unwrap_or_default())
     }
 }
 
 impl RecordedCommand {
-    /// The command; `None` if it is malformed, or has a command within it.
+    /// Decodes the command. Returns `None` if it is malformed or contains another command.
     pub(crate) fn decode(&self) -> Option<MetadataCommand> {
         bincode::deserialize(&self.0).ok().filter(|command| !matches!(command, MetadataCommand::As { .. }))
     }
@@ -214,7 +215,7 @@ pub enum MetadataReply {
     NodeChanged,
     /// The node was removed from the cluster.
     NodeForgotten,
-    /// Evening out replicas has started or stopped.
+    /// Rebalancing has started or stopped.
     EveningSet,
     /// The topic exists now.
     TopicCreated {
@@ -231,53 +232,53 @@ pub enum MetadataReply {
         /// Its id.
         topic: TopicId,
     },
-    /// Moves have begun.
+    /// Reassignments have started.
     MovesStarted {
-        /// How many.
+        /// The number of reassignments.
         count: u32,
     },
-    /// A move has advanced.
+    /// A reassignment has advanced.
     MoveAdvanced {
-        /// Its next step; `None` if the move is over.
+        /// Its next step; `None` if it is complete.
         step: Option<MoveStep>,
     },
-    /// Producer ids from `first` on are reserved.
+    /// Producer ids starting at `first` are reserved.
     ProducerIds {
         /// The first of them.
         first: ProducerId,
     },
-    /// The tombstones are forgotten.
+    /// The tombstones are removed.
     TombstonesForgotten,
-    /// The partition goes on from one replica.
+    /// The partition was recovered from one replica.
     PartitionRecovered {
         /// The new id of that replica.
         replica: ReplicaId,
     },
-    /// The metadata go on from one replica.
+    /// The metadata was recovered from one replica.
     MetadataRecovered,
     /// The cluster is at the new level.
     LevelRaised,
     /// Nothing was changed.
     Refused(MetadataRefusal),
-    /// Users or rights are as wanted.
+    /// The change to users or permissions is applied.
     UsersChanged,
     /// The certificate authority is changed.
     AuthoritySet,
-    /// The cluster knows the key of the node.
+    /// The key of the node is registered.
     NodeKeySet,
-    /// The nodes speak as wanted.
+    /// The security mode between nodes is set.
     PeerSecuritySet,
-    /// The invitation lets a node in.
+    /// The invitation is stored.
     Invited,
-    /// The records are forgotten.
+    /// The audit records are removed.
     RecordsForgotten,
 }
 
-/// Why a command changed nothing.
+/// The reason a command was rejected. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MetadataRefusal {
     /// The name is taken.
-    #[error("topic {0} exists already; choose another name or delete it first")]
+    #[error("topic {0} already exists; choose another name or delete it first")]
     TopicExists(TopicName),
     /// No such topic.
     #[error("topic {0} does not exist")]
@@ -285,21 +286,21 @@ pub enum MetadataRefusal {
     /// No such node.
     #[error("node {0} is not registered; see `quorate node list`")]
     UnknownNode(NodeId),
-    /// No such move is under way: it is over, or at another step.
-    #[error("partition {0} has no such move under way; see `quorate topic describe`")]
+    /// No such reassignment is in progress: it is complete, or at another step.
+    #[error("partition {0} has no such reassignment in progress; see `quorate topic describe`")]
     NoSuchMove(PartitionId),
-    /// The move only drops a replica, so there is nothing to take back.
-    #[error("the move of partition {0} only drops a replica and cannot be taken back")]
+    /// The reassignment only removes a replica, so there is nothing to roll back.
+    #[error("the reassignment of partition {0} only removes a replica and cannot be canceled")]
     MoveTooFar(PartitionId),
     /// The partition has no such replica.
-    #[error("partition {partition} has no replica {replica} any more; look again")]
+    #[error("partition {partition} no longer has replica {replica}; check its current state")]
     NoSuchReplica {
         /// The partition.
         partition: PartitionId,
         /// The replica.
         replica: ReplicaId,
     },
-    /// The node's build does not fit the cluster.
+    /// The node's build is incompatible with the cluster.
     #[error("{}", crate::state::levels::not_understood(*levels, *level))]
     NotUnderstood {
         /// The levels that the node understands.
@@ -308,7 +309,7 @@ pub enum MetadataRefusal {
         level: u32,
     },
     /// The node was removed.
-    #[error("node {0} was removed from the cluster, its id is never used again")]
+    #[error("node {0} was removed from the cluster, and its id is never reused")]
     NodeRemoved(NodeId),
     /// Without the node, some topic would have more replicas than there are nodes.
     #[error("{}", too_few_nodes_left(*node, *left, topics))]
@@ -317,17 +318,17 @@ pub enum MetadataRefusal {
         node: NodeId,
         /// The nodes that would be left.
         left: u32,
-        /// The topics with more replicas a partition than that.
+        /// The topics with a higher replication factor than that.
         topics: Vec<TopicName>,
     },
     /// Partitions are never removed: their records would be lost.
-    #[error("topic {topic} has {now} partitions and cannot have {wanted}: partitions are only ever added")]
+    #[error("topic {topic} has {now} partitions and cannot have {wanted}: the partition count can only be increased")]
     FewerPartitions {
         /// The topic.
         topic: TopicName,
-        /// The partitions it has.
+        /// The current partition count.
         now: u32,
-        /// The partitions it was to have.
+        /// The requested partition count.
         wanted: u32,
     },
     /// More replicas than nodes.
@@ -339,34 +340,35 @@ pub enum MetadataRefusal {
         nodes: u32,
     },
     /// The cluster is at its limit.
-    #[error("the cluster holds its maximum of {0} topics; delete some first")]
+    #[error("the cluster has reached its maximum of {0} topics; delete some first")]
     TooManyTopics(usize),
     /// The cluster is at its limit.
-    #[error("the cluster holds at most {0} partitions; use fewer, or delete topics first")]
+    #[error("the cluster can have at most {0} partitions; use fewer, or delete topics first")]
     TooManyPartitions(usize),
     /// The configuration is out of bounds.
     #[error("{0}")]
     InvalidConfig(String),
-    /// The command makes no sense.
+    /// The command is invalid.
     #[error("{0}")]
     Invalid(String),
 }
 
-/// How many topics a refusal names.
+/// The maximum number of topics listed in an error message.
 const TOPICS_NAMED_MAX: usize = 5;
 
 fn too_few_nodes_left(node: NodeId, left: u32, topics: &[TopicName]) -> String {
     if topics.is_empty() || left == 0 {
-        return format!("node {node} is the last one that stays, it cannot leave");
+        return format!("node {node} is the last remaining node and cannot be removed");
     }
     let mut named: Vec<String> = topics.iter().take(TOPICS_NAMED_MAX).map(ToString::to_string).collect();
     if topics.len() > TOPICS_NAMED_MAX {
         named.push(format!("{} more", topics.len() - TOPICS_NAMED_MAX));
     }
     let nodes = if left == 1 { "is 1 node".to_owned() } else { format!("are {left} nodes") };
-    let each = if topics.len() > 1 { " of each" } else { "" };
+    let each = if topics.len() > 1 { " for each" } else { "" };
     format!(
-        "without node {node} there {nodes}, fewer than the replication factor of {}; add a node first, or lower that{each}: `quorate topic alter {} --replication-factor {left}`",
+        "without node {node} there {nodes}, fewer than the replication factor of {}; add a node first, or lower \
+         it{each}: `quorate topic alter {} --replication-factor {left}`",
         named.join(", "),
         topics[0]
     )

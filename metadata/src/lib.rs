@@ -1,10 +1,11 @@
-//! The cluster's metadata: nodes, topics, where replicas are, and which of them move.
+//! The cluster metadata: nodes, topics, replica placement and reassignments.
 //!
-//! [`MetadataState::apply`] is a pure function of a command and the state before. `placement` decides where replicas
-//! go, and `access` who may do what, with pure functions too. So all of it is tested without a disk, a network or a clock.
+//! [`MetadataState::apply`] is a pure function of a command and the previous state. `placement` decides where replicas
+//! go and `access` computes permissions, also with pure functions. All of it can therefore be tested without a disk, a
+//! network or a clock.
 //!
-//! Not here: the Raft group that replicates the commands and the store that keeps the rows (`raft/src/metadata/`), and who proposes
-//! commands (`node/src/cluster/`).
+//! The Raft group that replicates the commands and the store that persists the rows are in `raft/src/metadata/`. The
+//! node proposes the commands.
 
 mod access;
 mod command;

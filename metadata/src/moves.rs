@@ -1,34 +1,34 @@
-//! Moves of replicas from one node to another.
+//! Reassignments (moves) of replicas from one node to another.
 
 use quorate_cluster_config::PartitionId;
 use serde::{Deserialize, Serialize};
 
 use crate::state::Assignment;
 
-/// A change of one partition's replicas that is under way. A partition has at most one.
+/// A reassignment in progress. A partition has at most one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveRow {
     /// The partition.
     pub partition: PartitionId,
     /// The next step.
     pub step: MoveStep,
-    /// The replica to add. Its node creates it as soon as it knows of the move.
+    /// The replica to add. Its node creates it as soon as it learns of the reassignment.
     pub add: Option<Assignment>,
-    /// The replica to remove, once the new one votes.
+    /// The replica to remove, once the new one is a voter.
     pub drop: Option<Assignment>,
 }
 
-/// How far a move has come. A step is saved here once the partition's leader reports it done; then the next one is
-/// requested. So any node can continue a move at any time.
+/// The progress of a reassignment. A step is persisted once the partition's leader reports it done, and then the next
+/// one is requested, so any node can resume a reassignment at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum MoveStep {
     /// Make the new replica a learner.
     Adding,
-    /// Send the new replica what it lacks of the log.
+    /// Replicate the missing log entries to the new replica.
     CatchingUp,
     /// Make the new replica a voter and remove the old one from the partition.
     Switching,
-    /// The move was cancelled: remove the new replica from the partition.
+    /// The reassignment was canceled: remove the new replica from the partition.
     TakingBack,
 }
 

@@ -1,8 +1,8 @@
-//! Where replicas go: pure functions of the nodes and their load.
+//! Replica placement: pure functions of the nodes and their load.
 //!
-//! *Spread* comes first: no two replicas of a partition on one node, and each in another failure domain (rack), as far
-//! as there are enough. Then *evenness*: of replicas, of preferred leaders, of bytes. Then *few moves*. Ties are
-//! decided by id, so that every result is deterministic.
+//! The first priority is *spread*: no two replicas of a partition on one node, and each in a different failure domain
+//! (rack) if there are enough. The second is *balance*: of replicas, preferred leaders and bytes. The third is *few
+//! reassignments*. Ties are broken by id, so every result is deterministic.
 
 mod leaders;
 mod plan;
@@ -14,20 +14,20 @@ pub use leaders::prefer_leaders;
 pub use plan::{Change, Goal, plan, plan_at_most};
 pub use voters::choose_voters;
 
-/// A node that may carry replicas, and what it carries already.
+/// A node and its current load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLoad {
     /// The node.
     pub node: NodeId,
-    /// Its failure domain. Nodes without one are each a domain of their own.
+    /// Its failure domain. A node without one is its own domain.
     pub rack: Option<String>,
-    /// Whether it answered lately.
+    /// True if it responded recently.
     pub live: bool,
-    /// Whether it may carry replicas. Nodes that are being removed may not.
+    /// True if it may host replicas. False for nodes that are being removed.
     pub takes_replicas: bool,
-    /// Whether moves may bring it further replicas. Not if new replicas have just failed there.
+    /// True if replicas may be reassigned to it. False if new replicas recently failed there.
     pub takes_more: bool,
-    /// Whether it may lead. Nodes that are being drained may not.
+    /// True if it may lead. False for nodes that are being drained.
     pub takes_leaders: bool,
     /// Replicas placed on it.
     pub replicas: u32,
@@ -48,24 +48,24 @@ enum Domain<'a> {
     Node(NodeId),
 }
 
-/// A partition as it is placed.
+/// The placement of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed {
     /// The partition.
     pub partition: PartitionId,
     /// The nodes of its replicas, the preferred leader first.
     pub nodes: Vec<NodeId>,
-    /// How many replicas it should have.
+    /// The target number of replicas.
     pub replication_factor: u32,
     /// The size of a replica in bytes, as last reported.
     pub bytes: u64,
 }
 
-/// Places `partitions` × `replication_factor` replicas of a new topic. Every inner list names distinct nodes, the
+/// Places `partitions` × `replication_factor` replicas of a new topic. Every inner list contains distinct nodes, the
 /// preferred leader first. Replicas go to the nodes with the fewest replicas, leaders to those with the fewest leaders.
-/// Nodes that do not answer come last, and are not preferred as leader while another replica's node answers.
+/// Unresponsive nodes come last, and are not chosen as preferred leader if another replica's node is live.
 ///
-/// Returns `None` if there are fewer nodes that take replicas than replicas of one partition.
+/// Returns `None` if fewer than `replication_factor` nodes accept replicas.
 #[must_use]
 pub fn place(partitions: u32, replication_factor: u32, nodes: &[NodeLoad]) -> Option<Vec<Vec<NodeId>>> {
     let replicas = replication_factor as usize;
@@ -76,7 +76,8 @@ pub fn place(partitions: u32, replication_factor: u32, nodes: &[NodeLoad]) -> Op
     let mut place_one = || {
         let mut chosen: Vec<usize> = Vec::with_capacity(replicas);
         while chosen.len() < replicas {
-            // The first node will lead. For the others take nodes that lead most already, which leaves the rest free to lead later.
+            // The first node will lead. For the others, choose nodes that already lead the most, which leaves the rest
+            // free to lead later.
             let first = chosen.is_empty();
             let key = |load: &NodeLoad| {
                 let taken = chosen.iter().any(|at| nodes[*at].domain() == load.domain());

@@ -1,9 +1,9 @@
-//! The metadata, and how commands change them: a pure function of command and state.
+//! The metadata state machine: applying a command is a pure function of the command and the state.
 //!
 //! Every object is a row. A change returns the rows it touched, and the store writes only these.
 //!
-//! The maps are persistent: a clone shares all rows with the original, and a change copies only the path to its row. So a command
-//! costs about the same, however much there is.
+//! The maps are persistent: a clone shares all rows with the original, and a change copies only the path to its row.
+//! The cost of a command is therefore nearly independent of the size of the metadata.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -22,7 +22,7 @@ use crate::{
 use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
-use carried::Carried;
+use carried::ReplicaCounts;
 pub use invitations::{Invitation, InvitedNode};
 pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches};
 pub use nodes::{Leaving, NodePlace, NodeRow};
@@ -32,7 +32,7 @@ pub use topics::TopicAlteration;
 use users::Users;
 pub use users::{ChangeUsers, ClientKeyRow, Credential, QuotaRow, UserChange, UserRow};
 
-/// One replica and its place.
+/// A replica and its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     /// The replica.
@@ -41,7 +41,7 @@ pub struct Assignment {
     pub node: NodeId,
 }
 
-/// A topic and where its partitions are.
+/// A topic and the placement of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicRow {
     /// Its id.
@@ -54,7 +54,7 @@ pub struct TopicRow {
     pub created_at: u64,
     /// The replicas of each partition, the preferred leader first.
     pub partitions: Vec<Vec<Assignment>>,
-    /// The partitions whose replicas are no longer the ones they began with.
+    /// The partitions that no longer have their original replicas.
     pub moved: BTreeSet<u32>,
 }
 
@@ -67,7 +67,7 @@ pub enum Row {
     Node(NodeRow),
     /// A node that was removed. Its id is never used again.
     NodeRetired(NodeId),
-    /// A stream: a namespace of topics. It exists from its first topic on.
+    /// A stream: a namespace of topics. It is created with its first topic.
     Stream(Name),
     /// A topic.
     Topic(TopicRow),
@@ -77,39 +77,39 @@ pub enum Row {
     Tombstone(Tombstone),
     /// A tombstone that is no longer needed.
     TombstoneGone(ReplicaId),
-    /// A move.
+    /// A reassignment.
     Move(MoveRow),
-    /// A move that is over.
+    /// A finished reassignment.
     MoveGone(PartitionId),
-    /// Whether replicas are being evened out.
+    /// True while replicas are being rebalanced.
     Evening(bool),
-    /// A partition that went on from one of its replicas.
+    /// A partition that was recovered from one replica.
     Recovery(RecoveryRow),
-    /// A recovery that need not be remembered any more, by the id of its new replica.
+    /// A recovery that is no longer kept, by the id of its new replica.
     RecoveryGone(ReplicaId),
-    /// The metadata went on from one of their replicas.
+    /// A recovery of the metadata from one replica.
     MetadataRecovery(MetadataRecoveryRow),
     /// The metadata level of the cluster.
     Level(u32),
-    /// A user, with its passwords, tokens and rights.
+    /// A user, with their passwords, tokens and permissions.
     User(UserRow),
     /// A deleted user.
     UserGone(Name),
-    /// The metadata index at which users or rights last changed.
+    /// The metadata index at which users or permissions last changed.
     UsersChangedAt(u64),
     /// The certificate authority of the cluster.
     Authority(Arc<AuthorityRow>),
-    /// What a user may use of each node.
+    /// A user quota.
     Quota(QuotaRow),
-    /// The keys of the nodes, and how they speak to each other.
+    /// The keys of the nodes, and the security mode between them.
     Peers(Arc<PeersRow>),
     /// All invitations of nodes.
     Invitations(Arc<Vec<Invitation>>),
-    /// A record of a change, for the audit.
+    /// The audit record of a change.
     Audited(AuditedRow),
-    /// A record that is in the audit, or was lost, by the metadata index of its change.
+    /// An audit record that was written to the audit log or lost, by the metadata index of its change.
     AuditedGone(u64),
-    /// How many records were lost.
+    /// The number of lost audit records.
     RecordsLost(LostRecords),
     /// The key of a certificate with which a client logs in.
     ClientKey(ClientKeyRow),
@@ -117,23 +117,24 @@ pub enum Row {
     RevokedKey {
         /// The key.
         key: ClientKey,
-        /// The metadata index of the revocation. Without it, there is no such row any more.
+        /// The metadata index of the revocation. `None` deletes the row.
         revoked_at: Option<u64>,
     },
 }
 
-/// A replica that was removed from its partition. Its files may be deleted, and nothing in them ever counts as current.
+/// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
+/// current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
     /// The replica.
     pub replica: ReplicaId,
-    /// Its node, which forgets the tombstone once nothing of the replica is there.
+    /// Its node, which removes the tombstone once the replica is gone.
     pub node: NodeId,
-    /// Whether its files are put aside instead of deleted: they may hold lost records.
+    /// True if its files are set aside instead of deleted, because they may contain lost records.
     pub keep_files: bool,
 }
 
-/// The next ids to give out. None is ever given out twice.
+/// The next ids to allocate. No id is ever allocated twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     replica: u64,
@@ -148,13 +149,13 @@ impl Default for Counters {
     }
 }
 
-/// Why bytes cannot be read as metadata.
+/// An error from decoding the metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeMetadataError {
-    /// They are at a level that this build does not know.
-    #[error("malformed metadata: they are at a level that only newer builds know")]
+    /// The metadata is at a level that this build does not support.
+    #[error("malformed metadata: it is at a level that only newer builds support")]
     Newer,
-    /// They are damaged.
+    /// The metadata is corrupt.
     #[error("malformed metadata")]
     Malformed,
 }
@@ -168,8 +169,8 @@ pub struct MetadataState {
     streams: Set<Name>,
     topics: Map<TopicId, TopicRow>,
     names: Map<TopicName, TopicId>,
-    /// Follows from the topics and moves, as do the names.
-    carried: Carried,
+    /// Derived from the topics and reassignments, like the name index.
+    carried: ReplicaCounts,
     tombstones: Map<ReplicaId, Tombstone>,
     moves: Map<PartitionId, MoveRow>,
     evening: bool,
@@ -203,7 +204,7 @@ impl MetadataState {
         self.names.get(name).and_then(|id| self.topics.get(id))
     }
 
-    /// Whether a topic of this id has existed and was deleted.
+    /// Returns true if a topic with this id existed and was deleted.
     #[must_use]
     pub fn was_deleted(&self, id: TopicId) -> bool {
         id.0 > 0 && id.0 < self.counters.topic && !self.topics.contains_key(&id)
@@ -266,7 +267,7 @@ impl MetadataState {
         Ok((MetadataReply::ProducerIds { first: ProducerId(first) }, rows))
     }
 
-    /// Forgets the tombstones of replicas of which the node has nothing left, as it reports.
+    /// Removes the tombstones of replicas that the node reports as gone.
     fn forget_tombstones(
         &mut self,
         node: NodeId,
@@ -309,7 +310,7 @@ impl MetadataState {
         let rows = rows.chain(metadata_recoveries.values().cloned().map(Row::MetadataRecovery));
         let rows = rows.chain(users.rows());
         let rows = rows.chain(authority.iter().cloned().map(Row::Authority));
-        // Below their level there are none of these, and builds that do not know them may read the others.
+        // These rows are omitted below their level, so that builds that do not support them can read the others.
         let rows = rows.chain((peers.revision > 0).then(|| Row::Peers(peers.clone())));
         let rows = rows.chain((!invitations.is_empty()).then(|| Row::Invitations(invitations.clone())));
         let rows = rows.chain(audit.rows());
@@ -320,14 +321,14 @@ impl MetadataState {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let level = self.level().to_le_bytes();
-        // No row makes this fail. If one did, readers would refuse the empty bytes.
+        // Serializing rows cannot fail. If it did, readers would reject the empty bytes.
         [&level, bincode::serialize(&self.rows()).unwrap_or_default().as_slice()].concat()
     }
 
-    /// Reads what [`MetadataState::encode`] has written.
+    /// Decodes the output of [`MetadataState::encode`].
     ///
     /// # Errors
-    /// If a newer build has written it, or it is damaged.
+    /// If a newer build wrote it, or it is corrupt.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeMetadataError> {
         let (level, rows) = bytes.split_first_chunk().ok_or(DecodeMetadataError::Malformed)?;
         let unknown = || match u32::from_le_bytes(*level) > LEVELS.max {

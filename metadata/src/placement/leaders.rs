@@ -1,4 +1,4 @@
-//! Which replica of each partition should lead.
+//! Selects the preferred leader of each partition.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,8 +6,8 @@ use quorate_cluster_config::NodeId;
 
 use super::{NodeLoad, Placed};
 
-/// For each partition the node that should lead it, or `None` if none of its nodes may lead. Leaders are spread as
-/// evenly as possible, with as few changes as that allows. A node that is drained or does not answer leads nothing.
+/// Returns the preferred leader of each partition, or `None` if none of its nodes may lead. Leaders are balanced as
+/// evenly as possible, with as few changes as that allows. A drained or unresponsive node leads nothing.
 ///
 /// Leaders shift along shortest paths, from a node that leads most to one that leads at least two fewer. Each step of a
 /// path gives one partition to another of its replicas' nodes. Once no such path is left, the result is optimal, as in
@@ -18,7 +18,7 @@ pub fn prefer_leaders(partitions: &[Placed], nodes: &[NodeLoad]) -> Vec<Option<N
         nodes.iter().filter(|load| load.takes_leaders && load.live).map(|load| (load.node, 0)).collect();
     let mut leaders: Vec<Option<NodeId>> = Vec::with_capacity(partitions.len());
     for placed in partitions {
-        // The present leader stays, if it may lead. Otherwise take the node that leads least so far.
+        // The current leader stays if it may lead. Otherwise choose the node that leads the fewest partitions so far.
         let first = placed.nodes.first().filter(|node| leads.contains_key(node));
         let able = || placed.nodes.iter().filter_map(|node| Some((*leads.get(node)?, *node))).min();
         let leader = first.copied().or_else(|| able().map(|(_, node)| node));

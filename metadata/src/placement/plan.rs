@@ -14,29 +14,31 @@ pub struct Change {
     pub partition: PartitionId,
     /// The node that gets a replica.
     pub add: Option<NodeId>,
-    /// The node that loses its replica, once the new one is there.
+    /// The node that loses its replica, once the new one is in place.
     pub drop: Option<NodeId>,
 }
 
-/// How far a plan goes.
+/// The scope of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// Only what is necessary: replicas leave nodes that may not carry any, and partitions get their number of replicas.
+    /// Only necessary changes: replicas leave nodes that may not host any, and partitions reach their replication
+    /// factor.
     Required,
-    /// Also spread partitions over more failure domains, and give all nodes that answer the same number of replicas and
-    /// about the same bytes. For that, nothing is moved to a node that does not answer.
+    /// Also spread partitions over more failure domains, and give all live nodes the same number of replicas and about
+    /// the same bytes. Nothing is moved to an unresponsive node for this purpose.
     Even,
 }
 
-/// The changes to make, in order. A partition may change more than once; each change assumes that the earlier ones are done.
+/// The changes to make, in order. A partition may change more than once; each change assumes that the earlier ones are
+/// done.
 ///
-/// If there are too few nodes for a partition, it keeps its replicas on nodes that should not carry any.
+/// If there are too few nodes for a partition, it keeps its replicas on nodes that should not host any.
 #[must_use]
 pub fn plan(partitions: &[Placed], nodes: &[NodeLoad], goal: Goal) -> Vec<Change> {
     plan_at_most(partitions, nodes, goal, usize::MAX)
 }
 
-/// [`plan`], but evening out ends after this many changes. The rest is planned once these are done.
+/// Like [`plan`], but stops rebalancing after `changes_max` changes. The rest is planned once these are done.
 #[must_use]
 pub fn plan_at_most(partitions: &[Placed], nodes: &[NodeLoad], goal: Goal, changes_max: usize) -> Vec<Change> {
     let mut planner = Planner::new(partitions, nodes);
@@ -49,7 +51,7 @@ pub fn plan_at_most(partitions: &[Placed], nodes: &[NodeLoad], goal: Goal, chang
     planner.changes
 }
 
-/// Bytes need no evening out if the nodes differ by at most this much, or by this part of the average node.
+/// Bytes are considered balanced if the nodes differ by at most this much, or by this fraction of the average node.
 const BYTES_APART_MIN: u64 = 1 << 30;
 pub(super) const BYTES_APART_SHARE: u64 = 5;
 /// Maximum partitions of a node that are considered for a swap: those whose sizes matter most.
@@ -58,7 +60,7 @@ const SWAPS_LOOKED_AT: usize = 256;
 struct Planner<'a> {
     nodes: BTreeMap<NodeId, &'a NodeLoad>,
     partitions: Vec<Partition>,
-    /// By node: the replicas it will carry, and their bytes.
+    /// By node: the replicas it will host, and their bytes.
     carried: BTreeMap<NodeId, (u32, u64)>,
     changes: Vec<Change>,
 }
@@ -114,13 +116,13 @@ impl<'a> Planner<'a> {
         self.carried.get(&node).copied().unwrap_or_default()
     }
 
-    /// How many domains a partition spans after a replica has moved from node `without` to node `with`.
+    /// The number of domains that a partition spans after a replica has moved from node `without` to node `with`.
     fn domains(&self, at: usize, without: Option<NodeId>, with: Option<NodeId>) -> usize {
         let stays = self.partitions[at].nodes.iter().copied().filter(|node| Some(*node) != without);
         stays.chain(with).map(|node| self.domain(node)).collect::<BTreeSet<_>>().len()
     }
 
-    /// The best node for another replica of a partition: the most domains, then nodes that answer, then the least load.
+    /// The best node for another replica of a partition: the most domains, then live nodes, then the least load.
     fn target(&self, at: usize, without: Option<NodeId>) -> Option<NodeId> {
         let free = self.nodes.values().filter(|load| {
             load.takes_replicas
@@ -135,8 +137,8 @@ impl<'a> Planner<'a> {
         free.min_by_key(key).map(|load| load.node)
     }
 
-    /// The replica to drop first: on a node that may not carry any, then on a node that does not answer, then in a
-    /// domain with another replica, then on the node with the most.
+    /// The replica to drop first: on a node that may not host any, then on an unresponsive node, then in a domain with
+    /// another replica, then on the most loaded node.
     fn superfluous(&self, at: usize) -> Option<NodeId> {
         let key = |node: &NodeId| {
             let live = self.nodes.get(node).is_some_and(|load| load.live);
@@ -161,7 +163,7 @@ impl<'a> Planner<'a> {
         self.changes.push(Change { partition: partition.id, add, drop });
     }
 
-    /// Gives every partition its number of replicas, on nodes that may carry them.
+    /// Brings every partition to its replication factor, on nodes that may host replicas.
     fn require(&mut self) {
         for at in 0..self.partitions.len() {
             while self.partitions[at].nodes.len() > self.partitions[at].replication_factor.max(1) {
@@ -203,9 +205,9 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Evens out the number of replicas to within one, as far as the domains allow. Each move goes to a node that
-    /// carries at least two fewer, so the moves end. Without racks a move from the fullest node to the emptiest always
-    /// exists: the fuller one has a partition that the other lacks.
+    /// Balances the number of replicas to within one, as far as the domains allow. Each move goes to a node that
+    /// hosts at least two fewer, so the loop terminates. Without racks a move from the fullest node to the emptiest
+    /// always exists: the fuller one has a partition that the other lacks.
     fn even(&mut self, changes_max: usize) {
         while self.changes.len() < changes_max
             && let Some((at, drop, add)) = self.next_even()
@@ -232,7 +234,7 @@ impl<'a> Planner<'a> {
         None
     }
 
-    /// Evens out the bytes. The nodes with the most and the fewest bytes swap two partitions, so that the numbers of
+    /// Balances the bytes. The nodes with the most and the fewest bytes swap two partitions, so that the numbers of
     /// replicas stay. Each swap brings the two nodes closer by at least a hundredth of the average node, and does not
     /// just reverse their difference. So the sum of the squares of all bytes falls by a minimum each time, and the
     /// swaps end. Two large partitions are not swapped for a small gain.

@@ -1,4 +1,4 @@
-//! Which nodes vote on the metadata.
+//! Selects the voters of the metadata group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +6,9 @@ use quorate_cluster_config::{NodeId, limits};
 
 use super::{Domain, NodeLoad};
 
-/// The nodes whose replicas of the metadata group should vote: an odd number up to
+/// Returns the nodes whose metadata replicas should be voters: an odd number up to
 /// [`METADATA_VOTERS_MAX`](limits::METADATA_VOTERS_MAX) (with two nodes, both), in as many failure domains as possible.
-/// Present voters are preferred. Nodes that do not answer come last; nodes that are being removed never vote.
+/// Current voters are preferred. Unresponsive nodes come last; nodes that are being removed never vote.
 #[must_use]
 pub fn choose_voters(nodes: &[NodeLoad], voting: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let mut left: Vec<&NodeLoad> = nodes.iter().filter(|load| load.takes_replicas).collect();

@@ -1,9 +1,10 @@
-//! Records of changes that somebody has asked for, until they are in the topic `_quorate/audit`.
+//! An outbox for the audit records of metadata changes, until they are written to the topic `_quorate/audit`.
 //!
-//! A change and its record are one command, so there is neither without the other. The metadata leader brings the records to the topic and
-//! has them forgotten then. If it dies in between, the next one sends them again, with the same ids.
+//! A change and its record are one command, so neither exists without the other. The metadata leader appends the
+//! records to the topic and then removes them here. If it fails in between, the next leader sends them again with the
+//! same ids.
 //!
-//! Not here: what is not part of the metadata, such as logins, and how records look in the topic (`node/src/audit/`).
+//! The node handles events outside the metadata, such as logins, and the format of the records in the topic.
 
 use quorate_cluster_config::{NodeId, limits};
 use serde::{Deserialize, Serialize};
@@ -14,46 +15,46 @@ use crate::{
     command::{MetadataRefusal, MetadataReply, RecordedCommand},
 };
 
-/// The level at which changes have records.
+/// The level that introduces audit records.
 const AUDIT: u32 = 5;
 
-/// What came of something.
+/// The outcome of an audited action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AuditOutcome {
-    /// It was done.
+    /// The action succeeded.
     Done,
-    /// It was refused.
+    /// The action was rejected.
     Refused,
-    /// No answer came in time: it may have been done.
+    /// The request timed out: the action may have succeeded.
     Unknown,
 }
 
-/// A record of the audit. Nodes of different builds pass it on to each other, so it never changes.
+/// An audit record. Nodes of different builds exchange it, so its layout must never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Different in each record. Only a record that was sent twice has the same one again.
+    /// A unique id. It repeats only if the record was sent twice.
     pub id: u128,
-    /// When it happened, milliseconds since 1970 in the time of the cluster.
+    /// The time of the action, in milliseconds since 1970 in cluster time.
     pub at_ms: i64,
-    /// The node that was asked.
+    /// The node that received the request.
     pub node: NodeId,
-    /// Who has asked; `None` for the cluster itself, and for strangers.
+    /// The requester; `None` for the cluster itself and for unidentified clients.
     pub by: Option<Identity>,
-    /// Where the client was; empty if that is not known.
+    /// The client's address; empty if unknown.
     pub address: String,
-    /// What was asked for, such as `topic.create`.
+    /// The action, such as `topic.create`.
     pub action: String,
-    /// What it was about, such as `topic:orders`.
+    /// The resource, such as `topic:orders`.
     pub resource: String,
-    /// More about it, for people.
+    /// Human-readable details.
     pub detail: String,
-    /// What came of it.
+    /// The outcome.
     pub outcome: AuditOutcome,
-    /// How often that happened.
+    /// The number of occurrences.
     pub count: u64,
 }
 
-/// A record that waits.
+/// A pending audit record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditedRow {
     /// The metadata index of the change.
@@ -62,16 +63,16 @@ pub struct AuditedRow {
     pub record: AuditRecord,
 }
 
-/// Records that had to make room for others before they were in the topic.
+/// Counts of records that were evicted before they reached the topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostRecords {
-    /// How many there ever were.
+    /// The total number of lost records.
     pub count: u64,
-    /// Of how many the topic tells.
+    /// The number already reported in the topic.
     pub told: u64,
 }
 
-/// The records that wait, by the metadata index of their changes.
+/// The pending records, by the metadata index of their changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Audit {
     waiting: Map<u64, AuditRecord>,
@@ -102,7 +103,8 @@ impl Audit {
 }
 
 impl AuditRecord {
-    /// The record of a recovery of the metadata, which is decided on a stopped node. All nodes must make the same of it, for ever.
+    /// The record of a metadata recovery, which is decided on a stopped node. All nodes and all future builds must
+    /// produce the same record.
     pub(super) fn of_recovery(recovery: &RecoverMetadata, index: u64) -> Self {
         let lost: Vec<String> = recovery.lost.iter().map(NodeId::to_string).collect();
         Self {
@@ -121,32 +123,33 @@ impl AuditRecord {
 }
 
 impl MetadataState {
-    /// Whether there is an audit: from the first user on, or from the first right that somebody was given or lost. It never ends.
+    /// Returns true if auditing is enabled. It starts with the first user or the first change of permissions, and never
+    /// stops.
     ///
-    /// In an open cluster without users, nobody could say who has done something.
+    /// A cluster without authentication and without users cannot attribute actions to anyone.
     #[must_use]
     pub fn is_audited(&self) -> bool {
         self.understands_records() && self.users_revision() > 0
     }
 
-    /// Whether all nodes understand commands that come with a record.
+    /// Returns true if all nodes support commands with an audit record.
     #[must_use]
     pub fn understands_records(&self) -> bool {
         self.level() >= AUDIT
     }
 
-    /// The records that are not known to be in the audit, oldest first.
+    /// Returns the records that are not yet known to be in the audit log, oldest first.
     pub fn records_waiting(&self) -> impl Iterator<Item = AuditedRow> {
         self.audit.waiting()
     }
 
-    /// The records that were lost, because too many waited.
+    /// Returns the counts of records that were lost because too many were pending.
     #[must_use]
     pub fn records_lost(&self) -> LostRecords {
         self.audit.lost
     }
 
-    /// Applies a command that somebody has asked for. Without a change there is no record.
+    /// Applies a requested command. If nothing changes, no record is kept.
     pub(super) fn apply_as(
         &mut self,
         record: &AuditRecord,
@@ -154,7 +157,7 @@ impl MetadataState {
         index: u64,
     ) -> Result<(MetadataReply, Vec<Row>), MetadataRefusal> {
         let Some(command) = command.decode() else {
-            return Err(MetadataRefusal::Invalid("the recorded change is no single command".to_owned()));
+            return Err(MetadataRefusal::Invalid("the recorded change is not a single command".to_owned()));
         };
         let (reply, mut rows) = self.apply(&command, index);
         if !rows.is_empty() {
@@ -163,7 +166,7 @@ impl MetadataState {
         Ok((reply, rows))
     }
 
-    /// Keeps a record, if there is an audit. The oldest one makes room for it if there are too many.
+    /// Stores a record if auditing is enabled. Evicts the oldest one if there are too many.
     pub(super) fn keep_record(&mut self, index: u64, record: &AuditRecord) -> Vec<Row> {
         if !self.is_audited() {
             return Vec::new();
@@ -180,7 +183,7 @@ impl MetadataState {
         rows
     }
 
-    /// Forgets the records up to a metadata index, and notes of how many lost ones the topic tells.
+    /// Removes the records up to a metadata index, and stores how many lost records the topic has reported.
     pub(super) fn forget_records(&mut self, until: u64, lost: u64) -> (MetadataReply, Vec<Row>) {
         let gone = self.audit.waiting.keys().take_while(|index| **index <= until);
         let mut rows: Vec<Row> = gone.map(|index| Row::AuditedGone(*index)).collect();

@@ -1,6 +1,6 @@
-//! The certificate authority that signs the certificates of the nodes for their clients.
+//! The certificate authority (CA) that signs the certificates that nodes present to clients.
 //!
-//! Not here: making certificates. That needs a clock and random numbers, and is the node's.
+//! The node issues the certificates, because that needs a clock and random numbers.
 
 use std::{fmt, sync::Arc};
 
@@ -9,26 +9,26 @@ use serde::{Deserialize, Serialize};
 use super::{MetadataState, NoKafkaBatches, Row};
 use crate::command::{MetadataRefusal, MetadataReply};
 
-/// The level at which the metadata may hold an authority.
+/// The level that introduces the CA.
 const AUTHORITY: u32 = 4;
 
-/// A certificate authority. Whoever has its key can pass for a node, so the key is not printed.
+/// A certificate authority. Its key allows impersonating a node, so the key is never printed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authority {
-    /// Its certificate, signed by itself; DER.
+    /// Its self-signed certificate, DER.
     pub certificate: Vec<u8>,
     /// Its private key, PKCS #8.
     pub key: Vec<u8>,
-    /// The authority before it, as long as clients that trust only that one are served, too.
+    /// The previous CA, for as long as clients that trust only that one are still served.
     pub former: Option<FormerAuthority>,
 }
 
-/// An authority that was replaced. Its key is gone.
+/// A CA that was replaced. Its key is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerAuthority {
     /// Its certificate, DER.
     pub certificate: Vec<u8>,
-    /// A certificate for the new authority, signed by this one; DER.
+    /// A certificate for the new CA, signed by this one; DER.
     pub successor: Vec<u8>,
 }
 
@@ -40,38 +40,38 @@ impl fmt::Debug for Authority {
     }
 }
 
-/// The authority of the cluster.
+/// The CA of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthorityRow {
-    /// Grows with each change, so that two nodes do not both make a new one.
+    /// Increases with each change, so that two nodes do not both create a new CA.
     pub revision: u64,
-    /// `None` once it was forgotten, because the nodes have other certificates.
+    /// `None` once the CA was removed because the nodes use other certificates.
     pub authority: Option<Authority>,
 }
 
 impl MetadataState {
-    /// The authority of the cluster; `None` if there never was one.
+    /// Returns the CA of the cluster, or `None` if there never was one.
     #[must_use]
     pub fn authority(&self) -> Option<&Arc<AuthorityRow>> {
         self.authority.as_ref()
     }
 
-    /// Whether the metadata may hold an authority.
+    /// Checks that the metadata level supports a CA.
     ///
     /// # Errors
     /// While a node may run an older build.
     pub fn allows_authority(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(AUTHORITY, "certificates of the cluster").map(|_| ())
+        self.kafka_from(AUTHORITY, "cluster-issued certificates").map(|_| ())
     }
 
-    /// Replaces the authority of this revision, 0 if there never was one.
+    /// Replaces the CA with this revision, which is 0 if there never was one.
     pub(super) fn set_authority(
         &mut self,
         revision: u64,
         authority: &Option<Authority>,
     ) -> Result<(MetadataReply, Vec<Row>), MetadataRefusal> {
         if self.authority.as_ref().map_or(0, |row| row.revision) != revision {
-            let why = "the certificate authority was changed meanwhile; look at it again";
+            let why = "the certificate authority was changed concurrently; check its current state";
             return Err(MetadataRefusal::Invalid(why.to_owned()));
         }
         let row = AuthorityRow { revision: revision + 1, authority: authority.clone() };

@@ -1,4 +1,5 @@
-//! What each node carries, counted as topics and moves change. Without the counts, each new topic would cost a look at all others.
+//! Replica and leader counts per node, updated as topics and reassignments change. Without them, creating a topic would
+//! scan all other topics.
 
 use std::collections::BTreeMap;
 
@@ -7,32 +8,32 @@ use quorate_cluster_config::{NodeId, PartitionId, TopicId};
 use super::{Assignment, Map, MetadataState, TopicRow, moves::nodes_after};
 use crate::moves::MoveRow;
 
-/// The replicas of one node, once all moves are done.
+/// The counts of one node, once all reassignments are done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Share {
+pub(super) struct NodeCounts {
     pub(super) replicas: u32,
     /// The partitions whose preferred leader it is.
     pub(super) leaders: u32,
 }
 
-/// The shares of all nodes, and the number of partitions. There are few nodes, so a clone is cheap.
+/// The counts of all nodes, and the number of partitions. There are few nodes, so a clone is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Carried {
-    /// Without the nodes that carry nothing, so that equal metadata have equal counts.
-    shares: BTreeMap<NodeId, Share>,
+pub(super) struct ReplicaCounts {
+    /// Omits nodes without replicas, so that equal metadata has equal counts.
+    shares: BTreeMap<NodeId, NodeCounts>,
     partitions: usize,
 }
 
-impl Carried {
+impl ReplicaCounts {
     pub(super) fn partitions(&self) -> usize {
         self.partitions
     }
 
-    pub(super) fn by(&self, node: NodeId) -> Share {
+    pub(super) fn by(&self, node: NodeId) -> NodeCounts {
         self.shares.get(&node).copied().unwrap_or_default()
     }
 
-    /// Counts a partition in, or out again.
+    /// Adds a partition to the counts, or subtracts it.
     fn count(&mut self, placed: &[Assignment], row: Option<&MoveRow>, is_in: bool) {
         let add = |count: &mut u32, one: u32| *count = if is_in { *count + one } else { count.saturating_sub(one) };
         let nodes: Vec<NodeId> = placed.iter().map(|assignment| assignment.node).collect();
@@ -41,7 +42,7 @@ impl Carried {
             let share = self.shares.entry(node).or_default();
             add(&mut share.replicas, 1);
             add(&mut share.leaders, u32::from(rank == 0));
-            if *share == Share::default() {
+            if *share == NodeCounts::default() {
                 self.shares.remove(&node);
             }
         }

@@ -1,9 +1,9 @@
-//! Invitations: each lets one new node into a closed cluster.
+//! Invitations: each admits one new node to a cluster with mutual TLS between nodes.
 //!
-//! Who has an invitation was proved to a node before its command came here. This decides whether it still counts. Those that were used
-//! are remembered until they expire, to say so to the next one who tries.
+//! A node verifies possession of the invitation before it proposes the command. This module decides whether the
+//! invitation is still valid. Used invitations are kept until they expire, so that a second use gets a clear error.
 //!
-//! Not here: making and proving them (`quorate_protocol::admission`).
+//! Invitations are created and verified in `quorate_protocol::admission`.
 
 use std::sync::Arc;
 
@@ -15,55 +15,55 @@ use crate::command::{Join, MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
-/// The level at which there are invitations.
+/// The level that introduces invitations.
 const INVITATIONS: u32 = 5;
 
 /// An invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
-    /// What the cluster keeps of it.
+    /// Its stored form.
     pub verifier: InvitationVerifier,
-    /// From when on it lets nobody in, milliseconds since 1970 in the time of the cluster.
+    /// Its expiry, in milliseconds since 1970 in cluster time.
     pub expires_at_ms: i64,
-    /// The node that it has let in.
+    /// The node that used it.
     pub used_by: Option<NodeId>,
 }
 
-/// A new node that has proved to have an invitation.
+/// A new node that has proved possession of an invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitedNode {
     /// The node.
     pub join: Join,
     /// The `stored_key` of the invitation.
     pub invitation: [u8; 32],
-    /// The time of the cluster, milliseconds since 1970.
+    /// The cluster time, in milliseconds since 1970.
     pub now_ms: i64,
 }
 
 fn refuse<T>(why: &str) -> Result<T, MetadataRefusal> {
-    Err(MetadataRefusal::Invalid(format!("{why}; `quorate node invite` makes another one")))
+    Err(MetadataRefusal::Invalid(format!("{why}; create another one with `quorate node invite`")))
 }
 
 impl MetadataState {
-    /// The invitations, those that were used or have expired included.
+    /// Returns the invitations, including used and expired ones.
     #[must_use]
     pub fn invitations(&self) -> &[Invitation] {
         &self.invitations
     }
 
-    /// Whether the cluster can have invitations.
+    /// Checks that the metadata level supports invitations.
     ///
     /// # Errors
     /// While a node may run an older build.
     pub fn check_invitations_understood(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(INVITATIONS, "invitations of nodes").map(|_| ())
+        self.kafka_from(INVITATIONS, "node invitations").map(|_| ())
     }
 
-    /// Remembers an invitation. Forgets those that have expired by `now_ms`.
+    /// Stores an invitation. Removes those that have expired by `now_ms`.
     pub(super) fn invite(&mut self, invitation: &Invitation, now_ms: i64) -> Applied {
         let mut kept: Vec<_> = self.invitations.iter().filter(|kept| kept.expires_at_ms > now_ms).copied().collect();
         if kept.iter().any(|kept| kept.verifier == invitation.verifier) {
-            // The answer to the first try was lost.
+            // The response to the first attempt was lost.
             return Ok((MetadataReply::Invited, Vec::new()));
         }
         if kept.len() >= INVITATIONS_MAX {
@@ -71,7 +71,7 @@ impl MetadataState {
         }
         if kept.len() >= INVITATIONS_MAX {
             let why = format!(
-                "{INVITATIONS_MAX} invitations are open, the maximum: use one of them, or wait until they expire"
+                "{INVITATIONS_MAX} invitations are pending, the maximum: use one of them, or wait until they expire"
             );
             return Err(MetadataRefusal::Invalid(why));
         }
@@ -81,15 +81,15 @@ impl MetadataState {
         Ok((MetadataReply::Invited, rows))
     }
 
-    /// Adds a node, and notes that its invitation was used.
+    /// Adds a node and marks its invitation as used.
     pub(super) fn add_invited_node(&mut self, InvitedNode { join, invitation, now_ms }: &InvitedNode) -> Applied {
         let mut invitations = self.invitations.to_vec();
         let found = invitations.iter_mut().find(|known| known.verifier.stored_key == *invitation);
-        let Some(found) = found else { return refuse("the invitation is not known any more") };
+        let Some(found) = found else { return refuse("the invitation is no longer known") };
         match found.used_by {
-            // The answer to the first try was lost.
+            // The response to the first attempt was lost.
             Some(node) if self.node(node).is_some_and(|row| row.join_token == join.token) => {}
-            Some(node) => return refuse(&format!("the invitation was used already, by node {node}")),
+            Some(node) => return refuse(&format!("the invitation was already used by node {node}")),
             None if found.expires_at_ms <= *now_ms => return refuse("the invitation has expired"),
             None => {}
         }
@@ -121,7 +121,7 @@ mod tests {
         Invitation { verifier, expires_at_ms: now_ms + HOUR_MS, used_by: None }
     }
 
-    /// Executes a command; returns the reply, or the refusal in words. The rows must lead to the same state.
+    /// Executes a command and returns the reply or the error message. The rows must reproduce the same state.
     fn execute(state: &mut MetadataState, command: &MetadataCommand) -> Result<MetadataReply, String> {
         let mut loaded = state.clone();
         let (reply, rows) = state.apply(command, 1);
@@ -156,9 +156,9 @@ mod tests {
         invite(&mut state, 1, 0).unwrap();
         assert_eq!(state.invitations().len(), 1);
         let node = enter(&mut state, 77, 1, 5).unwrap();
-        assert_eq!(enter(&mut state, 77, 1, 2 * HOUR_MS), Ok(node), "the answer was lost");
+        assert_eq!(enter(&mut state, 77, 1, 2 * HOUR_MS), Ok(node), "the response was lost");
         let refused = enter(&mut state, 78, 1, 6).unwrap_err();
-        assert!(refused.contains("used already, by node 1") && refused.contains("`quorate node invite`"), "{refused}");
+        assert!(refused.contains("already used by node 1") && refused.contains("`quorate node invite`"), "{refused}");
         assert_eq!(state.nodes().count(), 1);
     }
 
@@ -167,7 +167,7 @@ mod tests {
         let mut state = MetadataState::default();
         invite(&mut state, 1, 0).unwrap();
         assert!(enter(&mut state, 77, 1, HOUR_MS).unwrap_err().contains("has expired"));
-        assert!(enter(&mut state, 77, 2, 0).unwrap_err().contains("is not known"));
+        assert!(enter(&mut state, 77, 2, 0).unwrap_err().contains("is no longer known"));
         assert_eq!(state.nodes().count(), 0);
         invite(&mut state, 2, HOUR_MS).unwrap();
         assert_eq!(state.invitations(), [invitation(2, HOUR_MS)], "the first one is forgotten");

@@ -1,8 +1,8 @@
-//! Levels: which commands and rows the nodes of a cluster understand while their builds differ.
+//! Metadata levels: feature gates for commands and rows in a cluster whose nodes run different builds.
 //!
-//! A new command or row belongs to a new level. No node proposes it before the cluster is at that level. The cluster
-//! moves up by itself once every node has reported that it understands the level. There is no way back: a node that
-//! does not understand the cluster's level is refused.
+//! A new command or row belongs to a new level, and no node proposes it before the cluster is at that level. The
+//! cluster raises its level automatically once every node has reported that it supports the new one. There is no
+//! downgrade: a node that does not support the cluster's level is rejected.
 
 use quorate_cluster_config::NodeId;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use crate::command::{MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
-/// The levels that a build understands.
+/// The levels that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Levels {
     /// The lowest one.
@@ -21,57 +21,59 @@ pub struct Levels {
     pub max: u32,
 }
 
-/// The levels that this build understands.
+/// The levels that this build supports.
 ///
-/// | level | what it brought |
+/// | level | introduces |
 /// |---|---|
-/// | 1 | all there was when levels began |
-/// | 2 | partitions may hold batches of Kafka's clients: see [`KafkaBatches`]; so may coordinators rows of their groups |
-/// | 3 | coordinators may hold rows of groups whose members use `group.protocol=consumer` |
-/// | 4 | users and their rights; a certificate authority |
-/// | 5 | keys and invitations of nodes; quotas; users change their own passwords; a password may count for one mechanism of SCRAM only; records of changes for the audit; coordinators may hold to which users members belong |
-/// | 6 | clients log in with certificates, and revoked ones are remembered; opening a cluster keeps the other rights of `anonymous`; partitions may hold batches with idempotency keys: see [`KeyedBatches`] |
+/// | 1 | the baseline |
+/// | 2 | batches from Kafka clients (see [`KafkaBatches`]); coordinator rows for Kafka groups |
+/// | 3 | coordinator rows for groups whose members use `group.protocol=consumer` |
+/// | 4 | users and permissions; a certificate authority |
+/// | 5 | node keys and invitations; quotas; audit records; ownership of group members |
+/// | 5 | self-service password changes; passwords for a single SCRAM mechanism |
+/// | 6 | client certificates and their revocation; batches with idempotency keys (see [`KeyedBatches`]) |
+/// | 6 | disabling authentication keeps the other permissions of `anonymous` |
 pub const LEVELS: Levels = Levels { min: 1, max: 6 };
 
-/// The level at which partitions may hold batches of Kafka's clients.
+/// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;
-/// The level at which coordinators may hold groups of the newer protocol of Kafka's clients.
+/// The level that introduces Kafka groups with `group.protocol=consumer`.
 const MODERN_GROUPS: u32 = 3;
-/// The level at which coordinators may hold to which users the members of groups belong.
+/// The level that introduces the ownership of group members by users.
 const OWNED_MEMBERS: u32 = 5;
-/// The level at which partitions may hold batches with idempotency keys.
+/// The level that introduces batches with idempotency keys.
 const KEYED_BATCHES: u32 = 6;
 
-/// Proof that all nodes of the cluster understand what Kafka's clients write.
+/// Proof that all nodes of the cluster support batches from Kafka clients.
 ///
 /// No such batch gets into a log without it. The level never falls, so the proof stays valid.
 #[derive(Clone, Copy, Debug)]
 pub struct KafkaBatches(());
 
-/// Proof that all nodes of the cluster understand batches with idempotency keys.
+/// Proof that all nodes of the cluster support batches with idempotency keys.
 ///
 /// No such batch gets into a log without it. The level never falls, so the proof stays valid.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyedBatches(());
 
-/// Why a cluster does not take something of Kafka's clients yet.
+/// A feature needs a higher metadata level than the cluster has.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{subject} need metadata level {needed}, and the cluster is at level {level}: {}", self.advice())]
 pub struct NoKafkaBatches {
-    /// What it does not take.
+    /// The feature.
     pub subject: &'static str,
-    /// The level that this needs.
+    /// The level that it needs.
     pub needed: u32,
     /// The level of the cluster.
     pub level: u32,
-    /// The nodes whose builds do not understand it.
+    /// The nodes whose builds do not support it.
     pub older: Vec<NodeId>,
 }
 
 impl NoKafkaBatches {
     fn advice(&self) -> String {
         match &self.older[..] {
-            [] => "it rises by itself once all nodes are up".to_owned(),
+            [] => "it is raised automatically once all nodes are up".to_owned(),
             [node] => format!("upgrade node {node}"),
             nodes => format!("upgrade nodes {}", nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")),
         }
@@ -79,7 +81,7 @@ impl NoKafkaBatches {
 }
 
 impl Levels {
-    /// Whether a cluster at this level is understood.
+    /// Returns true if this range includes `level`.
     #[must_use]
     pub fn understands(self, level: u32) -> bool {
         (self.min..=self.max).contains(&level)
@@ -94,15 +96,15 @@ impl MetadataState {
         self.level.unwrap_or(0)
     }
 
-    /// Whether partitions may hold batches of Kafka's clients.
+    /// Checks that partitions may contain batches from Kafka clients.
     ///
     /// # Errors
     /// While a node may run an older build.
     pub fn kafka_batches(&self) -> Result<KafkaBatches, NoKafkaBatches> {
-        self.kafka_from(KAFKA_BATCHES, "the batches of Kafka's clients")
+        self.kafka_from(KAFKA_BATCHES, "batches from Kafka clients")
     }
 
-    /// Whether partitions may hold batches with idempotency keys.
+    /// Checks that partitions may contain batches with idempotency keys.
     ///
     /// # Errors
     /// While a node may run an older build.
@@ -110,7 +112,7 @@ impl MetadataState {
         self.kafka_from(KEYED_BATCHES, "idempotency keys").map(|_| KeyedBatches(()))
     }
 
-    /// Whether coordinators may hold groups whose members use `group.protocol=consumer`.
+    /// Checks that coordinators may store groups whose members use `group.protocol=consumer`.
     ///
     /// # Errors
     /// While a node may run an older build.
@@ -118,7 +120,7 @@ impl MetadataState {
         self.kafka_from(MODERN_GROUPS, "groups with group.protocol=consumer")
     }
 
-    /// Whether coordinators may hold to which users the members of groups belong.
+    /// Returns true if coordinators may store the users that own group members.
     #[must_use]
     pub fn allows_owned_members(&self) -> bool {
         self.level() >= OWNED_MEMBERS
@@ -133,10 +135,10 @@ impl MetadataState {
         Err(NoKafkaBatches { subject, needed, level: self.level(), older })
     }
 
-    /// Whether a build that understands `levels` can read and apply these metadata.
+    /// Checks that a build that supports `levels` can read and apply this metadata.
     ///
     /// # Errors
-    /// If not, says which builds can.
+    /// A message that says which builds can.
     pub fn check_understood(&self, levels: Levels) -> Result<(), String> {
         match self.level {
             Some(level) if !levels.understands(level) => Err(not_understood(levels, level)),
@@ -149,7 +151,7 @@ impl MetadataState {
         self.level.is_none().then_some(Row::Level(levels.min))
     }
 
-    /// The highest level that every node understands, if the cluster is below it. Nodes given up as dead do not count.
+    /// The highest level that every node supports, if the cluster is below it. Nodes declared dead are ignored.
     #[must_use]
     pub fn level_within_reach(&self) -> Option<u32> {
         let understood = self.nodes.values().filter(|row| row.leaving != Some(super::Leaving::Dead));
@@ -170,9 +172,10 @@ impl MetadataState {
                 self.load(rows.clone());
                 Ok((MetadataReply::LevelRaised, rows))
             }
-            _ => {
-                Err(MetadataRefusal::Invalid(format!("the cluster does not go from level {} to {level}", self.level())))
-            }
+            _ => Err(MetadataRefusal::Invalid(format!(
+                "the cluster cannot change from level {} to {level}",
+                self.level()
+            ))),
         }
     }
 }
@@ -180,12 +183,14 @@ impl MetadataState {
 pub(crate) fn not_understood(levels: Levels, level: u32) -> String {
     if levels.max < level {
         return format!(
-            "the cluster's metadata are at level {level}, and this node's build understands them up to {}; run a newer build",
+            "the cluster's metadata is at level {level}, and this node's build supports levels up to {}; \
+             run a newer build",
             levels.max
         );
     }
     format!(
-        "the cluster's metadata are at level {level}, and this node's build understands them from {} on; upgrade the other nodes first",
+        "the cluster's metadata is at level {level}, and this node's build requires at least level {}; \
+             upgrade the other nodes first",
         levels.min
     )
 }

@@ -1,4 +1,4 @@
-//! How moves begin, advance and end.
+//! Starts, advances, cancels and completes replica reassignments (moves).
 
 use std::collections::BTreeSet;
 
@@ -14,38 +14,38 @@ use crate::{
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
 impl MetadataState {
-    /// The moves under way, by partition.
+    /// The reassignments in progress, by partition.
     pub fn moves(&self) -> impl Iterator<Item = &MoveRow> {
         self.moves.values()
     }
 
-    /// The move of a partition.
+    /// The reassignment of a partition.
     #[must_use]
     pub fn move_of(&self, partition: PartitionId) -> Option<&MoveRow> {
         self.moves.get(&partition)
     }
 
-    /// Whether a replica was once placed in the partition and is neither there nor moving there any more.
+    /// Returns true if a replica id was already allocated and is neither placed in the partition nor being added to it.
     #[must_use]
     pub fn is_no_replica_of(&self, replica: ReplicaId, partition: PartitionId) -> bool {
         let placed = self.replicas(partition).unwrap_or_default().iter().chain(self.known_move(partition));
-        // Ids given out after this state may belong to replicas that are still being added.
+        // Ids allocated after this state may belong to replicas that are still being added.
         replica.0 < self.counters.replica && !placed.into_iter().any(|placed| placed.replica == replica)
     }
 
-    /// Whether a replica is placed in a partition.
+    /// Returns true if a replica is placed in a partition.
     #[must_use]
     pub fn places(&self, partition: PartitionId, replica: ReplicaId) -> bool {
         self.replicas(partition).is_some_and(|placed| placed.iter().any(|placed| placed.replica == replica))
     }
 
-    /// Whether a replica is the only one of its partition.
+    /// Returns true if a replica is the only one of its partition.
     #[must_use]
     pub fn is_alone(&self, partition: PartitionId, replica: ReplicaId) -> bool {
         self.replicas(partition).is_some_and(|placed| matches!(placed, [only] if only.replica == replica))
     }
 
-    /// How many replicas are placed on a node.
+    /// The number of replicas placed on a node.
     #[must_use]
     pub fn replicas_of(&self, node: NodeId) -> usize {
         let placed = self.topics.values().flat_map(|topic| topic.partitions.iter().flatten());
@@ -72,18 +72,22 @@ impl MetadataState {
         self.topics.get(&partition.topic)?.partitions.get(partition.index as usize).map(Vec::as_slice)
     }
 
-    /// Begins the first change of each partition, if it fits the current placement. The other changes are ignored: the
-    /// planner plans again once these moves are done.
+    /// Starts the first change of each partition, if it is valid for the current placement. The other changes are
+    /// ignored: the planner plans again once these reassignments are done.
     pub(super) fn start_moves(&mut self, changes: &[Change]) -> Applied {
         if changes.len() > limits::MOVES_PER_COMMAND_MAX {
-            let reason = format!("{} moves at once, at most {}", changes.len(), limits::MOVES_PER_COMMAND_MAX);
+            let reason = format!(
+                "{} reassignments in one command, the maximum is {}",
+                changes.len(),
+                limits::MOVES_PER_COMMAND_MAX
+            );
             return Err(MetadataRefusal::Invalid(reason));
         }
         let mut counters = self.counters;
         let mut begun = BTreeSet::new();
         let mut rows = Vec::new();
         for change in changes {
-            // The changes of a partition depend on each other, so one that does not fit holds up the later ones.
+            // The changes of a partition depend on each other, so an invalid one blocks the later ones.
             if begun.insert(change.partition)
                 && let Some(row) = self.begin(change, &mut counters)
             {
@@ -124,7 +128,7 @@ impl MetadataState {
         Some(MoveRow { partition: change.partition, step, add, drop })
     }
 
-    /// Notes that a step is done. If it was noted before, or belongs to an earlier move, nothing changes.
+    /// Records that a step is done. Does nothing if it was already recorded or belongs to an earlier reassignment.
     pub(super) fn advance_move(&mut self, done: &MoveRow) -> Applied {
         let partition = done.partition;
         let row =
@@ -142,7 +146,7 @@ impl MetadataState {
                 rows.push(Row::Topic(replaced(topic, &row)));
                 rows.push(Row::MoveGone(partition));
                 rows.extend(row.drop.map(|drop| {
-                    // A replica that is replaced on its own node may be damaged. Damage never deletes files.
+                    // A replica that is replaced on its own node may be corrupt. Corrupt files are never deleted.
                     let keep_files = row.add.is_some_and(|add| add.node == drop.node);
                     Row::Tombstone(Tombstone { replica: drop.replica, node: drop.node, keep_files })
                 }));
@@ -152,17 +156,17 @@ impl MetadataState {
         Ok((MetadataReply::MoveAdvanced { step: next }, rows))
     }
 
-    /// Starts taking a move back. Only the partition's leader knows whether that is still possible.
+    /// Starts rolling back a reassignment. Only the partition's leader can tell whether that is still possible.
     pub(super) fn cancel_move(&mut self, partition: PartitionId) -> Applied {
         let row = *self.moves.get(&partition).ok_or(MetadataRefusal::NoSuchMove(partition))?;
-        // A move that only drops a replica has no new one to take back.
+        // A reassignment that only drops a replica has nothing to roll back.
         if row.add.is_none() {
             return Err(MetadataRefusal::MoveTooFar(partition));
         }
         Ok(self.go_to(MoveRow { step: MoveStep::TakingBack, ..row }))
     }
 
-    /// Continues a move that was being taken back.
+    /// Resumes a reassignment that was being rolled back.
     pub(super) fn resume_move(&mut self, row: &MoveRow) -> Applied {
         let taken_back = self.moves.get(&row.partition).filter(|known| *known == row);
         let taken_back = taken_back.filter(|row| row.step == MoveStep::TakingBack);
@@ -176,7 +180,7 @@ impl MetadataState {
         (MetadataReply::MoveAdvanced { step: Some(row.step) }, rows)
     }
 
-    /// Ends the moves of a deleted topic.
+    /// Removes the reassignments of a deleted topic.
     pub(super) fn end_moves(&self, topic: &TopicRow) -> Vec<Row> {
         let moves = self.moves.values().filter(|row| row.partition.topic == topic.id);
         let ended = |row: &MoveRow| row.add.map(tombstone).into_iter().chain([Row::MoveGone(row.partition)]);

@@ -1,4 +1,4 @@
-//! How nodes join, change and leave.
+//! Cluster membership: adding, updating and removing nodes.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +16,11 @@ type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 /// The addresses of a node, and its rack.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodePlace {
-    /// Where clients reach it.
+    /// Its address for clients.
     pub client_address: Address,
-    /// Where its peers reach it.
+    /// Its address for peers.
     pub peer_address: Address,
-    /// Its failure domain. A node without one is a failure domain of its own.
+    /// Its failure domain. A node without one is its own domain.
     pub rack: Option<Name>,
 }
 
@@ -29,26 +29,26 @@ pub struct NodePlace {
 pub struct NodeRow {
     /// Its id.
     pub id: NodeId,
-    /// Where it is.
+    /// Its addresses and rack.
     pub place: NodePlace,
     /// Its replica of the metadata group.
     pub metadata_replica: ReplicaId,
     /// The token it joined with; 0 for the nodes that formed the cluster.
     pub join_token: u128,
-    /// Whether it is to lead nothing until further notice.
+    /// True if it is drained: it must not lead any partition.
     pub drained: bool,
-    /// Whether it is to be removed.
+    /// Set while it is being removed.
     pub leaving: Option<Leaving>,
     /// The metadata levels that its build understands.
     pub levels: Levels,
 }
 
-/// How a node leaves.
+/// The way in which a node leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Leaving {
     /// It serves until other nodes have all its replicas.
     Serving,
-    /// It is lost for good. If it comes back, nobody talks to it.
+    /// It is permanently lost. If it comes back, the other nodes reject it.
     Dead,
 }
 
@@ -64,31 +64,31 @@ impl MetadataState {
         self.nodes.get(&id)
     }
 
-    /// How many nodes are not leaving.
+    /// The number of nodes that are not leaving.
     #[must_use]
     pub fn staying(&self) -> usize {
         self.nodes.values().filter(|node| node.leaving.is_none()).count()
     }
 
-    /// Whether a node was removed, or is given up as dead: nobody talks to it any more.
+    /// Returns true if a node was removed or declared dead, so that the other nodes reject it.
     #[must_use]
     pub fn is_shunned(&self, id: NodeId) -> bool {
         self.retired.contains(&id) || self.nodes.get(&id).is_some_and(|node| node.leaving == Some(Leaving::Dead))
     }
 
-    /// Whether a node was removed.
+    /// Returns true if a node was removed.
     #[must_use]
     pub fn is_retired(&self, id: NodeId) -> bool {
         self.retired.contains(&id)
     }
 
-    /// Whether replicas are to be evened out over the nodes as soon as all nodes answer.
+    /// Returns true if replicas are to be rebalanced as soon as all nodes are live.
     #[must_use]
     pub fn is_evening(&self) -> bool {
         self.evening
     }
 
-    /// Whether a node has a replica of a partition, or one is moving there or away.
+    /// Returns true if a node has a partition replica, or one is being reassigned to or from it.
     #[must_use]
     pub fn carries(&self, id: NodeId) -> bool {
         let placed = self.topics.values().flat_map(|topic| topic.partitions.iter().flatten());
@@ -96,7 +96,8 @@ impl MetadataState {
         placed.chain(moved).any(|assignment| assignment.node == id)
     }
 
-    /// Reserves the ids that a membership of the metadata group uses, so that they are never given out. Returns the changed rows.
+    /// Reserves the ids that a membership of the metadata group uses, so that they are never allocated. Returns the
+    /// changed rows.
     pub fn reserve(&mut self, members: impl Iterator<Item = (ReplicaId, NodeId)>) -> Vec<Row> {
         let mut counters = self.counters;
         for (replica, node) in members {
@@ -110,11 +111,11 @@ impl MetadataState {
         vec![Row::Counters(counters)]
     }
 
-    /// Adds a node that has no invitation. The node that it has asked may not have heard that the cluster is sealed.
+    /// Adds a node that has no invitation. The node that it contacted may not know yet that the cluster requires one.
     pub(super) fn add_uninvited_node(&mut self, join: &Join) -> Applied {
         let is_known = self.nodes.values().any(|node| node.join_token == join.token && join.token != 0);
         if self.peers.is_sealed() && !is_known {
-            let why = "the cluster is closed to nodes without an invitation; see `quorate node invite`";
+            let why = "the cluster requires an invitation for new nodes; see `quorate node invite`";
             return Err(MetadataRefusal::Invalid(why.to_owned()));
         }
         self.add_node(join)
@@ -123,7 +124,7 @@ impl MetadataState {
     pub(super) fn add_node(&mut self, join: &Join) -> Applied {
         let added = |row: &NodeRow| MetadataReply::NodeAdded { node: row.id, metadata_replica: row.metadata_replica };
         if let Some(known) = self.nodes.values().find(|node| node.join_token == join.token && join.token != 0) {
-            // The first try was executed, but its answer was lost.
+            // The first attempt was applied, but its response was lost.
             return Ok((added(known), Vec::new()));
         }
         #[cfg(feature = "planted-bugs")]
@@ -155,7 +156,7 @@ impl MetadataState {
         if self.nodes.size() < limits::NODES_MAX as usize {
             return Ok(());
         }
-        Err(MetadataRefusal::Invalid(format!("the cluster holds its maximum of {} nodes", limits::NODES_MAX)))
+        Err(MetadataRefusal::Invalid(format!("the cluster has reached its maximum of {} nodes", limits::NODES_MAX)))
     }
 
     pub(super) fn register_node(
@@ -214,7 +215,7 @@ impl MetadataState {
         self.change_node(id, |node| NodeRow { leaving, ..node })
     }
 
-    /// Forgets a node that has no replicas any more.
+    /// Removes a node that has no replicas left.
     pub(super) fn forget_node(&mut self, id: NodeId) -> Applied {
         if self.retired.contains(&id) {
             return Ok((MetadataReply::NodeForgotten, Vec::new()));
@@ -223,7 +224,7 @@ impl MetadataState {
         if node.leaving.is_none() || self.carries(id) {
             return Err(MetadataRefusal::Invalid(format!("node {id} is not ready to be removed")));
         }
-        // Forget its tombstones, too: nobody talks to a removed node, so it cannot report them done.
+        // Also remove its tombstones: a removed node is rejected by its peers, so it cannot report them done.
         let tombstones = self.tombstones_of(id).map(|tombstone| Row::TombstoneGone(tombstone.replica));
         let rows: Vec<Row> = tombstones.chain([Row::NodeRetired(id)]).chain(self.without_key_of(id)).collect();
         self.load(rows.clone());
@@ -236,7 +237,7 @@ impl MetadataState {
         Ok((MetadataReply::EveningSet, rows))
     }
 
-    /// The nodes with their replicas and leaders, for placement. `live` are the nodes that answered lately.
+    /// The nodes with their replica and leader counts, for placement. `live` lists the nodes that responded recently.
     #[must_use]
     pub fn loads(&self, live: &[NodeId]) -> Vec<NodeLoad> {
         let live: BTreeSet<NodeId> = live.iter().copied().collect();

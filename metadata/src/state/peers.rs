@@ -1,7 +1,7 @@
-//! The keys by which the nodes know each other, and whether they insist on them.
+//! The keys that identify the nodes, and the security mode between nodes.
 //!
-//! All of it is one small row, which nodes also hand to each other: a node that was down for long would otherwise refuse those that
-//! could tell it what it has missed.
+//! Both are stored in one small row, which nodes also exchange directly. Otherwise a node that was down for a long time
+//! would reject the peers that could bring it up to date.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,28 +13,28 @@ use crate::command::{MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
-/// The level at which the metadata may hold keys of nodes.
+/// The level that introduces node keys.
 const NODE_KEYS: u32 = 5;
-/// Lost commands may have changed the row far less often than that.
+/// Far more revisions than lost commands could have used.
 const REVISIONS_SKIPPED: u64 = 1 << 20;
 
-/// How the nodes of a cluster speak to each other.
+/// The security mode between the nodes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerSecurity {
-    /// Without TLS. Whoever reaches a peer port is taken for a node.
+    /// No TLS. Anyone who can reach a peer port is trusted as a node.
     Open,
-    /// With TLS where both know how, so that the cluster can be sealed.
+    /// TLS where both sides support it: the transition to mutual TLS.
     Moving,
-    /// With TLS only, and only with nodes whose keys the cluster knows.
+    /// Mutual TLS only, and only with nodes whose keys are registered.
     Sealed,
 }
 
-/// What the nodes know each other by.
+/// The node keys and the security mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeersRow {
-    /// Grows with each change, so that a node takes the newest row, whoever has told it.
+    /// Increases with each change, so that a node adopts the newest row from any source.
     pub revision: u64,
-    /// `None` until somebody decides it. A cluster that formed with a secret is sealed even before.
+    /// `None` until it is set explicitly. A cluster that formed with a secret uses mutual TLS even before that.
     pub security: Option<PeerSecurity>,
     /// The key of each node that has registered one.
     pub keys: BTreeMap<NodeId, NodeKey>,
@@ -47,15 +47,15 @@ impl PeersRow {
         self.keys.iter().find(|(_, known)| **known == key).map(|(node, _)| *node)
     }
 
-    /// Whether only nodes with known keys may speak.
+    /// Returns true if only nodes with registered keys may connect.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.security == Some(PeerSecurity::Sealed)
     }
 
-    /// What a node knows that had this row and hears of another one; `None` if that is not newer.
+    /// Merges a row received from a peer into this one. Returns `None` if the received row is not newer.
     ///
-    /// As long as the cluster has decided nothing, the nodes that formed it go on with what they agreed on.
+    /// Until the cluster sets a mode, the nodes that formed it keep the mode that they agreed on.
     #[must_use]
     pub fn updated(&self, heard: &Self) -> Option<Self> {
         if heard.revision <= self.revision {
@@ -73,13 +73,13 @@ impl PeersRow {
 }
 
 impl MetadataState {
-    /// The keys of the nodes, and how they speak to each other.
+    /// The keys of the nodes, and the security mode between them.
     #[must_use]
     pub fn peers(&self) -> &Arc<PeersRow> {
         &self.peers
     }
 
-    /// Whether the metadata may hold keys of nodes.
+    /// Checks that the metadata level supports node keys.
     ///
     /// # Errors
     /// While a node may run an older build.
@@ -87,13 +87,13 @@ impl MetadataState {
         self.kafka_from(NODE_KEYS, "encrypted connections between nodes").map(|_| ())
     }
 
-    /// The nodes that have not registered a key. Those given up as dead do not count.
+    /// The nodes that have not registered a key, excluding those declared dead.
     pub fn without_key(&self) -> impl Iterator<Item = NodeId> {
         let counts = self.nodes.values().filter(|node| node.leaving != Some(Leaving::Dead)).map(|node| node.id);
         counts.filter(|node| !self.peers.keys.contains_key(node))
     }
 
-    /// Notes the key of a node, which then never changes.
+    /// Registers the key of a node. The key never changes afterward.
     pub(super) fn set_node_key(&mut self, id: NodeId, key: NodeKey) -> Applied {
         if !self.nodes.contains_key(&id) {
             return Err(self.unknown_node(id));
@@ -101,8 +101,8 @@ impl MetadataState {
         let invalid = |why: String| Err(MetadataRefusal::Invalid(why));
         match (self.peers.keys.get(&id), self.peers.owner(key)) {
             (Some(known), _) if *known == key => Ok((MetadataReply::NodeKeySet, Vec::new())),
-            (Some(known), _) => invalid(format!("the cluster knows node {id} by another key, {known}")),
-            (None, Some(owner)) => invalid(format!("the key {key} is that of node {owner}")),
+            (Some(known), _) => invalid(format!("node {id} is registered with another key, {known}")),
+            (None, Some(owner)) => invalid(format!("the key {key} belongs to node {owner}")),
             (None, None) => {
                 let rows = vec![self.changed_peers(|peers| _ = peers.keys.insert(id, key))];
                 self.load(rows.clone());
@@ -111,12 +111,12 @@ impl MetadataState {
         }
     }
 
-    /// Sets how the nodes speak to each other. `revision` is the one that the decision is about, if it is about one.
+    /// Sets the security mode between nodes. `revision` is the revision that the decision is based on, if any.
     pub(super) fn set_peer_security(&mut self, revision: Option<u64>, security: PeerSecurity) -> Applied {
         let present = &self.peers;
         let invalid = |why: String| Err(MetadataRefusal::Invalid(why));
         if revision.is_some_and(|revision| revision != present.revision) {
-            return invalid("the keys of the nodes have changed meanwhile".to_owned());
+            return invalid("the node keys were changed concurrently".to_owned());
         }
         let is_set = present.security == Some(security) || present.is_sealed() && security == PeerSecurity::Moving;
         if is_set {
@@ -132,7 +132,7 @@ impl MetadataState {
         Ok((MetadataReply::PeerSecuritySet, rows))
     }
 
-    /// Forgets the key of a node that is removed. Nobody can register it for that id again.
+    /// Removes the key of a removed node. It can never be registered for that id again.
     pub(super) fn without_key_of(&self, id: NodeId) -> Option<Row> {
         self.peers.keys.contains_key(&id).then(|| self.changed_peers(|peers| _ = peers.keys.remove(&id)))
     }

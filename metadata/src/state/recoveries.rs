@@ -1,6 +1,6 @@
-//! Recoveries after a majority is lost for good: of partitions, and of the metadata themselves, each from a single replica.
+//! Recovery of a partition or of the metadata from a single replica, after a majority is permanently lost.
 //!
-//! Both are remembered, to show later what may have been lost, and when.
+//! Recoveries are recorded, so that operators can later see what may have been lost, and when.
 
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, TopicId, limits};
 use serde::{Deserialize, Serialize};
@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 use super::{Assignment, AuditRecord, Counters, Leaving, MetadataState, NodeRow, Row, Tombstone, TopicRow};
 use crate::command::{MetadataRefusal, MetadataReply};
 
-/// Lost entries may have given out ids, of topics and replicas, of nodes, and of producers. Far more than that are skipped.
+/// Lost entries may have allocated topic, replica, node and producer ids. Recovery skips far more than they could have
+/// used.
 const IDS_SKIPPED: u64 = 1 << 20;
 const NODE_IDS_SKIPPED: u64 = 1_000;
 const PRODUCER_IDS_SKIPPED: u64 = 1 << 32;
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
-/// Makes a partition go on from one of its replicas alone.
+/// Recovers a partition from a single replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoverPartition {
     /// The partition.
@@ -26,11 +27,11 @@ pub struct RecoverPartition {
     pub log_end_offset: u64,
     /// One past the last offset that it knew to be committed.
     pub high_watermark: u64,
-    /// When that was decided, milliseconds since 1970.
+    /// The time of the decision, in milliseconds since 1970.
     pub decided_at_ms: i64,
 }
 
-/// A partition that went on from one of its replicas.
+/// A partition that was recovered from one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryRow {
     /// The command that decided it.
@@ -43,18 +44,18 @@ pub struct RecoveryRow {
     pub lost: Vec<Assignment>,
 }
 
-/// Makes the metadata go on from one of their replicas alone.
+/// Recovers the metadata from a single replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoverMetadata {
     /// The node of that replica.
     pub survivor: NodeId,
-    /// The nodes that are gone for good.
+    /// The nodes that are permanently lost.
     pub lost: Vec<NodeId>,
-    /// When that was decided, milliseconds since 1970.
+    /// The time of the decision, in milliseconds since 1970.
     pub decided_at_ms: i64,
 }
 
-/// The metadata went on from one of their replicas.
+/// A recovery of the metadata from one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataRecoveryRow {
     /// The command that decided it.
@@ -64,12 +65,12 @@ pub struct MetadataRecoveryRow {
 }
 
 impl MetadataState {
-    /// The partitions that went on from one of their replicas, oldest first.
+    /// The partition recoveries, oldest first.
     pub fn recoveries(&self) -> impl Iterator<Item = &RecoveryRow> {
         self.recoveries.values()
     }
 
-    /// When the metadata went on from one of their replicas, oldest first.
+    /// The metadata recoveries, oldest first.
     pub fn metadata_recoveries(&self) -> impl Iterator<Item = &MetadataRecoveryRow> {
         self.metadata_recoveries.values()
     }
@@ -111,7 +112,8 @@ impl MetadataState {
         of_topic.map(|row| Assignment { replica: row.decided.survivor, node: row.to.node })
     }
 
-    /// The oldest recovery that may be forgotten, once there are many: its replica was removed from the partition since.
+    /// The oldest recovery that may be evicted at the limit: one whose replica has since been removed from the
+    /// partition.
     fn outdated_recovery(&self) -> Option<ReplicaId> {
         if self.recoveries.size() < limits::RECOVERIES_KEPT {
             return None;
@@ -130,7 +132,7 @@ impl MetadataState {
         let mut rows: Vec<Row> = self.nodes.values().filter(is_lost).map(dead).collect();
         let survivor = self.nodes.get(&recovery.survivor).filter(|row| row.leaving == Some(Leaving::Dead));
         rows.extend(survivor.map(|row| Row::Node(NodeRow { leaving: None, ..row.clone() })));
-        // Lost commands may have given out ids, and some of these may be in use.
+        // Lost commands may have allocated ids, and some of these may be in use.
         let Counters { replica, topic, producer, node } = self.counters;
         rows.push(Row::Counters(Counters {
             replica: replica + IDS_SKIPPED,
@@ -138,8 +140,8 @@ impl MetadataState {
             producer: producer + PRODUCER_IDS_SKIPPED,
             node: node + NODE_IDS_SKIPPED,
         }));
-        // The first replicas of these partitions may have been replaced by lost commands, so the partitions must never
-        // be created anew.
+        // Lost commands may have replaced the original replicas of these partitions, so the partitions must never be
+        // initialized again.
         let begun = |topic: &TopicRow| TopicRow { moved: (0..topic.config.partitions).collect(), ..topic.clone() };
         rows.extend(self.topics.values().map(|topic| Row::Topic(begun(topic))));
         rows.extend(self.peers_after_loss());

@@ -1,4 +1,4 @@
-//! How topics are created, changed and deleted.
+//! Creates, alters and deletes topics.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,16 +13,16 @@ use crate::{
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 
-/// A change of a topic's settings. What is `None` stays as it is.
+/// A change of a topic's settings. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicAlteration {
-    /// The new number of partitions, at least the present one.
+    /// The new number of partitions, at least the current one.
     pub partitions: Option<u32>,
     /// The new number of replicas of each partition.
     pub replication_factor: Option<u32>,
-    /// How long records are kept; `Some(None)`: for ever.
+    /// The retention time; `Some(None)` means unlimited.
     pub retention_time: Option<Option<Duration>>,
-    /// How many bytes a partition keeps; `Some(None)`: no bound.
+    /// The retention size of each partition, in bytes; `Some(None)` means unlimited.
     pub retention_bytes: Option<Option<u64>>,
 }
 
@@ -45,7 +45,7 @@ impl MetadataState {
     }
 
     /// Places new partitions.
-    fn placed_anew(
+    fn place_new_partitions(
         &self,
         partitions: u32,
         replication_factor: u32,
@@ -84,7 +84,8 @@ impl MetadataState {
         }
         config.validate().map_err(|error| MetadataRefusal::InvalidConfig(error.to_string()))?;
         let mut counters = Counters { topic: self.counters.topic + 1, ..self.counters };
-        let partitions = self.placed_anew(config.partitions, config.replication_factor, live, &mut counters)?;
+        let partitions =
+            self.place_new_partitions(config.partitions, config.replication_factor, live, &mut counters)?;
         let topic = TopicId(self.counters.topic);
         let row = TopicRow {
             id: topic,
@@ -129,7 +130,7 @@ impl MetadataState {
             return Err(self.not_enough_nodes(factor));
         }
         let mut counters = self.counters;
-        topic.partitions.extend(self.placed_anew(added, factor, live, &mut counters)?);
+        topic.partitions.extend(self.place_new_partitions(added, factor, live, &mut counters)?);
         topic.config = config;
         let rows = vec![Row::Counters(counters), Row::Topic(topic)];
         self.load(rows.clone());

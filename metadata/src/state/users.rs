@@ -1,7 +1,8 @@
-//! Users, with what they log in, and their rights.
+//! Users, their credentials and their permissions.
 //!
-//! *Architecture invariant:* clients cannot make a closed cluster one without an administrator whose login does not expire.
-//! Each change is checked for that as a whole, whatever it is. Only who owns the data directory of a node may leave it so.
+//! *Architecture invariant:* clients cannot leave a cluster that requires authentication without an administrator who
+//! has a non-expiring credential. The result of every change is checked for this. Only the owner of a node's data
+//! directory is exempt.
 
 use quorate_cluster_config::{
     ANONYMOUS, ClientKey, Grant, LoginName, Name, Quota, QuotaOf, ScramHash, Verifier, limits,
@@ -25,35 +26,35 @@ use certificates::ClientKeys;
 pub use change::{ChangeUsers, UserChange};
 pub use quotas::QuotaRow;
 
-/// The level at which there are users.
+/// The level that introduces users.
 const USERS: u32 = 4;
-/// The level at which a password may count for one hash function only.
+/// The level that introduces passwords for a single hash function.
 const ONE_HASH: u32 = 5;
 
 /// A password, a token or a certificate of a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
-    /// Its name, unique among those of the user.
+    /// Its name, unique per user.
     pub name: Name,
-    /// What is kept of the secret: once for each hash function with which it opens anything. A certificate has none, only a
-    /// [key](MetadataState::client_key).
+    /// The stored form of the secret: one verifier for each hash function that it works with. A certificate has none,
+    /// only a [key](MetadataState::client_key).
     pub verifiers: Vec<Verifier>,
-    /// When it was made, milliseconds since 1970 in the time of the cluster.
+    /// Its creation time, in milliseconds since 1970 in cluster time.
     pub created_at_ms: i64,
-    /// From when on it opens nothing any more, in the same time; `None` for never.
+    /// Its expiry, in the same unit; `None` if it never expires.
     pub expires_at_ms: Option<i64>,
-    /// What it may be used for, at most: those rights of the user that are among these, too. `None` for all of them.
+    /// Its scope: it grants only those of the user's permissions that are also in this list. `None` for all of them.
     pub only: Option<Vec<Grant>>,
 }
 
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRow {
-    /// Its name.
+    /// The user name.
     pub name: Name,
-    /// Its rights, sorted.
+    /// The permissions, sorted.
     pub grants: Vec<Grant>,
-    /// Its passwords, tokens and certificates, by name.
+    /// The passwords, tokens and certificates, by name.
     pub credentials: Vec<Credential>,
 }
 
@@ -68,13 +69,13 @@ pub(super) struct Users {
 }
 
 impl Credential {
-    /// What to check a login with this hash function against.
+    /// Returns the verifier for a login with this hash function.
     #[must_use]
     pub fn verifier(&self, hash: ScramHash) -> Option<&Verifier> {
         self.verifiers.iter().find(|verifier| verifier.hash == hash)
     }
 
-    /// Whether it opens nothing any more at this time of the cluster.
+    /// Returns true if it has expired at this cluster time.
     #[must_use]
     pub fn is_expired(&self, now_ms: i64) -> bool {
         self.expires_at_ms.is_some_and(|at| at <= now_ms)
@@ -82,13 +83,13 @@ impl Credential {
 }
 
 impl UserRow {
-    /// One of its passwords and tokens.
+    /// Returns the credential with this name.
     #[must_use]
     pub fn credential(&self, name: &Name) -> Option<&Credential> {
         self.credentials.iter().find(|credential| credential.name == *name)
     }
 
-    /// How many rights it takes to store.
+    /// The number of stored permissions.
     fn grant_count(&self) -> usize {
         let of_tokens = self.credentials.iter().filter_map(|credential| credential.only.as_ref()).map(Vec::len);
         self.grants.len() + of_tokens.sum::<usize>()
@@ -144,37 +145,37 @@ impl MetadataState {
         self.user(&login.user)?.credential(&login.credential)
     }
 
-    /// All users, by name. `anonymous` is among them once its rights were changed.
+    /// All users, by name. Includes `anonymous` once its permissions have been changed.
     pub fn users(&self) -> impl Iterator<Item = &UserRow> {
         self.users.by_name.values()
     }
 
-    /// Changes whenever users, their passwords and tokens, or any rights or quotas change.
+    /// A revision that changes whenever users, credentials, permissions or quotas change.
     #[must_use]
     pub fn users_revision(&self) -> u64 {
         self.users.revision
     }
 
-    /// The rights of clients that have not logged in. A new cluster is open: they may do everything.
+    /// The permissions of unauthenticated clients. A new cluster has no authentication, so they may do everything.
     #[must_use]
     pub fn anonymous_grants(&self) -> &[Grant] {
         self.users.by_name.get(ANONYMOUS).map_or(EVERYTHING, |row| &row.grants)
     }
 
-    /// Whether everybody who reaches the cluster is its administrator.
+    /// Returns true if the cluster has no authentication: every client is an administrator.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.rights(&Identity::Anonymous).is_some_and(Rights::is_admin)
     }
 
-    /// The row of clients that have not logged in, as long as nobody has changed their rights: [`users`](Self::users) lacks it then.
+    /// The row of `anonymous` while its permissions are unchanged, in which case [`users`](Self::users) omits it.
     #[must_use]
     pub fn unchanged_anonymous(&self) -> Option<UserRow> {
         let name = Name::parse(ANONYMOUS).ok().filter(|name| self.user(name).is_none())?;
         Some(UserRow { name, grants: EVERYTHING.to_vec(), credentials: Vec::new() })
     }
 
-    /// Whether all nodes understand a change.
+    /// Checks that all nodes support a change.
     ///
     /// # Errors
     /// While a node may run an older build.
@@ -184,7 +185,7 @@ impl MetadataState {
         Ok(())
     }
 
-    /// Whether a user is administrator by a password or token that does not expire.
+    /// Returns true if a user is an administrator with a password or token that does not expire.
     #[must_use]
     pub fn lasts_as_admin(&self, user: &UserRow) -> bool {
         user.credentials.iter().any(|credential| {
@@ -193,19 +194,19 @@ impl MetadataState {
         })
     }
 
-    /// Why these users would lock out the one who made the change, or everybody.
+    /// Fails if these users would lock out the requester, or everyone.
     fn check_not_locked_out(&self, by: &Identity) -> Result<(), MetadataRefusal> {
-        // The owner of a data directory can always come back.
+        // The owner of a data directory can always regain access.
         if self.is_open() || *by == Identity::Owner {
             return Ok(());
         }
         if !self.rights(by).is_some_and(Rights::is_admin) {
             let why = match by {
                 Identity::Anonymous | Identity::Owner => {
-                    "the cluster would be closed to you: log in as an administrator first"
+                    "you would be locked out of the cluster: log in as an administrator first"
                 }
                 Identity::User(_) | Identity::Certified(_) => {
-                    "you would not be an administrator any more: log in as another one, or with another credential"
+                    "you would no longer be an administrator: log in as another one, or with another credential"
                 }
             };
             return Err(MetadataRefusal::Invalid(why.to_owned()));
@@ -213,8 +214,8 @@ impl MetadataState {
         if self.users().any(|user| self.lasts_as_admin(user)) {
             return Ok(());
         }
-        let why = "no administrator would have a password or token that lasts, and in the end nobody could log in: give one a \
-                   password first, with `quorate user password`";
+        let why = "no administrator would have a non-expiring password or token, so eventually nobody could \
+                   log in: first set a password for an administrator with `quorate user password`";
         Err(MetadataRefusal::Invalid(why.to_owned()))
     }
 
@@ -224,17 +225,17 @@ impl MetadataState {
         for (found, max, what) in [
             (self.users.by_name.size(), limits::USERS_MAX, "users"),
             (credentials, limits::CREDENTIALS_MAX, "passwords and tokens"),
-            (grants, limits::GRANTS_MAX, "rights"),
+            (grants, limits::GRANTS_MAX, "permissions"),
         ] {
             if found > max {
-                let message = format!("the cluster holds at most {max} {what}; remove some first");
+                let message = format!("the cluster can have at most {max} {what}; remove some first");
                 return Err(MetadataRefusal::Invalid(message));
             }
         }
         Ok(())
     }
 
-    /// Changes users, their passwords and tokens, or rights.
+    /// Changes users, credentials or permissions.
     pub(super) fn change_users(
         &mut self,
         ChangeUsers { by, change }: &ChangeUsers,
@@ -243,7 +244,7 @@ impl MetadataState {
         let is_own = matches!(change, UserChange::SetOwnPassword { .. });
         if !self.rights(by).is_some_and(|rights| is_own || rights.is_admin()) {
             return Err(MetadataRefusal::Invalid(
-                "this needs the right admin, which you do not have any more".to_owned(),
+                "this requires the admin permission, which you no longer have".to_owned(),
             ));
         }
         let mut rows = change.rows(self, by)?;
@@ -256,7 +257,7 @@ impl MetadataState {
         let mut after = self.clone();
         after.load(rows.clone());
         after.check_user_limits()?;
-        // Who changes his own password may be no administrator, and takes nothing from anybody.
+        // A user who changes their own password need not be an administrator, and cannot lock anyone out.
         if !is_own {
             after.check_not_locked_out(by)?;
         }

@@ -1,4 +1,4 @@
-//! Moves: which changes begin, how a move advances and ends, and that no step is noted twice.
+//! Tests reassignments: which changes start, how they advance and complete, and that no step is recorded twice.
 
 use super::*;
 use crate::{
@@ -146,7 +146,7 @@ fn a_deleted_topic_takes_its_moves_along() {
     assert!(state.moves().next().is_none() && state.tombstone(add.replica).is_some());
 }
 
-/// The replicas and preferred leaders of each node, counted anew.
+/// The replicas and preferred leaders of each node, recounted from scratch.
 fn counted(state: &MetadataState) -> Vec<(u32, u32)> {
     let planned = state.planned();
     let count =

@@ -1,4 +1,4 @@
-//! Nodes that come and go.
+//! Tests adding and removing nodes.
 
 use super::*;
 use crate::placement::Change;
@@ -88,7 +88,7 @@ fn a_node_without_which_a_topic_could_not_be_held_stays() {
     register(&mut alone, 1, None);
     create(&mut alone, "orders", 1);
     let MetadataReply::Refused(refusal) = leave(&mut alone, 1, Some(Leaving::Serving)) else { panic!("refused") };
-    assert!(refusal.to_string().contains("last one"), "{refusal}");
+    assert!(refusal.to_string().contains("last remaining node"), "{refusal}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The keys of the nodes.
+//! Tests node keys.
 
 use quorate_cluster_config::NodeKey;
 
@@ -22,7 +22,7 @@ fn the_key_of_a_node_never_changes_and_belongs_to_no_other() {
     assert_eq!(set_key(&mut state, 1, 1), MetadataReply::NodeKeySet);
     assert_eq!(set_key(&mut state, 1, 1), MetadataReply::NodeKeySet, "its answer was lost");
     assert_eq!(state.peers().revision, 1);
-    for (node, number, why) in [(1, 9, "another key"), (2, 1, "is that of node 1")] {
+    for (node, number, why) in [(1, 9, "another key"), (2, 1, "belongs to node 1")] {
         let MetadataReply::Refused(refusal) = set_key(&mut state, node, number) else { panic!("node {node}") };
         assert!(refusal.to_string().contains(why), "{refusal}");
     }

@@ -1,8 +1,8 @@
-//! Certificates with which clients log in. Each is a credential without verifiers and is known by its key. Whatever else a certificate says
-//! counts for nothing, so no authority and no clock is needed.
+//! Client certificates. Each is a credential without verifiers that is identified by its public key. All other fields
+//! of the certificate are ignored, so no CA and no clock is needed.
 //!
-//! Revoked keys are remembered. The authority for clients may have signed the certificate, too, and by its name it would have all rights of
-//! its user.
+//! Revoked keys are kept. The client CA may also have signed the certificate, whose name would then grant all
+//! permissions of its user.
 
 use quorate_cluster_config::{ClientKey, LoginName, Name, PASSWORD, limits};
 use serde::{Deserialize, Serialize};
@@ -13,12 +13,13 @@ use super::{
 };
 use crate::state::{MetadataState, Row};
 
-/// The level at which clients may log in with certificates.
+/// The level that introduces client certificates.
 pub(super) const CERTIFICATES: u32 = 6;
-/// The most revoked keys that are remembered, 45 bytes each. Beyond that the oldest are forgotten: a revocation is never refused.
+/// The maximum number of revoked keys that are kept, at 45 bytes each. Beyond that the oldest are evicted, so a
+/// revocation never fails.
 pub(super) const REVOKED_KEYS_MAX: usize = limits::CREDENTIALS_MAX;
 
-/// The key of a certificate with which a client logs in. Without a key, there is no such row any more.
+/// The key of a client certificate. A row without a key is a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientKeyRow {
     /// The user, and the name of the certificate.
@@ -27,12 +28,12 @@ pub struct ClientKeyRow {
     pub key: Option<ClientKey>,
 }
 
-/// The keys of all certificates, to be found from both sides.
+/// The keys of all certificates, indexed by login name and by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ClientKeys {
     keys: Map<LoginName, ClientKey>,
     logins: Map<ClientKey, LoginName>,
-    /// With the metadata index of the revocation. None of them is among the others.
+    /// Revoked keys, with the metadata index of the revocation. Disjoint from the active keys.
     revoked: Map<ClientKey, u64>,
 }
 
@@ -61,7 +62,7 @@ impl ClientKeys {
         keys.map(Row::ClientKey).chain(revoked)
     }
 
-    /// The rows that forget the oldest revoked keys, so that `count` further ones have room.
+    /// The rows that evict the oldest revoked keys to make space for `count` more.
     fn make_room(&self, count: usize) -> Vec<Row> {
         let excess = (self.revoked.size() + count).saturating_sub(REVOKED_KEYS_MAX);
         if excess == 0 {
@@ -74,7 +75,7 @@ impl ClientKeys {
 }
 
 impl MetadataState {
-    /// Whether clients may log in with certificates. While a node may run an older build, they may not.
+    /// Returns true if clients may log in with certificates. False while a node may run an older build.
     #[must_use]
     pub fn allows_certificates(&self) -> bool {
         self.level() >= CERTIFICATES
@@ -91,30 +92,31 @@ impl MetadataState {
         self.users.keys.keys.get(login)
     }
 
-    /// The user whom a certificate with this key stands for, and its name.
+    /// The login name of the certificate with this key.
     #[must_use]
     pub fn login_of_key(&self, key: &ClientKey) -> Option<&LoginName> {
         self.users.keys.logins.get(key)
     }
 
-    /// Whether this key is that of a user's certificate, or was revoked. Then the name in its certificate counts for nothing.
+    /// Returns true if this key is registered or revoked. The name in its certificate is then ignored.
     #[must_use]
     pub fn knows_key(&self, key: &ClientKey) -> bool {
         self.users.keys.logins.contains_key(key) || self.users.keys.revoked.contains_key(key)
     }
 }
 
-/// The rows that give a user a certificate. The same one under the same name gets new limits. A revoked one counts again.
+/// The rows that register a certificate for a user. Registering it again under the same name updates its limits. A
+/// revoked key becomes valid again.
 pub(super) fn set(state: &MetadataState, user: &Name, credential: &Credential, key: ClientKey) -> Changed {
     let login = LoginName { user: user.clone(), credential: credential.name.clone() };
     if credential.name.as_str() == PASSWORD || !credential.verifiers.is_empty() {
         return refuse(format!(
-            "a certificate has a name of its own and no secret: write {user}/NAME, as in {user}/laptop"
+            "a certificate needs its own name and has no secret: use {user}/NAME, as in {user}/laptop"
         ));
     }
     if let Some(other) = state.login_of_key(&key).filter(|known| **known != login) {
         return refuse(format!(
-            "the key of this certificate is that of {other}: revoke that first, or make another key"
+            "the key of this certificate belongs to {other}: revoke that first, or generate another key"
         ));
     }
     let is_known = state.client_key(&login) == Some(&key);
@@ -128,7 +130,7 @@ pub(super) fn set(state: &MetadataState, user: &Name, credential: &Credential, k
     Ok(rows)
 }
 
-/// The rows that revoke the keys of those certificates that these rows take away at this metadata index.
+/// The rows that revoke the keys of the certificates that `rows` remove at this metadata index.
 pub(super) fn gone(state: &MetadataState, rows: &[Row], index: u64) -> Vec<Row> {
     let is_certificate =
         |user: &UserRow, name: &Name| user.credential(name).is_some_and(|credential| credential.verifiers.is_empty());

@@ -1,4 +1,4 @@
-//! The changes of users, and what each makes of their rows.
+//! Changes to users, and the rows that each change produces.
 
 use std::collections::BTreeSet;
 
@@ -19,33 +19,35 @@ pub(super) type Changed = Result<Vec<Row>, MetadataRefusal>;
 
 /// The level at which users may change their own passwords.
 const OWN_PASSWORDS: u32 = 5;
-/// The level at which opening a cluster keeps the other rights of `anonymous`. Builds below it drop them, and all nodes must do alike.
+/// The level at which disabling authentication keeps the other permissions of `anonymous`. Older builds drop them, and
+/// all nodes must behave identically.
 const OPEN_KEEPS_GRANTS: u32 = 6;
-const NOT_BY_PASSWORD: &str = "only who has logged in with a password can change it: log in with that and not with a token, or ask an administrator";
+const NOT_BY_PASSWORD: &str =
+    "to change your password, log in with the password instead of a token, or ask an administrator";
 
-/// Changes users, their passwords and tokens, or rights. Refused if the one who asks is no administrator, or would not be one any more.
-/// Only his own password everybody may change.
+/// Changes users, credentials or permissions. Rejected if the requester is not an administrator or would no longer be
+/// one. The exception is that any user may change their own password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeUsers {
-    /// Who asks.
+    /// The requester.
     pub by: Identity,
-    /// What changes.
+    /// The change.
     pub change: UserChange,
 }
 
-/// A change of users. Each may be repeated, in case its answer was lost.
+/// A change to users. Each is idempotent, so it can be retried if its response was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserChange {
     /// Creates a user.
     Create {
         /// The user.
         user: Name,
-        /// Its rights.
+        /// The user's permissions.
         grants: Vec<Grant>,
-        /// Its password, if it has one.
+        /// The user's password, if any.
         password: Option<Credential>,
     },
-    /// Deletes a user with all of its passwords, tokens and rights.
+    /// Deletes a user with all their passwords, tokens and permissions.
     Delete {
         /// The user.
         user: Name,
@@ -56,48 +58,49 @@ pub enum UserChange {
         user: Name,
         /// The password or token.
         credential: Credential,
-        /// Whether it may replace one of this name.
+        /// True if it may replace a credential with the same name.
         replace: bool,
     },
     /// Revokes a password or a token.
     RevokeCredential(LoginName),
-    /// Gives a user rights.
+    /// Grants permissions to a user.
     Grant {
         /// The user.
         user: Name,
-        /// The rights.
+        /// The permissions.
         grants: Vec<Grant>,
     },
-    /// Takes rights from a user, exactly as they were given.
+    /// Revokes permissions from a user. They must match the granted ones exactly.
     Revoke {
         /// The user.
         user: Name,
-        /// The rights.
+        /// The permissions.
         grants: Vec<Grant>,
     },
-    /// Takes the rights on the cluster from clients that have not logged in. What they were given on topics and groups stays.
+    /// Requires authentication: revokes the cluster permissions of `anonymous`. Its topic and group permissions stay.
     Close,
-    /// Makes everybody who reaches the cluster its administrator. Since level 6, the other rights of `anonymous` stay.
+    /// Disables authentication: makes every client an administrator. Since level 6, the other permissions of
+    /// `anonymous` stay.
     Open,
-    /// Sets some numbers of a quota, or removes them. Since level 5.
+    /// Sets or removes limits of a quota. Since level 5.
     SetQuota {
-        /// Whose quota it is.
+        /// The subject of the quota.
         of: QuotaOf,
-        /// The numbers; `None` removes one.
+        /// The limits; `None` removes one.
         numbers: Vec<(QuotaKind, Option<u64>)>,
     },
-    /// Replaces the password with which the one who asks has logged in. What it may be used for, and until when, stays.
+    /// Replaces the password with which the requester logged in. Its scope and expiry stay.
     SetOwnPassword {
-        /// What is kept of the new one.
+        /// The verifiers of the new password.
         verifiers: Vec<Verifier>,
-        /// When it was made, milliseconds since 1970 in the time of the cluster.
+        /// Its creation time, in milliseconds since 1970 in cluster time.
         created_at_ms: i64,
     },
     /// Gives a user a certificate. Since level 6.
     SetCertificate {
         /// The user.
         user: Name,
-        /// Its name and what it may be used for. It has no verifiers.
+        /// Its name and scope. It has no verifiers.
         credential: Credential,
         /// Its key.
         key: ClientKey,
@@ -109,22 +112,22 @@ pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, MetadataRefusal> {
 }
 
 impl UserChange {
-    /// The level of the metadata that it needs, and what needs it.
+    /// The metadata level that the change needs, and the name of the feature.
     pub(super) fn level(&self) -> (u32, &'static str) {
         match self {
-            Self::SetOwnPassword { .. } => (OWN_PASSWORDS, "users who change their own passwords"),
+            Self::SetOwnPassword { .. } => (OWN_PASSWORDS, "self-service password changes"),
             Self::Create { password: Some(credential), .. } | Self::SetCredential { credential, .. }
                 if credential.verifiers.len() == 1 =>
             {
-                (ONE_HASH, "passwords for one mechanism of SCRAM")
+                (ONE_HASH, "passwords for a single SCRAM mechanism")
             }
             Self::SetQuota { .. } => (quotas::QUOTAS, "quotas"),
             Self::SetCertificate { .. } => (certificates::CERTIFICATES, "logins with certificates"),
-            _ => (USERS, "users and their rights"),
+            _ => (USERS, "users and permissions"),
         }
     }
 
-    /// The rows that change when `by` asks. None if all is as wanted already.
+    /// The rows that change when `by` makes this request. Empty if the change is already in effect.
     pub(super) fn rows(&self, state: &MetadataState, by: &Identity) -> Changed {
         match self {
             Self::Create { user, grants, password } => create(state, user, grants, password.as_ref()),
@@ -150,7 +153,8 @@ impl UserChange {
                 let mut row = find_or_anonymous(state, user)?;
                 if let Some(missing) = grants.iter().find(|grant| !row.grants.contains(grant)) {
                     return refuse(format!(
-                        "{user} has no right '{missing}' as such; `quorate grant list {user}` shows the rights as they were given"
+                        "{user} was not granted exactly '{missing}'; `quorate grant list {user}` shows the permissions \
+                         as they were granted"
                     ));
                 }
                 row.grants.retain(|grant| !grants.contains(grant));
@@ -198,14 +202,14 @@ fn anonymous(grants: Vec<Grant>) -> Result<UserRow, MetadataRefusal> {
 pub(super) fn find<'a>(state: &'a MetadataState, user: &Name) -> Result<&'a UserRow, MetadataRefusal> {
     match state.user(user) {
         _ if user.as_str() == ANONYMOUS => refuse(format!(
-            "{ANONYMOUS} is everybody who has not logged in: it has rights, but no password, and cannot be deleted"
+            "{ANONYMOUS} represents unauthenticated clients: it has permissions, but no password, and cannot be deleted"
         )),
         Some(row) => Ok(row),
         None => refuse(format!("there is no user {user}; see `quorate user list`")),
     }
 }
 
-/// As [`find`], also for the rights of clients that have not logged in.
+/// Like [`find`], but also accepts `anonymous`.
 fn find_or_anonymous(state: &MetadataState, user: &Name) -> Result<UserRow, MetadataRefusal> {
     if user.as_str() == ANONYMOUS {
         return anonymous(state.anonymous_grants().to_vec());
@@ -215,7 +219,7 @@ fn find_or_anonymous(state: &MetadataState, user: &Name) -> Result<UserRow, Meta
 
 fn create(state: &MetadataState, user: &Name, grants: &[Grant], password: Option<&Credential>) -> Changed {
     if user.as_str() == ANONYMOUS {
-        return refuse(format!("{ANONYMOUS} is everybody who has not logged in: choose another name"));
+        return refuse(format!("{ANONYMOUS} is reserved for unauthenticated clients: choose another name"));
     }
     password.map_or(Ok(()), |password| check(state, password))?;
     let row = UserRow {
@@ -225,10 +229,10 @@ fn create(state: &MetadataState, user: &Name, grants: &[Grant], password: Option
     };
     match state.user(user) {
         None => Ok(vec![Row::User(row)]),
-        // The answer to the first try was lost.
+        // The response to the first attempt was lost.
         Some(known) if known.grants == row.grants && is_same(&known.credentials, &row.credentials) => Ok(Vec::new()),
         Some(_) => {
-            refuse(format!("user {user} exists already; `quorate user password {user}` gives it a new password"))
+            refuse(format!("user {user} already exists; set a new password with `quorate user password {user}`"))
         }
     }
 }
@@ -242,14 +246,14 @@ fn set_credential(state: &MetadataState, user: &Name, credential: &Credential, r
     put_credential(state, user, credential, replace)
 }
 
-/// The row of a user with this credential among its others.
+/// The row of a user with this credential added or replaced.
 pub(super) fn put_credential(state: &MetadataState, user: &Name, credential: &Credential, replace: bool) -> Changed {
     let mut row = find(state, user)?.clone();
     match row.credentials.binary_search_by(|known| known.name.cmp(&credential.name)) {
         Ok(at) if replace => row.credentials[at] = credential.clone(),
         Ok(_) => {
             let login = LoginName { user: user.clone(), credential: credential.name.clone() };
-            return refuse(format!("token {login} exists already: revoke it first, or choose another name"));
+            return refuse(format!("token {login} already exists: revoke it first, or choose another name"));
         }
         Err(_) if row.credentials.len() >= limits::CREDENTIALS_PER_USER_MAX => {
             let max = limits::CREDENTIALS_PER_USER_MAX;
@@ -260,7 +264,7 @@ pub(super) fn put_credential(state: &MetadataState, user: &Name, credential: &Cr
     Ok(changed(state, row))
 }
 
-/// Whether these were made of the same secrets at the same time: each verifier has its own random salt.
+/// Returns true if these come from the same request. Each verifier has its own random salt, so others cannot be equal.
 fn is_same(one: &[Credential], other: &[Credential]) -> bool {
     let verifiers = |credentials: &[Credential]| -> Vec<Verifier> {
         credentials.iter().flat_map(|credential| credential.verifiers.clone()).collect()
@@ -268,7 +272,7 @@ fn is_same(one: &[Credential], other: &[Credential]) -> bool {
     verifiers(one) == verifiers(other)
 }
 
-/// Checks what a client has made of a secret. Kafka's tools do that for one hash function.
+/// Validates the verifiers that a client computed. Kafka tools send them for only one hash function.
 fn check(state: &MetadataState, credential: &Credential) -> Result<(), MetadataRefusal> {
     let is_valid = |verifier: &Verifier| {
         let key_bytes = match verifier.hash {

@@ -1,6 +1,6 @@
-//! What users may use of each node.
+//! User quotas, which apply per node.
 //!
-//! Not here: holding them to it, which each node does for itself.
+//! This module only stores them. Each node enforces them independently.
 
 use quorate_cluster_config::{ANONYMOUS, Name, Quota, QuotaKind, QuotaOf};
 use serde::{Deserialize, Serialize};
@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 use super::change::{Changed, find, refuse};
 use crate::state::{MetadataState, NoKafkaBatches, Row};
 
-/// The level at which users may have quotas.
+/// The level that introduces quotas.
 pub(super) const QUOTAS: u32 = 5;
 
-/// A quota. Without a number, there is no such row any more.
+/// A quota. A row without limits is a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaRow {
-    /// Whose it is.
+    /// Its subject.
     pub of: QuotaOf,
-    /// Its numbers.
+    /// Its limits.
     pub quota: Quota,
 }
 
@@ -26,8 +26,8 @@ impl MetadataState {
         self.users.quotas.iter()
     }
 
-    /// What a user may use of each node: his own numbers, and the default ones in place of those that are missing. `anonymous` has only
-    /// its own: otherwise a default for users would slow down a cluster that has none.
+    /// Returns the effective quota of a user: their own limits, with unset ones taken from the default quota. The
+    /// default does not apply to `anonymous`; otherwise it would throttle a cluster that has no users.
     #[must_use]
     pub fn quota(&self, user: &Name) -> Quota {
         let find = |of: &QuotaOf| self.users.quotas.get(of).copied().unwrap_or_default();
@@ -35,7 +35,7 @@ impl MetadataState {
         if user.as_str() == ANONYMOUS { own } else { own.or(find(&QuotaOf::Default)) }
     }
 
-    /// Whether users can have quotas.
+    /// Checks that the metadata level supports quotas.
     ///
     /// # Errors
     /// While a node may run an older build.
@@ -44,7 +44,7 @@ impl MetadataState {
     }
 }
 
-/// The row of a quota with some other numbers.
+/// The row of a quota with these limits changed.
 pub(super) fn set(state: &MetadataState, of: &QuotaOf, numbers: &[(QuotaKind, Option<u64>)]) -> Changed {
     if let QuotaOf::User(user) = of
         && user.as_str() != ANONYMOUS
@@ -56,7 +56,8 @@ pub(super) fn set(state: &MetadataState, of: &QuotaOf, numbers: &[(QuotaKind, Op
     for (kind, number) in numbers {
         if *number == Some(0) {
             return refuse(format!(
-                "a quota of 0 would shut {of} out: give at least 1, or take the rights with `quorate grant revoke`"
+                "a quota of 0 would lock {of} out: use at least 1, or revoke the permissions with \
+                 `quorate grant revoke`"
             ));
         }
         quota.set(*kind, *number);
@@ -64,7 +65,7 @@ pub(super) fn set(state: &MetadataState, of: &QuotaOf, numbers: &[(QuotaKind, Op
     Ok(if quota == before { Vec::new() } else { vec![Row::Quota(QuotaRow { of: of.clone(), quota })] })
 }
 
-/// The row that removes the quota of a deleted user, if he had one.
+/// The row that removes the quota of a deleted user, if they had one.
 pub(super) fn gone(state: &MetadataState, user: &Name) -> Option<Row> {
     let of = QuotaOf::User(user.clone());
     state.users.quotas.contains_key(&of).then(|| Row::Quota(QuotaRow { of, quota: Quota::default() }))
@@ -121,7 +122,7 @@ mod tests {
         let create = || UserChange::Create { user: anna(), grants: Vec::new(), password: None };
         change(&mut state, create()).unwrap();
         let refused = set(&mut state, user("anna"), &[(QuotaKind::In, Some(0))]).unwrap_err();
-        assert!(refused.contains("would shut anna out"), "{refused}");
+        assert!(refused.contains("would lock anna out"), "{refused}");
         set(&mut state, user("anna"), &few).unwrap();
         change(&mut state, UserChange::Delete { user: anna() }).unwrap();
         change(&mut state, create()).unwrap();

@@ -94,7 +94,7 @@ fn a_cluster_is_open_until_anonymous_loses_its_rights() {
     assert!(!cluster.state.is_open() && cluster.state.anonymous_grants().is_empty());
     assert_eq!(cluster.state.unchanged_anonymous(), None);
     let refused = cluster.create("", "bob", &[]).unwrap_err();
-    assert!(refused.contains("needs the right admin"), "{refused}");
+    assert!(refused.contains("requires the admin permission"), "{refused}");
     cluster.change("anna", UserChange::Open).unwrap();
     assert!(cluster.state.is_open());
 }
@@ -132,16 +132,16 @@ fn nobody_locks_out_himself_or_all_others() {
     let admin = || UserChange::Revoke { user: name("anna"), grants: grants(&["admin"]) };
     for change in [revoke("anna"), UserChange::Delete { user: name("anna") }, admin()] {
         let refused = cluster.change("anna", change).unwrap_err();
-        assert!(refused.contains("not be an administrator any more"), "{refused}");
+        assert!(refused.contains("no longer be an administrator"), "{refused}");
     }
     let expiring = Credential { expires_at_ms: Some(9), ..credential("brief", 8) };
     let change = UserChange::SetCredential { user: name("anna"), credential: expiring, replace: false };
     cluster.change("anna", change).unwrap();
     let refused = cluster.change("anna/brief", revoke("anna")).unwrap_err();
-    assert!(refused.contains("a password or token that lasts"), "{refused}");
+    assert!(refused.contains("a non-expiring password or token"), "{refused}");
     cluster.create("anna", "bob", &["admin"]).unwrap();
     cluster.change("bob", UserChange::Delete { user: name("anna") }).unwrap();
-    assert!(cluster.change("anna", revoke("bob")).unwrap_err().contains("needs the right admin"));
+    assert!(cluster.change("anna", revoke("bob")).unwrap_err().contains("requires the admin permission"));
     cluster.change("bob", UserChange::Open).unwrap();
     cluster.change("", revoke("bob")).unwrap();
     assert!(cluster.change("", UserChange::Close).is_err());
@@ -156,12 +156,12 @@ fn a_change_may_be_sent_twice_but_replaces_nothing_by_accident() {
     cluster.create("anna", "bob", &["read shop/*"]).unwrap();
     cluster.create("anna", "bob", &["read shop/*"]).unwrap();
     let other = UserChange::Create { user: name("bob"), grants: Vec::new(), password: Some(credential("password", 7)) };
-    assert!(cluster.change("anna", other).unwrap_err().contains("exists already"));
+    assert!(cluster.change("anna", other).unwrap_err().contains("already exists"));
     let token =
         |seed, replace| UserChange::SetCredential { user: name("bob"), credential: credential("ci", seed), replace };
     cluster.change("anna", token(1, false)).unwrap();
     cluster.change("anna", token(1, false)).unwrap();
-    assert!(cluster.change("anna", token(2, false)).unwrap_err().contains("exists already"));
+    assert!(cluster.change("anna", token(2, false)).unwrap_err().contains("already exists"));
     cluster.change("anna", token(2, true)).unwrap();
     let bob = cluster.state.user(&name("bob")).unwrap();
     assert_eq!(bob.credentials, [credential("ci", 2), credential("password", b'b')]);
@@ -173,11 +173,14 @@ fn what_does_not_exist_is_refused_with_its_name() {
     for (change, part) in [
         (UserChange::Delete { user: name("bob") }, "no user bob"),
         (revoke("anna/ci"), "no password or token anna/ci"),
-        (UserChange::Revoke { user: name("anna"), grants: grants(&["read shop/a"]) }, "no right 'read shop/a'"),
+        (
+            UserChange::Revoke { user: name("anna"), grants: grants(&["read shop/a"]) },
+            "not granted exactly 'read shop/a'",
+        ),
         (UserChange::Delete { user: name(ANONYMOUS) }, "cannot be deleted"),
         (
             UserChange::SetCredential { user: name(ANONYMOUS), credential: credential("ci", 1), replace: false },
-            "has rights, but no password",
+            "has permissions, but no password",
         ),
     ] {
         let refused = cluster.change("anna", change).unwrap_err();
@@ -217,9 +220,11 @@ fn everybody_may_change_his_own_password_and_nothing_else_of_it() {
     let own = |seed| UserChange::SetOwnPassword { verifiers: credential("password", seed).verifiers, created_at_ms: 5 };
     for by in ["", "bob/ci"] {
         let refused = cluster.change(by, own(3)).unwrap_err();
-        assert!(refused.contains("logged in with a password"), "{by:?}: {refused}");
+        assert!(refused.contains("log in with the password"), "{by:?}: {refused}");
     }
-    assert!(cluster.change("bob", set(credential("password", 3))).unwrap_err().contains("needs the right admin"));
+    assert!(
+        cluster.change("bob", set(credential("password", 3))).unwrap_err().contains("requires the admin permission")
+    );
     cluster.change("bob", own(3)).unwrap();
     let expected = Credential { verifiers: credential("password", 3).verifiers, created_at_ms: 5, ..limited };
     assert_eq!(cluster.state.credential(&LoginName::parse("bob").unwrap()), Some(&expected));
@@ -250,5 +255,5 @@ fn all_of_it_survives_a_snapshot_and_is_bounded() {
     assert!(LEVELS.understands(USERS));
     let many = (0..=limits::GRANTS_MAX).map(|number| Grant::parse(&format!("read shop/{number}")).unwrap());
     let change = UserChange::Grant { user: name("anna"), grants: many.collect() };
-    assert!(cluster.change("anna", change).unwrap_err().contains("at most 10000 rights"));
+    assert!(cluster.change("anna", change).unwrap_err().contains("at most 10000 permissions"));
 }

@@ -1,4 +1,4 @@
-//! Certificates with which clients log in.
+//! Tests client certificates.
 
 use quorate_cluster_config::ClientKey;
 
@@ -45,9 +45,9 @@ fn the_same_certificate_again_gets_new_limits_and_takes_the_place_of_nothing_els
     let laptop = LoginName::parse("anna/laptop").unwrap();
     assert_eq!(cluster.state.credential(&laptop).unwrap().only, None);
     for (change, part) in [
-        (set("anna/laptop", 2, None), "exists already"),
-        (set("anna/phone", 1, None), "is that of anna/laptop"),
-        (set("anna", 3, None), "a name of its own"),
+        (set("anna/laptop", 2, None), "already exists"),
+        (set("anna/phone", 1, None), "belongs to anna/laptop"),
+        (set("anna", 3, None), "its own name"),
         (set("bob/laptop", 3, None), "no user bob"),
     ] {
         let refused = cluster.change("anna", change).unwrap_err();
@@ -55,7 +55,7 @@ fn the_same_certificate_again_gets_new_limits_and_takes_the_place_of_nothing_els
     }
     let token =
         |replace| UserChange::SetCredential { user: name("anna"), credential: credential("laptop", 1), replace };
-    assert!(cluster.change("anna", token(false)).unwrap_err().contains("exists already"));
+    assert!(cluster.change("anna", token(false)).unwrap_err().contains("already exists"));
     cluster.change("anna", token(true)).unwrap();
     assert_eq!(login_of(&cluster, 1), None, "a secret has taken its place");
 }
