@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_cluster_config::{PartitionId, TopicId};
 use quorate_protocol::MemberId;
 
-/// A member, as far as the assignment depends on it.
+/// The inputs of the assignment for one member.
 #[derive(Clone, Debug, Default)]
 pub struct Subscriber {
     /// The topics it reads.
@@ -14,9 +14,9 @@ pub struct Subscriber {
     pub has: BTreeSet<PartitionId>,
 }
 
-/// Assigns each partition to one of the members that read its topic. The loads are balanced: moving one partition could not make
-/// two members more equal (with equal subscriptions, loads differ by one at most). Apart from that, members keep the partitions
-/// they have. Deterministic. Partitions that no member reads are left out.
+/// Assigns each partition to one of the members that read its topic. The loads are balanced: moving one partition could
+/// not make two members more equal (with equal subscriptions, loads differ by one at most). Apart from that, members
+/// keep the partitions they have. Deterministic. Partitions that no member reads are left out.
 #[must_use]
 pub fn assign(
     members: &BTreeMap<MemberId, Subscriber>,
@@ -58,7 +58,7 @@ struct Share {
     new: BTreeSet<PartitionId>,
 }
 
-/// An assignment in the making.
+/// An assignment under construction.
 struct Spread<'a> {
     members: &'a BTreeMap<MemberId, Subscriber>,
     shares: BTreeMap<MemberId, BTreeMap<TopicId, Share>>,
@@ -126,8 +126,8 @@ impl<'a> Spread<'a> {
         self.by_load.insert((after, member));
     }
 
-    /// Moves single partitions from members with more to members with fewer, as long as that balances them. Each move lowers the
-    /// sum of the squares of the loads, so the loop ends.
+    /// Moves single partitions from members with more to members with fewer, as long as that balances them. Each move
+    /// lowers the sum of the squares of the loads, so the loop ends.
     fn even_out(&mut self) {
         while let Some((topic, from, to)) = self.next_move() {
             let Some(partition) = self.take(from, topic) else { return };
@@ -135,8 +135,8 @@ impl<'a> Spread<'a> {
         }
     }
 
-    /// The next move: a partition of this topic, from the member with the highest load that can give one, to the member with the
-    /// lowest load that reads the topic.
+    /// The next move: a partition of this topic, from the member with the highest load that can give one, to the member
+    /// with the lowest load that reads the topic.
     fn next_move(&self) -> Option<(TopicId, MemberId, MemberId)> {
         self.by_load.iter().rev().find_map(|(load, from)| {
             let least = |topic: &TopicId| Some((self.readers.get(topic)?.first().copied()?, *topic));

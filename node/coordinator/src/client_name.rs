@@ -1,12 +1,12 @@
-//! What people read as the name of a client.
+//! Sanitizes client names for display.
 
 use quorate_cluster_config::visible;
 
-/// More than any real name has. Ids of members begin with the name, and a text of Kafka's protocol has at most 32 KiB.
+/// Longer than any real name. Member ids begin with the name, and a string in the Kafka protocol is at most 32 KiB.
 const BYTES_MAX: usize = 1_024;
 
-/// The name that a client has given itself, with its control characters written out: other clients and tools print it on
-/// terminals. Any name is taken, and one that is far too long is cut.
+/// Returns the client's name with its control characters escaped, because other clients and tools print it on
+/// terminals. Any name is accepted; an overlong one is truncated.
 #[must_use]
 pub fn client_name(given: &str) -> String {
     let name = visible(given, "");

@@ -11,7 +11,7 @@ use crate::{
     topic_changes::Recovered,
 };
 
-/// The topics that exist, as a coordinator knows them.
+/// The coordinator's view of the existing topics.
 pub trait Topics {
     /// The metadata index this reflects.
     fn metadata_index(&self) -> u64;
@@ -21,7 +21,7 @@ pub trait Topics {
     fn names(&self) -> Vec<TopicName> {
         Vec::new()
     }
-    /// Whether a topic of that id had existed and was deleted.
+    /// Returns true if a topic with this id existed and was deleted.
     fn was_deleted(&self, topic: TopicId) -> bool;
     /// The partitions that were recovered from this metadata index on, oldest first.
     fn recovered_since(&self, metadata_index: u64) -> Vec<Recovered> {
@@ -34,12 +34,12 @@ pub trait Topics {
     }
 }
 
-/// A partition that a member has.
+/// A partition that a member owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
     /// The epoch at which it was assigned.
     pub since: u64,
-    /// Whether the member was told to give it up.
+    /// True if the member was asked to release it.
     pub revoking: bool,
 }
 
@@ -50,9 +50,9 @@ pub struct Member {
     pub settings: MemberSettings,
     /// The group's epoch when its assignment changed last.
     pub epoch: u64,
-    /// The partitions it has, until it reports that it has given them up.
+    /// The partitions it owns, until it reports that it has released them.
     pub held: BTreeMap<PartitionId, Held>,
-    /// The partitions it will have in the end.
+    /// Its target assignment.
     pub target: BTreeSet<PartitionId>,
 }
 
@@ -62,7 +62,7 @@ impl Member {
         self.held.iter().filter(|(_, held)| !held.revoking).map(|(partition, _)| *partition)
     }
 
-    /// The partitions it was told to give up, and still has.
+    /// The partitions that are being revoked from it.
     pub(crate) fn revoking(&self) -> impl Iterator<Item = PartitionId> {
         self.held.iter().filter(|(_, held)| held.revoking).map(|(partition, _)| *partition)
     }
@@ -70,8 +70,8 @@ impl Member {
 
 /// A group, without its committed offsets.
 ///
-/// Invariant: no partition is held by two members. The epoch grows whenever an assignment changes, so that no partition is
-/// ever assigned to two members at the same epoch.
+/// Invariant: no partition is held by two members. The epoch grows whenever an assignment changes, so that no partition
+/// is ever assigned to two members at the same epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// The epoch of the last change of an assignment.
@@ -80,12 +80,12 @@ pub struct Group {
     pub members: BTreeMap<MemberId, Member>,
     /// The metadata index as of which `topics` are known.
     pub metadata_index: u64,
-    /// The topics that its members want and that exist.
+    /// The existing topics that its members subscribe to.
     pub topics: BTreeMap<TopicName, (TopicId, u32)>,
 }
 
 impl Group {
-    /// Whether the group is empty, stable or rebalancing.
+    /// The state of the group: empty, stable or rebalancing.
     #[must_use]
     pub fn state(&self) -> GroupState {
         let settled = |member: &Member| member.held.len() == member.target.len() && member.revoking().next().is_none();
@@ -115,9 +115,9 @@ impl Group {
         }
     }
 
-    /// Looks up the topics that the members subscribe to; returns the topics known before, if they have changed. Older metadata
-    /// than the known ones are ignored. Topics that would exceed the partitions of a group are left out, the last ones by name. A
-    /// group without members keeps its topics, so that partitions added meanwhile are new to the next member.
+    /// Looks up the subscribed topics, and returns the previous ones if they have changed. Ignores metadata older than
+    /// the last lookup. Topics that would exceed the group's partition limit are left out, the last by name first. An
+    /// empty group keeps its topics, so that partitions added in the meantime are new to the next member.
     pub(crate) fn resolve(&mut self, topics: &impl Topics) -> Option<BTreeMap<TopicName, (TopicId, u32)>> {
         if topics.metadata_index() < self.metadata_index || self.members.is_empty() {
             return None;
@@ -138,7 +138,7 @@ impl Group {
         (before != self.topics).then_some(before)
     }
 
-    /// Assigns all partitions anew, and moves towards that assignment as far as possible now.
+    /// Recomputes the target assignment, and moves toward it as far as is currently possible.
     pub(crate) fn retarget(&mut self) {
         let ids = |member: &Member| {
             member.settings.topics.iter().filter_map(|name| self.topics.get(name)).map(|(topic, _)| *topic).collect()
@@ -153,8 +153,8 @@ impl Group {
         self.reconcile();
     }
 
-    /// Tells members to give up partitions that they should not keep, and gives each member its partitions that are free by now.
-    /// Returns whether anything has changed.
+    /// Revokes partitions that members should not keep, and assigns each member its target partitions that are free.
+    /// Returns true if anything changed.
     pub(crate) fn reconcile(&mut self) -> bool {
         let taken: BTreeSet<PartitionId> =
             self.members.values().flat_map(|member| member.held.keys().copied()).collect();
@@ -184,7 +184,8 @@ impl Group {
         changed
     }
 
-    /// Notes which partitions a member still has, if it knows its newest assignment. Returns whether it has given any up.
+    /// Records which partitions a member still owns, if it has seen its latest assignment. Returns true if it released
+    /// any.
     pub(crate) fn release(&mut self, id: MemberId, epoch: u64, owned: &[PartitionId]) -> bool {
         let Some(member) = self.members.get_mut(&id).filter(|member| member.epoch == epoch) else { return false };
         let owned: BTreeSet<PartitionId> = owned.iter().copied().collect();

@@ -1,10 +1,10 @@
-//! Groups of Kafka's clients. In the classic protocol, which is here, the members join, one of them assigns the partitions, and all
-//! fetch their part. [`modern`] has the newer protocol.
+//! Kafka consumer groups. This module implements the classic protocol: the members join, the group leader assigns the
+//! partitions, and each member fetches its assignment. [`modern`] implements `group.protocol=consumer`.
 //!
-//! Times are arguments. A request may have to wait for others, so it comes with a [`Ticket`], and its answer is among those of
-//! [`CoordinatorState::take_answers`](crate::CoordinatorState::take_answers).
+//! The current time is an argument. A request may have to wait for other members, so it carries a [`Ticket`], and its
+//! response is returned by [`CoordinatorState::take_answers`](crate::CoordinatorState::take_answers).
 //!
-//! Not here: Kafka's messages (`quorate-kafka-protocol`), and who waits for an answer (`quorate-node`).
+//! The wire messages are in `quorate-kafka-protocol`. The node does the waiting for responses.
 
 mod committing;
 mod consumers;
@@ -21,7 +21,7 @@ pub use committing::OffsetNote;
 #[cfg(test)]
 pub(crate) use consumers::{write_partitions, write_topics};
 pub use group::{KafkaGroup, KafkaMember, Phase};
-pub(crate) use kept::Kept;
+pub(crate) use kept::MemoryUsage;
 pub(crate) use modern::Patterns;
 pub use modern::{
     Assignor, HEARTBEAT_INTERVAL, Holding, ModernGroup, ModernGroupInfo, ModernHeartbeat, ModernMember,

@@ -1,7 +1,7 @@
-//! The decisions of a consumer group's coordinator: who is a member, who has which partition, what is committed.
+//! The state machine of a consumer group coordinator: membership, partition assignment and committed offsets.
 //!
-//! All decisions are a pure function of the rows written before and of the current request. Not here: where the rows are kept, how
-//! they are replicated, and clocks (`quorate-node`).
+//! Every decision is a pure function of the previously written rows and the current request. The node stores and
+//! replicates the rows, and supplies the time.
 
 mod assign;
 mod client_name;

@@ -1,7 +1,8 @@
-//! Members belong to the users who joined them: who may read a group can neither take the place of another user's member nor speak for it.
+//! Ownership of group members. A member belongs to the user who joined it, so read permission on a group does not allow
+//! replacing or impersonating another user's member.
 //!
-//! Members that joined without a login, or with a coordinator of an older build, belong to nobody. Whoever may read the group can speak for
-//! them, as ever.
+//! Members that joined without logging in, or through a coordinator of an older build, have no owner. Anyone with read
+//! permission on the group can act for them.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +14,17 @@ use crate::{
     kafka::{KafkaGroup, ModernGroup},
 };
 
-/// Who asks.
+/// The sender of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requester {
-    /// The user, whichever password or token was shown; `None` without a login, or if older builds may have to read the rows.
+    /// The user, regardless of the credential used; `None` without a login, or if older builds may have to read the
+    /// rows.
     pub user: Option<Name>,
-    /// Whether it may remove members of others.
+    /// True if it may remove other users' members.
     pub manages: bool,
 }
 
-/// The users to whom members belong: by group, and by the member's id as a text.
+/// The owners of members, by group and by member id as a string.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Owners {
     by_group: BTreeMap<Name, BTreeMap<String, Name>>,
@@ -43,7 +45,7 @@ impl Owners {
         self.by_group.remove(group);
     }
 
-    /// The groups with members that belong to somebody.
+    /// The groups that have owned members.
     pub(crate) fn groups(&self) -> Vec<Name> {
         self.by_group.keys().cloned().collect()
     }
@@ -72,7 +74,7 @@ impl Owners {
 }
 
 impl CoordinatorState {
-    /// As [`handle`](Self::handle), for this client.
+    /// Like [`handle`](Self::handle), on behalf of this client.
     ///
     /// # Errors
     /// See [`Refusal`].
@@ -91,7 +93,7 @@ impl CoordinatorState {
         Ok(response)
     }
 
-    /// As [`ask`](Self::ask), for this client.
+    /// Like [`ask`](Self::ask), on behalf of this client.
     pub fn ask_for(
         &mut self,
         by: &Requester,
@@ -117,7 +119,7 @@ impl CoordinatorState {
         }
     }
 
-    /// Checks that a request of our own protocol speaks for no member of another user.
+    /// Checks that a native request does not act for another user's member.
     ///
     /// # Errors
     /// The same as if there were no such member.
@@ -189,12 +191,12 @@ impl CoordinatorState {
     }
 
     fn is_anothers(&self, by: &Requester, group: &Name, member: &str) -> bool {
-        // Rows may tell of owners whose members have gone since.
+        // Rows may name owners of members that have since left.
         let owner = self.owners.of(group, member);
         owner.is_some_and(|owner| by.user.as_ref() != Some(owner) && self.has_member(group, member))
     }
 
-    /// Notes to whom a member belongs that has just joined.
+    /// Records the owner of a member that has just joined.
     fn give(&mut self, group: &Name, member: &str, by: &Requester) {
         let Some(user) = &by.user else { return };
         if self.owners.of(group, member) != Some(user) && self.has_member(group, member) {
@@ -218,7 +220,7 @@ impl CoordinatorState {
             || self.modern.get(group).is_some_and(is_modern)
     }
 
-    /// Forgets to whom the former members of these groups belonged.
+    /// Removes the owners of the former members of these groups.
     pub(crate) fn forget_former_owners(&mut self, groups: Vec<Name>) {
         for group in groups {
             let Some(mut owners) = self.owners.by_group.remove(&group) else { continue };

@@ -1,15 +1,15 @@
-//! Why a coordinator refuses requests, and what members are told.
+//! The errors that a coordinator returns to native clients.
 
 use quorate_cluster_config::{Name, PartitionId};
 use quorate_protocol::{ApiError, ErrorCode, MemberId};
 
-/// Why a request was refused. Nothing was changed then.
+/// The reason a request was rejected. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The member was removed, left, or never joined.
     #[error(
-        "group {group} has no member {member} (any more): it was not heard of in time, did not give up partitions in time, or \
-         another one took over its instance name; join anew"
+        "group {group} has no member {member}: its session timed out, it did not release its partitions in time, or \
+         another member took over its instance name; join again"
     )]
     UnknownMember {
         /// The group.
@@ -17,10 +17,8 @@ pub enum Refusal {
         /// The member.
         member: MemberId,
     },
-    /// The partition is not, or not any more, the member's own.
-    #[error(
-        "partition {partition} is not assigned to member {member} of group {group} any more; nothing was committed"
-    )]
+    /// The partition is not, or is no longer, assigned to the member.
+    #[error("partition {partition} is no longer assigned to member {member} of group {group}; nothing was committed")]
     Fenced {
         /// The group.
         group: Name,
@@ -29,28 +27,28 @@ pub enum Refusal {
         /// The partition.
         partition: PartitionId,
     },
-    /// Another program has joined under the name of the instance, and is alive.
-    #[error("another program has joined group {group} as instance {instance}; give each program its own instance name")]
+    /// Another client has joined with the same instance name and is alive.
+    #[error("another consumer has joined group {group} as instance {instance}; give each its own instance name")]
     InstanceTaken {
         /// The group.
         group: Name,
         /// The name.
         instance: Name,
     },
-    /// Only a group without members can be changed from outside.
+    /// Only an empty group can be changed by a non-member.
     #[error("group {group} has {members} members; stop them first")]
     NotEmpty {
         /// The group.
         group: Name,
-        /// How many.
+        /// The number of members.
         members: usize,
     },
-    /// The members are Kafka's clients.
+    /// The members are Kafka clients.
     #[error("group {group} has {members} members that are Kafka clients; stop them first, or use another group")]
     KafkaMembers {
         /// The group.
         group: Name,
-        /// How many.
+        /// The number of members.
         members: usize,
     },
     /// No such group.
@@ -59,7 +57,7 @@ pub enum Refusal {
     /// A limit is reached.
     #[error("{0}")]
     LimitReached(String),
-    /// The request makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
 }

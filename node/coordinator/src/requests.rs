@@ -1,11 +1,11 @@
-//! Turns requests into decisions.
+//! Dispatches requests of the native protocol.
 
 use quorate_protocol::{GroupRequest, GroupResponse};
 
 use crate::{CoordinatorState, Refusal, Topics};
 
 impl CoordinatorState {
-    /// Decides a request. A heartbeat is answered at once, whatever its `max_wait`.
+    /// Handles a request. A heartbeat gets an immediate response, regardless of its `max_wait`.
     ///
     /// # Errors
     /// See [`Refusal`].

@@ -1,4 +1,4 @@
-//! The rows in which consumer groups are saved. Loading them one after the other gives the state.
+//! The rows in which consumer groups are persisted. Replaying them in order rebuilds the state.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use crate::{
     kafka::{KafkaGroup, ModernGroup, OffsetNote},
 };
 
-/// A change of a group. New kinds are added at the end, and written only once all nodes understand them: those of Kafka's clients
-/// belong to metadata level 2, `ModernGroup` to level 3, and `MemberOwner` to level 5.
+/// A change of a group. New variants may only be appended, and are written only once all nodes support them: the Kafka
+/// variants need metadata level 2, `ModernGroup` level 3, and `MemberOwner` level 5.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Row {
     /// The new state of a group, without its committed offsets.
@@ -34,32 +34,33 @@ pub enum Row {
         /// Its name.
         name: Name,
     },
-    /// The new state of a group of Kafka's clients.
+    /// The new state of a classic Kafka group.
     KafkaGroup {
         /// Its name.
         name: Name,
         /// Its state.
         group: KafkaGroup,
     },
-    /// What belongs to committed offsets of earlier rows. A new offset ends it.
+    /// Metadata for offsets committed in earlier rows. A new offset removes it.
     OffsetNotes {
         /// The group, which exists.
         group: Name,
         /// By partition, at most `OFFSETS_PER_COMMIT_MAX`.
         notes: BTreeMap<PartitionId, OffsetNote>,
     },
-    /// The new state of a group of the newer protocol. Whichever of this and `KafkaGroup` comes later says of which kind the group is.
+    /// The new state of a `group.protocol=consumer` group. The later of this row and `KafkaGroup` determines the
+    /// protocol of the group.
     ModernGroup {
         /// Its name.
         name: Name,
         /// Its state.
         group: ModernGroup,
     },
-    /// To which user a member belongs, until it is none any more.
+    /// The user that owns a member, for as long as it is a member.
     MemberOwner {
         /// The group.
         group: Name,
-        /// The id of the member, as a text. The group may be saved without it for a moment.
+        /// The member id, as a string. The saved group may briefly lack this member.
         member: String,
         /// The user.
         user: Name,

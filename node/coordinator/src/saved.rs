@@ -1,14 +1,14 @@
-//! What outlives a coordinator: its state, written down as rows and loaded from them.
+//! Persistence: converts the coordinator state to rows, and loads it from them.
 
 use quorate_cluster_config::{Name, PartitionId, limits};
 use quorate_protocol::CommittedOffset;
 
-use crate::{CoordinatorState, Row, Topics, kafka::Kept};
+use crate::{CoordinatorState, Row, Topics, kafka::MemoryUsage};
 
 impl CoordinatorState {
     /// Loads a saved row. Offsets without a group are ignored: no such row is ever written.
     pub fn load(&mut self, row: Row) {
-        self.kept = Kept::default();
+        self.kept = MemoryUsage::default();
         match row {
             Row::Group { name, group } => self.groups.entry(name).or_default().group = group,
             Row::GroupGone { name } => {
@@ -44,8 +44,8 @@ impl CoordinatorState {
         }
     }
 
-    /// The whole state as rows. Loaded into an empty state, or into one with no other groups than these, they give this state.
-    /// Offsets of deleted topics are removed.
+    /// The whole state as rows. Loaded into an empty state, or into one with no other groups than these, they give this
+    /// state. Offsets of deleted topics are removed.
     pub fn snapshot(&mut self, topics: &impl Topics) -> Vec<Row> {
         let mut rows = Vec::new();
         let owned = self.owners.groups();
@@ -96,7 +96,7 @@ impl CoordinatorState {
                 chunks.map(|chunk| Row::Offsets { group: group.clone(), offsets: chunk.iter().copied().collect() }),
             );
         }
-        // After the offsets: a new offset ends the note of the last one.
+        // After the offsets, because a new offset removes the note of the previous one.
         rows.extend(std::mem::take(&mut self.notes).iter().flat_map(|(group, notes)| Row::notes(group, notes)));
         rows.extend(self.owners.take_changes());
         rows

@@ -1,4 +1,4 @@
-//! All groups of one coordinator, and the decisions about them.
+//! The state of one coordinator, and the operations on its groups.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use quorate_protocol::{
 use crate::{
     client_name,
     group::{Group, Member, Topics},
-    kafka::{KafkaAnswer, KafkaGroup, KafkaRefusal, Kept, ModernGroup, OffsetNote, Patterns, Ticket},
+    kafka::{KafkaAnswer, KafkaGroup, KafkaRefusal, MemoryUsage, ModernGroup, OffsetNote, Patterns, Ticket},
     owners::Owners,
     refusal::Refusal,
 };
@@ -23,12 +23,12 @@ use crate::{
 pub(crate) struct Entry {
     pub(crate) group: Group,
     pub(crate) committed: BTreeMap<PartitionId, CommittedOffset>,
-    /// What Kafka's clients have stored beside some of the committed offsets.
+    /// The metadata that Kafka clients stored with some of the committed offsets.
     pub(crate) notes: BTreeMap<PartitionId, OffsetNote>,
 }
 
-/// The groups of one coordinator. Decisions change this state at once; the caller then writes the rows of
-/// [`CoordinatorState::take_changes`]. If that fails, the caller must forget this state and read the rows again.
+/// The groups of one coordinator. Operations change this state immediately; the caller then writes the rows of
+/// [`CoordinatorState::take_changes`]. If that fails, the caller must discard this state and reload the rows.
 #[derive(Clone, Debug, Default)]
 pub struct CoordinatorState {
     pub(crate) groups: BTreeMap<Name, Entry>,
@@ -38,22 +38,22 @@ pub struct CoordinatorState {
     pub(crate) offsets: BTreeMap<Name, BTreeMap<PartitionId, Option<CommittedOffset>>>,
     /// The metadata index up to which recoveries of partitions are handled.
     pub(crate) recoveries_as_of: u64,
-    /// Groups of Kafka's clients. Once one has had members, it is among `groups`, too.
+    /// Classic Kafka groups. Once one has had members, it is also in `groups`.
     pub(crate) kafka: BTreeMap<Name, KafkaGroup>,
     pub(crate) kafka_changed: BTreeSet<Name>,
-    /// Groups of the newer protocol of Kafka's clients. They are among `groups`, too.
+    /// Kafka groups with `group.protocol=consumer`. They are also in `groups`.
     pub(crate) modern: BTreeMap<Name, ModernGroup>,
     pub(crate) modern_changed: BTreeSet<Name>,
     pub(crate) patterns: Patterns,
     /// The notes of offsets in `offsets`.
     pub(crate) notes: BTreeMap<Name, BTreeMap<PartitionId, OffsetNote>>,
     pub(crate) answers: Vec<(Ticket, Result<KafkaAnswer, KafkaRefusal>)>,
-    pub(crate) kept: Kept,
+    pub(crate) kept: MemoryUsage,
     pub(crate) owners: Owners,
 }
 
 impl CoordinatorState {
-    /// How many groups there are.
+    /// The number of groups.
     #[must_use]
     pub fn group_count(&self) -> usize {
         self.groups.len()
@@ -103,8 +103,10 @@ impl CoordinatorState {
     pub fn heartbeat(&mut self, heartbeat: &Heartbeat, topics: &impl Topics) -> Result<(), Refusal> {
         let Heartbeat { group, member, epoch, .. } = heartbeat;
         if *epoch == 0 {
-            let settings =
-                heartbeat.join.as_ref().ok_or_else(|| Refusal::Invalid("a join needs settings".to_owned()))?;
+            let settings = heartbeat
+                .join
+                .as_ref()
+                .ok_or_else(|| Refusal::Invalid("a join request must include settings".to_owned()))?;
             return self.join(group, *member, settings, heartbeat.was, topics);
         }
         let entry = self.groups.get_mut(group).filter(|entry| entry.group.members.contains_key(member));
@@ -141,7 +143,7 @@ impl CoordinatorState {
             self.check_room_for_group()?;
         }
         let mut group = self.groups.get(name).map(|entry| entry.group.clone()).unwrap_or_default();
-        // The member repeats its request, since the answer was lost.
+        // The member is retrying because the response was lost.
         if group.members.contains_key(&id) {
             return Ok(());
         }
@@ -153,11 +155,12 @@ impl CoordinatorState {
         if let Some(instance) =
             settings.instance.as_ref().filter(|_| was.is_some() && holder.is_some() && holder != was)
         {
-            // Otherwise two programs with the same instance name would replace each other for ever.
+            // Otherwise two consumers with the same instance name would replace each other forever.
             return Err(Refusal::InstanceTaken { group: name.clone(), instance: instance.clone() });
         }
         if let Some(previous) = holder.or(was).and_then(|id| group.members.remove(&id)) {
-            // The partitions that the old member had to give up are free now. The new member takes over the others.
+            // The partitions that were being revoked from the old member are free now. The new member takes over the
+            // others.
             group.epoch += 1;
             let since = group.epoch;
             let taken = previous.assigned().map(|partition| (partition, crate::Held { since, revoking: false }));
@@ -174,7 +177,7 @@ impl CoordinatorState {
         let bytes: usize = group.members.values().map(|member| settings_bytes(&member.settings)).sum();
         if bytes > limits::GROUP_SETTINGS_BYTES_MAX {
             let message = format!(
-                "what the members of group {name} subscribe to takes {bytes} bytes, more than {}; use fewer members or topics",
+                "the subscriptions of group {name} take {bytes} bytes, more than {}; use fewer members or topics",
                 limits::GROUP_SETTINGS_BYTES_MAX
             );
             return Err(Refusal::LimitReached(message));
@@ -194,7 +197,7 @@ impl CoordinatorState {
             return Ok(());
         }
         let message = format!(
-            "the coordinator holds its maximum of {} groups; delete some (quorate group delete)",
+            "the coordinator has reached its maximum of {} groups; delete some (quorate group delete)",
             limits::GROUPS_PER_COORDINATOR_MAX
         );
         Err(Refusal::LimitReached(message))
@@ -216,8 +219,8 @@ impl CoordinatorState {
     /// Commits offsets, and returns the committed offsets. A member's commit never lowers an offset.
     ///
     /// # Errors
-    /// Nothing is committed then: [`Refusal::UnknownMember`], [`Refusal::Fenced`], [`Refusal::NotEmpty`], [`Refusal::LimitReached`]
-    /// or [`Refusal::Invalid`].
+    /// Nothing is committed then: [`Refusal::UnknownMember`], [`Refusal::Fenced`], [`Refusal::NotEmpty`],
+    /// [`Refusal::LimitReached`] or [`Refusal::Invalid`].
     pub fn commit(
         &mut self,
         name: &Name,
@@ -226,7 +229,7 @@ impl CoordinatorState {
         now_ms: i64,
     ) -> Result<Vec<(PartitionId, CommittedOffset)>, Refusal> {
         if offsets.len() > limits::OFFSETS_PER_COMMIT_MAX {
-            let message = format!("at most {} offsets can be committed at once", limits::OFFSETS_PER_COMMIT_MAX);
+            let message = format!("at most {} offsets can be committed in one request", limits::OFFSETS_PER_COMMIT_MAX);
             return Err(Refusal::Invalid(message));
         }
         self.check_committer(name, committer, offsets)?;
@@ -239,7 +242,7 @@ impl CoordinatorState {
         let added = offsets.iter().filter(|(partition, _)| !entry.committed.contains_key(partition)).count();
         if entry.committed.len() + added > limits::OFFSETS_PER_GROUP_MAX {
             let message = format!(
-                "group {name} would have committed offsets of more than {} partitions; use more groups",
+                "group {name} would have committed offsets for more than {} partitions; use more groups",
                 limits::OFFSETS_PER_GROUP_MAX
             );
             return Err(Refusal::LimitReached(message));
@@ -254,7 +257,8 @@ impl CoordinatorState {
                     continue;
                 }
                 (Some(offset), before) => {
-                    // Never earlier than before: otherwise a recovery that was dated by a clock ahead would be applied again.
+                    // The commit time never decreases; otherwise a recovery dated by a fast clock would be applied
+                    // again.
                     let committed_at_ms = before.map_or(now_ms, |before| before.committed_at_ms.max(now_ms));
                     Some(CommittedOffset { offset, committed_at_ms })
                 }
@@ -296,7 +300,7 @@ impl CoordinatorState {
             if offset.is_none() {
                 return Err(Refusal::Invalid("committed offsets can be removed only from an empty group".to_owned()));
             }
-            // A commit from before the member lost the partition and got it again does not count.
+            // Reject a commit from before the member lost and regained the partition.
             if member.held.get(partition).is_none_or(|held| epoch < held.since) {
                 return Err(Refusal::Fenced { group: name.clone(), member: id, partition: *partition });
             }
@@ -385,16 +389,16 @@ fn check(settings: &MemberSettings) -> Result<(), Refusal> {
         |name: &str, value: Duration, bounds: &std::ops::RangeInclusive<Duration>| match bounds.contains(&value) {
             true => Ok(()),
             false => Err(Refusal::Invalid(format!(
-                "the {name} is {value:?}, but must lie within {:?} and {:?}",
+                "the {name} is {value:?}, but must be between {:?} and {:?}",
                 bounds.start(),
                 bounds.end()
             ))),
         };
     if settings.topics.is_empty() || settings.topics.len() > limits::SUBSCRIPTIONS_MAX {
-        return invalid(format!("a member subscribes to 1 to {} topics", limits::SUBSCRIPTIONS_MAX));
+        return invalid(format!("a member must subscribe to between 1 and {} topics", limits::SUBSCRIPTIONS_MAX));
     }
     if settings.client.len() > limits::CLIENT_NAME_BYTES_MAX {
-        return invalid(format!("the client's name has at most {} bytes", limits::CLIENT_NAME_BYTES_MAX));
+        return invalid(format!("the client name must be at most {} bytes", limits::CLIENT_NAME_BYTES_MAX));
     }
     within("session timeout", settings.session_timeout, &limits::SESSION_TIMEOUT_BOUNDS)?;
     within("rebalance timeout", settings.rebalance_timeout, &limits::REBALANCE_TIMEOUT_BOUNDS)

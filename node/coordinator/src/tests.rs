@@ -1,4 +1,4 @@
-//! The decisions of a coordinator, in examples and in random histories.
+//! Example-based and randomized tests of the coordinator.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,5 +1,5 @@
-//! Adapts groups when topics change. New partitions are assigned and read from their beginning. Where a recovery has lost records,
-//! the records that take their place do not count as read.
+//! Updates groups when topics change. New partitions are assigned and read from the beginning. If a recovery lost
+//! records, the records that reuse their offsets are treated as unread.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,20 @@ use quorate_protocol::CommittedOffset;
 
 use crate::{CoordinatorState, Topics};
 
-/// A partition that was recovered from one of its replicas alone.
+/// A partition that was recovered from a single replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovered {
     /// The partition.
     pub partition: PartitionId,
-    /// Before this offset it certainly holds the same records as before; from here on it may hold others.
+    /// Records before this offset are unchanged; records from this offset on may differ.
     pub kept_until: u64,
-    /// When that was decided, milliseconds since 1970.
+    /// The time of the decision, in milliseconds since 1970.
     pub decided_at_ms: i64,
 }
 
 impl CoordinatorState {
-    /// Adapts all groups to topics that were created, deleted or got more partitions, and to recovered partitions. Returns the
-    /// groups whose partitions have changed.
+    /// Adapts all groups to topics that were created, deleted or got more partitions, and to recovered partitions.
+    /// Returns the groups whose partitions have changed.
     pub fn refresh(&mut self, topics: &impl Topics) -> Vec<Name> {
         self.take_back(topics);
         let mut concerned = Vec::new();
@@ -41,9 +41,9 @@ impl CoordinatorState {
         concerned.into_iter().map(begin).collect()
     }
 
-    /// Commits offset 0 in partitions that are new in the group's topics. Otherwise members that start at the end would skip
-    /// records written before they heard of the partition. `subscribed`: no member has subscribed to other topics, so a topic that
-    /// is new to the group was just created.
+    /// Commits offset 0 in partitions that are new in the group's topics. Otherwise members that start at the end would
+    /// skip records written before they learned of the partition. `subscribed`: no member has subscribed to other
+    /// topics, so a topic that is new to the group was just created.
     pub(crate) fn begin_new(
         &mut self,
         name: &Name,
@@ -70,8 +70,8 @@ impl CoordinatorState {
         }
     }
 
-    /// Lowers offsets that were committed before a partition was recovered, if they cover records that it may have lost: there are
-    /// other records now, which the group has not read.
+    /// Lowers offsets that were committed before a partition was recovered, if they cover records that it may have
+    /// lost: there are other records now, which the group has not read.
     fn take_back(&mut self, topics: &impl Topics) {
         let mut recovered: BTreeMap<PartitionId, Vec<Recovered>> = BTreeMap::new();
         for recovery in topics.recovered_since(self.recoveries_as_of) {

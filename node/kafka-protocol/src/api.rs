@@ -1,4 +1,4 @@
-//! The APIs that this crate knows: one table.
+//! The table of supported APIs and versions.
 
 use std::ops::RangeInclusive;
 
@@ -15,13 +15,13 @@ pub trait Message: Value + Default {
 
 /// A request.
 pub trait Request: Message {
-    /// What answers it.
+    /// The response type.
     type Response: Response;
 }
 
 /// A response.
 pub trait Response: Message {
-    /// Tells the client for how long its next request is held back because of a quota. Some responses have no room for that.
+    /// Sets the throttle time: how long a quota delays the client's next request. Some responses have no such field.
     fn throttle(&mut self, ms: i32) {
         self.set_throttle_time(ms);
     }
@@ -39,7 +39,7 @@ macro_rules! apis {
             /// All of them, by key.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The number that stands for the API in a request's header.
+            /// The API key in a request header.
             #[must_use]
             pub const fn key(self) -> i16 {
                 match self { $(Self::$name => $key,)* }
@@ -78,10 +78,11 @@ macro_rules! apis {
     };
 }
 
-// The first versions are those of Kafka 4.0, which dropped older ones, the last ones those of Kafka 4.1. The number in brackets is
-// the first flexible version.
+// The first versions are those of Kafka 4.0, which dropped older ones, the last ones those of Kafka 4.1. The number in
+// brackets is the first flexible version.
 //
-// Version 10 of OffsetCommit and OffsetFetch has ids instead of names of topics. Kafka 4.1 knows it, but offers it from 4.2 on only.
+// Version 10 of OffsetCommit and OffsetFetch has ids instead of names of topics. Kafka 4.1 knows it, but offers it from
+// 4.2 on only.
 apis! {
      0 Produce                  3..=13 [9]  ProduceRequest                ProduceResponse;
      1 Fetch                    4..=18 [12] FetchRequest                  FetchResponse;
@@ -123,13 +124,13 @@ apis! {
 }
 
 impl ApiKey {
-    /// The API of this key, if this crate knows it.
+    /// Returns the API with this key, if this crate supports it.
     #[must_use]
     pub fn from_key(key: i16) -> Option<Self> {
         Self::ALL.iter().copied().find(|api| api.key() == key)
     }
 
-    /// Whether this version has compact lengths and tagged fields. Also answers for versions that are too new.
+    /// Returns true if this version has compact lengths and tagged fields. Also works for versions that are too new.
     #[must_use]
     pub fn is_flexible(self, version: i16) -> bool {
         self.first_flexible_version().is_some_and(|first| version >= first)

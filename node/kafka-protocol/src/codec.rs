@@ -1,6 +1,7 @@
-//! The codec: tables of fields, and how each type of field looks in bytes.
+//! The codec: message schemas, and the wire encoding of each field type.
 //!
-//! `schema` turns a table into a struct, `reader` and `writer` walk through its rows, and `values` has the types of fields.
+//! `schema` turns a table into a struct, `reader` and `writer` walk through its rows, and `values` has the types of
+//! fields.
 
 mod reader;
 mod row;

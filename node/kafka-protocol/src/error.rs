@@ -1,4 +1,4 @@
-//! What is wrong with a message, and where.
+//! Encoding and decoding errors, with the path of the affected field.
 
 use std::fmt;
 
@@ -11,9 +11,9 @@ pub struct CodecError {
     pub message: &'static str,
     /// Its version.
     pub version: i16,
-    /// The path to the field, such as `topics.partitions.records`. Empty if the message as a whole is meant.
+    /// The path to the field, such as `topics.partitions.records`. Empty if the error concerns the whole message.
     pub field: String,
-    /// What is wrong.
+    /// The cause.
     pub problem: Problem,
 }
 
@@ -30,7 +30,7 @@ impl fmt::Display for CodecError {
 
 impl std::error::Error for CodecError {}
 
-/// What is wrong with a message or one of its fields.
+/// The cause of a [`CodecError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// No API of this key is known.
@@ -40,9 +40,9 @@ pub enum Problem {
     #[error("this version is not supported")]
     UnsupportedVersion,
     /// The header belongs to a message of another API.
-    #[error("the header is of {0:?}")]
+    #[error("the header belongs to {0:?}")]
     OtherApi(ApiKey),
-    /// The response answers another request.
+    /// The response belongs to another request.
     #[error("the response has the correlation id {found}, not {expected}")]
     OtherCorrelation {
         /// The id of the request.
@@ -67,10 +67,10 @@ pub enum Problem {
     /// Null in a field that must have a value in this version.
     #[error("null is not allowed")]
     Null,
-    /// A text that is not UTF-8.
-    #[error("the text is not UTF-8")]
+    /// A string is not valid UTF-8.
+    #[error("the string is not valid UTF-8")]
     NotUtf8,
-    /// A number of variable length that exceeds 32 bits.
+    /// A varint exceeds 32 bits.
     #[error("the number exceeds 32 bits")]
     LongNumber,
     /// Bytes follow after the end of the message or of a tagged field.
@@ -80,9 +80,9 @@ pub enum Problem {
     #[error("the decoded message would exceed the allowed memory")]
     Memory,
     /// The lists of a request have more than [`REQUEST_ELEMENTS_MAX`](crate::REQUEST_ELEMENTS_MAX) elements.
-    #[error("its lists have more than {} elements in all", crate::REQUEST_ELEMENTS_MAX)]
+    #[error("its lists have more than {} elements in total", crate::REQUEST_ELEMENTS_MAX)]
     TooMany,
-    /// A text, a byte string, an array or the whole message is longer than the protocol can express.
+    /// A string, a byte string, an array or the whole message is longer than the protocol can express.
     #[error("a length of {0} exceeds the protocol's limit")]
     TooLong(usize),
 }

@@ -1,11 +1,11 @@
-//! Numbers with a fraction.
+//! Floating-point fields.
 
 use std::fmt;
 
 use crate::Problem;
 use crate::codec::{Format, Reader, Value, Writer};
 
-/// A number with a fraction. Two are equal if their bytes are, so that messages can be compared.
+/// A 64-bit floating-point number. Equality is bitwise, so that messages can be compared.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Float64(u64);
 

@@ -1,26 +1,26 @@
-//! Whole frames: a header and a message.
+//! Encodes and decodes frames: a header and a message.
 //!
-//! The size before a frame, 4 bytes, is written here, but read by the caller, who decides whether there is room for the frame.
+//! This module writes the 4-byte size prefix, but the caller reads it and decides whether it has memory for the frame.
 
 use bytes::Bytes;
 
 use crate::codec::{Format, Reader, Value, Writer};
 use crate::{ApiKey, CodecError, Message, Problem, Request, Response};
 
-/// The most elements that all lists of a request have together. Clients send far fewer, and an answer may take much more memory and
-/// time for each than its bytes in the request.
+/// The maximum total number of list elements in a request. Clients send far fewer, and responding to an element may
+/// take much more memory and time than its size in the request suggests.
 pub const REQUEST_ELEMENTS_MAX: usize = 50_000;
 
-/// What precedes a request. The response refers to it by the correlation id.
+/// A request header. The response refers to it by the correlation id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     /// The API of the request.
     pub api: ApiKey,
     /// The version of the request and of its response. It may be unsupported: [`decode_request`] checks it.
     pub version: i16,
-    /// The number by which the client recognises the response.
+    /// The id by which the client matches the response to the request.
     pub correlation_id: i32,
-    /// The client's name for itself.
+    /// The client id.
     pub client_id: Option<String>,
 }
 
@@ -31,7 +31,8 @@ impl RequestHeader {
     ///
     /// # Errors
     ///
-    /// If the header is malformed or the API unknown. Such a request cannot be answered: the version of its header is unknown, too.
+    /// If the header is malformed or the API unknown. Such a request cannot be answered: the version of its header is
+    /// unknown, too.
     pub fn decode(frame: &mut Bytes) -> Result<Self, CodecError> {
         let mut from = Reader::new(frame.clone(), header_format(1, false), frame.len());
         let header = Self::read(&mut from).map_err(|problem| from.error(Self::NAME, problem))?;
@@ -44,7 +45,7 @@ impl RequestHeader {
         let api = ApiKey::from_key(key).ok_or(Problem::UnknownApi(key))?;
         let version = i16::read(from)?;
         let header = Self { api, version, correlation_id: i32::read(from)?, client_id: Option::read(from)? };
-        // The client's name has a classic length in both versions of the header.
+        // The client id has a classic length in both versions of the header.
         if api.is_flexible(version) {
             from.set_format(header_format(2, true));
             from.skip_tagged_fields()?;
@@ -64,14 +65,14 @@ impl RequestHeader {
         Ok(())
     }
 
-    /// How the header of the response is encoded.
+    /// The format of the response header.
     pub(crate) fn response_header_format(&self) -> Format {
         // A client that asks for the versions cannot know yet whether the broker uses tagged fields.
         let is_flexible = self.api.is_flexible(self.version) && self.api != ApiKey::ApiVersions;
         header_format(is_flexible.into(), is_flexible)
     }
 
-    /// How this message is encoded, if the header belongs to it.
+    /// The format of this message, if the header belongs to it.
     fn body_format<M: Message>(&self) -> Result<Format, CodecError> {
         let problem = if M::API != self.api {
             Problem::OtherApi(self.api)
@@ -88,17 +89,18 @@ const fn header_format(version: i16, is_flexible: bool) -> Format {
     Format { version, is_flexible }
 }
 
-/// Decodes what [`RequestHeader::decode`] has left of a frame.
+/// Decodes the body that [`RequestHeader::decode`] left in a frame.
 ///
-/// The request takes no more than `memory_max` bytes: texts and structs count, records and other byte strings do not, since they
-/// share the memory of the frame. Copy those that outlive it. The most that an honest request takes, with names of one letter, is
-/// some 16 times its size.
+/// The decoded request uses at most `memory_max` bytes. Strings and structs count; records and other byte strings do
+/// not, because they share the memory of the frame. Copy those that outlive it. A legitimate request with one-letter
+/// names, the worst case, uses about 16 times its encoded size.
 ///
-/// Bytes after the end of the request are ignored, as Kafka does: librdkafka 2.15 leaves some behind its question for all topics.
+/// Trailing bytes are ignored, as in Kafka: librdkafka 2.15 sends some after its request for all topics.
 ///
 /// # Errors
 ///
-/// If the version is unsupported, the request is malformed, or it would take more memory or has more elements than allowed.
+/// If the version is unsupported, the request is malformed, or it would take more memory or has more elements than
+/// allowed.
 pub fn decode_request<R: Request>(header: &RequestHeader, body: Bytes, memory_max: usize) -> Result<R, CodecError> {
     let mut from = Reader::new(body, header.body_format::<R>()?, memory_max).with_elements_max(REQUEST_ELEMENTS_MAX);
     R::read(&mut from).map_err(|problem| from.error(R::NAME, problem))
@@ -108,7 +110,7 @@ pub fn decode_request<R: Request>(header: &RequestHeader, body: Bytes, memory_ma
 ///
 /// # Errors
 ///
-/// If the response is malformed, answers another request, or would take more memory.
+/// If the response is malformed, belongs to another request, or would take more memory.
 pub fn decode_response<R: Response>(header: &RequestHeader, frame: Bytes, memory_max: usize) -> Result<R, CodecError> {
     let format = header.body_format::<R>()?;
     let mut from = Reader::new(frame, header.response_header_format(), memory_max);
@@ -129,7 +131,8 @@ pub(crate) fn decode<M: Message>(from: &mut Reader) -> Result<M, CodecError> {
     read.map_err(|problem| from.error(M::NAME, problem))
 }
 
-/// Encodes a request with its header and size. The parts make up the frame: records are parts of their own, so none is copied.
+/// Encodes a request with its header and size. The parts make up the frame: records are parts of their own, so none is
+/// copied.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! The messages of Kafka's protocol that a broker needs, from bytes to types and back.
+//! Encodes and decodes the Kafka protocol messages that a broker needs.
 //!
 //! A broker reads the size of a frame and then the frame, takes off the header, and decodes the request by its API:
 //!
@@ -7,7 +7,7 @@
 //! use quorate_kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 //! use quorate_kafka_protocol::{ApiKey, CodecError, RequestHeader, decode_request, encode_response};
 //!
-//! fn answer(mut frame: Bytes) -> Result<Vec<Bytes>, CodecError> {
+//! fn respond(mut frame: Bytes) -> Result<Vec<Bytes>, CodecError> {
 //!     let header = RequestHeader::decode(&mut frame)?;
 //!     match header.api {
 //!         ApiKey::Metadata => {
@@ -22,16 +22,16 @@
 //!
 //! // Version 1 of Metadata, with correlation id 7, no client id and all topics.
 //! let request = [0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
-//! let response = answer(Bytes::copy_from_slice(&request)).unwrap().concat();
+//! let response = respond(Bytes::copy_from_slice(&request)).unwrap().concat();
 //! assert_eq!(response, [0, 0, 0, 16, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
 //! ```
 //!
 //! [`encode_request`] and [`decode_response`] are the client's side. [`ApiKey`] has the table of all APIs and versions.
 //!
-//! Frames may come from anyone. A length or a count is believed only if the frame has enough bytes for it, and the caller limits
-//! the memory that a decoded message takes.
+//! Frames are untrusted input. A length or a count is trusted only if the frame has enough bytes for it, and the caller
+//! limits the memory that a decoded message takes.
 //!
-//! Not here: record batches (`quorate-record`), connections, and what a broker answers (`quorate-node`).
+//! Record batches are in `quorate-record`. The node handles connections and requests.
 
 mod api;
 mod codec;

@@ -1,5 +1,5 @@
-//! Offsets that Kafka's clients commit. They are the committed offsets of the group, whoever reads them. What only Kafka's clients
-//! know lies beside them, in notes.
+//! Offset commits from Kafka clients. The committed offsets of a group are shared with native clients. Kafka-specific
+//! offset metadata is stored next to them, as notes.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{CoordinatorState, Topics, state::Entry};
 
-/// What a Kafka client has stored beside a committed offset. It goes when another offset is committed.
+/// The metadata that a Kafka client stored with a committed offset. It is removed when another offset is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetNote {
     /// The leader epoch of the last record that was read, or -1.
@@ -24,8 +24,8 @@ pub struct OffsetNote {
 }
 
 impl CoordinatorState {
-    /// Commits offsets, forward or back. Members of the current generation commit where they want: who reads what is the clients'
-    /// business. Others commit only while there are no members.
+    /// Commits offsets, forward or backward. Members of the current generation may commit any partition, because the
+    /// clients decide the assignment. Other clients may commit only while the group is empty.
     pub(super) fn commit_kafka(
         &mut self,
         name: &Name,
@@ -47,7 +47,7 @@ impl CoordinatorState {
             if before.is_some_and(|before| before.offset == offset) && entry.notes.get(&partition) == note.as_ref() {
                 continue;
             }
-            // Never earlier than before: see the commits of other members.
+            // The commit time never decreases, as for commits of native members.
             let committed_at_ms = before.map_or(now_ms, |before| before.committed_at_ms.max(now_ms));
             let committed = CommittedOffset { offset, committed_at_ms };
             entry.committed.insert(partition, committed);
@@ -86,7 +86,7 @@ impl CoordinatorState {
         };
         group.resume(now);
         group.hear(caller, now)?;
-        // The others may read the member's partitions already, from the offsets that were committed before.
+        // Other members may already be reading this member's partitions, from the previously committed offsets.
         if group.phase == Phase::Syncing { Err(KafkaRefusal::Rebalancing) } else { Ok(()) }
     }
 
@@ -160,7 +160,7 @@ fn check_room(name: &Name, entry: &Entry, offsets: &[(PartitionId, KafkaOffset)]
     let added = offsets.iter().filter(|(partition, _)| !entry.committed.contains_key(partition)).count();
     if entry.committed.len() + added > limits::OFFSETS_PER_GROUP_MAX {
         let most = limits::OFFSETS_PER_GROUP_MAX;
-        let message = format!("group {name} would have committed offsets of more than {most} partitions");
+        let message = format!("group {name} would have committed offsets for more than {most} partitions");
         return Err(KafkaRefusal::LimitReached(message));
     }
     let replaced: BTreeSet<&PartitionId> = offsets.iter().map(|(partition, _)| partition).collect();

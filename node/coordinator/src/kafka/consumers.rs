@@ -1,14 +1,14 @@
-//! What consumers tell each other through the coordinator: the topics they want, and the partitions they get. The coordinator does
-//! not need it to do its work. It looks at it to show groups, and to see whether a topic is in use.
+//! The embedded consumer protocol: the subscriptions and assignments that consumers exchange through the coordinator.
+//! The coordinator parses them only to describe groups and to check whether a topic is in use.
 
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// The kind of group whose members read topics.
+/// The protocol type of groups whose members read topics.
 pub(super) const KIND: &str = "consumer";
 
-/// The topics that a member wants; `None` if its metadata are of another form.
+/// The topics that a member subscribes to; `None` if its metadata has another format.
 pub(super) fn topics(metadata: &[u8]) -> Option<Vec<String>> {
     let mut bytes = metadata;
     take::<2>(&mut bytes)?;
@@ -17,7 +17,7 @@ pub(super) fn topics(metadata: &[u8]) -> Option<Vec<String>> {
     Some(topics)
 }
 
-/// The partitions that a member has, by topic; `None` if its assignment is of another form.
+/// The partitions that a member owns, by topic; `None` if its assignment has another format.
 pub(super) fn partitions(assignment: &[u8]) -> Option<Vec<(String, Vec<u32>)>> {
     let mut bytes = assignment;
     take::<2>(&mut bytes)?;
@@ -29,7 +29,7 @@ pub(super) fn partitions(assignment: &[u8]) -> Option<Vec<(String, Vec<u32>)>> {
     (0..count(&mut bytes)?).map(|_| partitions(&mut bytes)).collect()
 }
 
-/// Writes a wish for topics as Kafka's tools read it.
+/// Encodes a subscription for Kafka tools.
 pub(crate) fn write_topics<'a>(topics: impl ExactSizeIterator<Item = &'a str>) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
@@ -39,7 +39,7 @@ pub(crate) fn write_topics<'a>(topics: impl ExactSizeIterator<Item = &'a str>) -
     bytes.freeze()
 }
 
-/// Writes an assignment as Kafka's tools read it.
+/// Encodes an assignment for Kafka tools.
 pub(crate) fn write_partitions(partitions: &BTreeMap<String, Vec<u32>>) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
@@ -64,7 +64,7 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     Some(*head)
 }
 
-/// A number of elements. Each has 4 bytes at least, or 2 if it is a text.
+/// Reads an element count. Each element takes at least 4 bytes, or 2 if it is a string.
 fn count(bytes: &mut &[u8]) -> Option<usize> {
     let count = usize::try_from(i32::from_be_bytes(take(bytes)?)).ok()?;
     (2 * count <= bytes.len()).then_some(count)

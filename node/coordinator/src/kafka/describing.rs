@@ -1,4 +1,4 @@
-//! Groups of all kinds, as the tools of either side see them.
+//! Describes and lists groups of every protocol, for both native and Kafka tools.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use super::{
 };
 use crate::{CoordinatorState, Member, Topics, state::Entry};
 
-/// What Kafka's tools read as the way in which a coordinator assigns partitions.
+/// The assignment protocol that Kafka tools see for native groups.
 const OWN_PROTOCOL: &str = "quorate";
 
 impl KafkaGroup {
-    /// The state by Kafka's name.
+    /// The Kafka name of the state.
     fn state_name(&self) -> &'static str {
         match self.phase {
             _ if self.members.is_empty() => "Empty",
@@ -27,7 +27,7 @@ impl KafkaGroup {
         }
     }
 
-    /// What the group is doing.
+    /// The state of the group.
     pub(crate) fn state(&self) -> GroupState {
         match self.phase {
             _ if self.members.is_empty() => GroupState::Empty,
@@ -36,7 +36,7 @@ impl KafkaGroup {
         }
     }
 
-    /// The members as tools of Quorate see them. Only consumers have topics and partitions.
+    /// The members as native tools see them. Only consumers have topics and partitions.
     fn member_infos(&self, topics: &impl Topics) -> Vec<MemberInfo> {
         let info = |(id, member): (&String, &KafkaMember)| MemberInfo {
             id: member_id(id),
@@ -73,26 +73,26 @@ impl KafkaGroup {
     }
 }
 
-/// The ids of Kafka's clients are texts that end in a random number: see [`new_member_id`](CoordinatorState::new_member_id).
+/// Kafka member ids are strings that end in a random number: see [`new_member_id`](CoordinatorState::new_member_id).
 fn member_id(id: &str) -> MemberId {
     let number = id.rsplit('-').next().and_then(|number| u128::from_str_radix(number, 16).ok());
     MemberId(number.unwrap_or_default())
 }
 
 impl CoordinatorState {
-    /// An id for a member that is a Kafka client. People recognise the client by it.
+    /// Returns a new id for a Kafka member. It includes the client name, so that users can recognize the client.
     #[must_use]
     pub fn new_member_id(client: &str, random: u128) -> String {
         format!("{client}-{random:032x}")
     }
 
-    /// What a group with members that are Kafka's clients is doing.
+    /// The state of a group with Kafka members.
     pub(crate) fn kafka_state(&self, name: &Name) -> Option<GroupState> {
         let classic = self.kafka.get(name).filter(|group| !group.members.is_empty()).map(KafkaGroup::state);
         classic.or_else(|| self.modern.get(name).filter(|group| !group.members.is_empty()).map(ModernGroup::state))
     }
 
-    /// Adds what Kafka's clients are in a group.
+    /// Adds the Kafka members to the description of a group.
     pub(crate) fn describe_kafka_members(&self, info: &mut GroupInfo, topics: &impl Topics) {
         if let Some(group) = self.modern.get(&info.name).filter(|group| !group.members.is_empty()) {
             (info.state, info.epoch) = (group.state(), group.epoch.unsigned_abs().into());
@@ -104,7 +104,7 @@ impl CoordinatorState {
         }
     }
 
-    /// A group of any kind for Kafka's tools.
+    /// Describes a group of any protocol for Kafka tools.
     pub(super) fn describe_to_kafka(&self, name: &Name) -> Result<KafkaAnswer, KafkaRefusal> {
         if let Some(group) = self.kafka.get(name).filter(|group| !group.members.is_empty()) {
             let info = |(id, member): (&String, &KafkaMember)| KafkaMemberInfo {
@@ -135,15 +135,15 @@ impl CoordinatorState {
         }))
     }
 
-    /// A group of the newer protocol for Kafka's tools.
+    /// Describes a `group.protocol=consumer` group for Kafka tools.
     pub(super) fn describe_modern(&self, name: &Name) -> Result<KafkaAnswer, KafkaRefusal> {
         let is_other = self.modern_member_count(name) == 0 && self.member_count(name) > 0;
         let group = self.modern.get(name).filter(|_| !is_other).ok_or(KafkaRefusal::NotModern)?;
         Ok(KafkaAnswer::ModernGroup(group.info()))
     }
 
-    /// The kind of program that the members are, or were in an empty group. Some of Kafka's tools overlook groups without one.
-    /// A group that never had members has none.
+    /// The protocol type of the members, or of the former members of an empty group. Some Kafka tools ignore groups
+    /// without one. A group that never had members has none.
     fn kind(&self, name: &Name, entry: &Entry) -> String {
         let kafka = self.kafka.get(name).filter(|group| entry.group.members.is_empty() && !group.kind.is_empty());
         match kafka {
@@ -153,7 +153,7 @@ impl CoordinatorState {
         }
     }
 
-    /// All groups for Kafka's tools.
+    /// Lists all groups for Kafka tools.
     pub(super) fn list_to_kafka(&self) -> KafkaAnswer {
         let summary = |(name, entry): (&Name, &Entry)| {
             let kafka = self.kafka.get(name).filter(|group| !group.members.is_empty());

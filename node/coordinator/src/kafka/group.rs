@@ -1,4 +1,4 @@
-//! One group of Kafka's clients: its generation, and how it gets from one to the next.
+//! One classic Kafka group: its generation and its rebalance state machine.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::{KafkaAnswer, KafkaRefusal, Ticket};
 
-/// The first generation of a group begins so long after its newest member came, since programs are started together.
+/// The first generation starts this long after the newest member joined, because applications often start together.
 pub(super) const FIRST_GENERATION_DELAY: Duration = Duration::from_millis(500);
 
-/// Where a group stands between two generations.
+/// The phase of a group's rebalance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     /// The members have their assignments, or there are no members.
@@ -27,76 +27,77 @@ pub enum Phase {
 pub struct KafkaMember {
     /// The name of a static member.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The client's address.
     pub host: String,
-    /// After this long without a sign the member is removed.
+    /// The member is removed after this long without a request.
     pub session_timeout: Duration,
-    /// How long the others wait for it when the group rebalances.
+    /// The time that the other members wait for it during a rebalance.
     pub rebalance_timeout: Duration,
-    /// The ways to assign partitions that it knows, the preferred one first, with what the leader has to know.
+    /// The assignment protocols that it supports, in order of preference, each with its metadata for the leader.
     pub protocols: Vec<(String, Bytes)>,
-    /// What the leader has assigned to it.
+    /// Its assignment from the leader.
     pub assignment: Bytes,
     #[serde(skip)]
     pub(super) live: Live,
 }
 
-/// What only the memory of the coordinator knows of a member.
+/// The in-memory state of a member, which is not persisted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Live {
-    /// When it gave a sign last.
+    /// The time of its last request.
     pub(super) heard: Duration,
-    /// Whether it has sent what the phase waits for: a join or a sync.
+    /// True if it has sent the request that the phase waits for: a join or a sync.
     pub(super) is_ready: bool,
-    /// Its request that waits for an answer. Meanwhile the member is alive.
+    /// Its pending request. The member counts as alive while it waits.
     pub(super) waiting: Option<Ticket>,
 }
 
 impl KafkaMember {
-    /// What it has said for a protocol.
+    /// Its metadata for a protocol.
     pub(super) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         self.protocols.iter().find(|(name, _)| name == protocol).map(|(_, metadata)| metadata)
     }
 }
 
-/// A group of Kafka's clients.
+/// A classic Kafka group.
 ///
-/// Invariants: at least one protocol is known to all members. A request waits only where its phase waits for others. The generation
-/// is saved before a member hears of it, so that no two generations have the same number.
+/// Invariants: all members support at least one common protocol. A request is pending only while its phase waits for
+/// other members. A generation is persisted before any member learns of it, so that no two generations have the same
+/// number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KafkaGroup {
-    /// Grows with each rebalance.
+    /// Increases with each rebalance.
     pub generation: i32,
-    /// The kind of program, such as `consumer`.
+    /// The protocol type, such as `consumer`.
     pub kind: String,
-    /// The chosen way to assign partitions.
+    /// The selected assignment protocol.
     pub protocol: String,
     /// The member that assigns.
     pub leader: String,
-    /// Where the group stands.
+    /// The rebalance phase.
     pub phase: Phase,
     /// By id.
     pub members: BTreeMap<String, KafkaMember>,
     #[serde(skip)]
-    pub(super) course: Course,
+    pub(super) course: TransientState,
 }
 
-/// What only the memory of the coordinator knows of a group.
+/// The in-memory state of a group, which is not persisted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Course {
-    /// Whether the times are known. They are not after the group was loaded.
+pub(super) struct TransientState {
+    /// True if the timers are initialized. False right after the group was loaded.
     is_known: bool,
-    /// When the members were last asked to join, or to fetch their assignments.
+    /// The time at which the members were last asked to join or to sync.
     since: Duration,
-    /// Before the first generation: when the newest member came.
+    /// Before the first generation: the time at which the newest member joined.
     newest: Option<Duration>,
-    /// Ids given out to clients that have not joined with them yet, and until when that is possible.
+    /// Ids issued to clients that have not joined with them yet, and their deadlines.
     pub(super) promised: BTreeMap<String, Duration>,
-    /// Answers to give once the changes are saved.
+    /// Responses to send once the changes are persisted.
     pub(super) answers: Vec<(Ticket, Result<KafkaAnswer, KafkaRefusal>)>,
-    /// Whether there is something to save.
+    /// True if there are changes to persist.
     pub(super) is_changed: bool,
 }
 
@@ -113,11 +114,11 @@ impl KafkaGroup {
             leader: self.leader.clone(),
             phase: self.phase,
             members: self.members.iter().map(member).collect(),
-            course: Course::default(),
+            course: TransientState::default(),
         }
     }
 
-    /// Gives all members their whole time again after the group was loaded.
+    /// Restarts the timeouts of all members after the group was loaded.
     pub(super) fn resume(&mut self, now: Duration) {
         if std::mem::replace(&mut self.course.is_known, true) {
             return;
@@ -127,7 +128,7 @@ impl KafkaGroup {
         self.members.values_mut().for_each(|member| member.live = Live { heard: now, is_ready, waiting: None });
     }
 
-    /// Whether nothing is lost if the group is forgotten.
+    /// Returns true if the group can be discarded without losing anything.
     pub(super) fn is_vacant(&self) -> bool {
         self.members.is_empty() && self.course.promised.is_empty() && self.generation == 0
     }
@@ -136,7 +137,7 @@ impl KafkaGroup {
         self.course.answers.push((ticket, answer));
     }
 
-    /// Has all members join again.
+    /// Starts a rebalance: all members must rejoin.
     pub(super) fn begin(&mut self, now: Duration) {
         if self.phase == Phase::Joining {
             return;
@@ -151,7 +152,7 @@ impl KafkaGroup {
         }
     }
 
-    /// Notes that a new member came.
+    /// Records the arrival of a new member.
     pub(super) fn came(&mut self, now: Duration) {
         if self.members.is_empty() || self.course.newest.is_some() {
             self.course.newest = Some(now);
@@ -172,7 +173,7 @@ impl KafkaGroup {
         self.members.values().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }
 
-    /// When the next generation begins, as things stand.
+    /// The time at which the next generation starts, if nothing else happens.
     fn next_generation_at(&self) -> Duration {
         let latest = self.course.since + self.rebalance_timeout();
         let are_all_here = self.members.values().all(|member| member.live.is_ready);
@@ -183,18 +184,18 @@ impl KafkaGroup {
         }
     }
 
-    /// Until when the members must have fetched their assignments, if some have not. Static members may be away.
+    /// The deadline for members to fetch their assignments, if some have not. Static members may be away.
     fn synced_until(&self) -> Option<Duration> {
         let late = self.phase != Phase::Joining && self.members.iter().any(|(id, member)| self.may_be_late(id, member));
         late.then(|| self.course.since + self.rebalance_timeout())
     }
 
-    /// Whether the others may have to wait for a member that has joined. A leader makes them wait even if it is static.
+    /// Returns true if the others may have to wait for a member that has joined. They wait even for a static leader.
     fn may_be_late(&self, id: &str, member: &KafkaMember) -> bool {
         !member.live.is_ready && (member.instance.is_none() || self.leader == id)
     }
 
-    /// When [`expire`](Self::expire) or [`advance`](Self::advance) have something to do, if nothing else happens.
+    /// The next time at which [`expire`](Self::expire) or [`advance`](Self::advance) has work, if nothing else happens.
     pub(super) fn next_at(&self) -> Option<Duration> {
         if !self.course.is_known {
             return (!self.members.is_empty()).then_some(Duration::ZERO);
@@ -205,14 +206,15 @@ impl KafkaGroup {
         sessions.chain(self.course.promised.values().copied()).chain(joined).chain(self.synced_until()).min()
     }
 
-    /// Removes members that were silent for too long or do not fetch their assignments; returns their ids with the reason.
+    /// Removes members that were silent for too long or do not fetch their assignments; returns their ids with the
+    /// reason.
     pub(super) fn expire(&mut self, now: Duration) -> Vec<(String, &'static str)> {
         self.course.promised.retain(|_, until| *until > now);
         let are_late = self.synced_until().is_some_and(|until| until <= now);
         let over = |id: &str, member: &KafkaMember| {
             let live = &member.live;
             if live.waiting.is_none() && live.heard + member.session_timeout <= now {
-                return Some("it was not heard of in time");
+                return Some("its session timed out");
             }
             (are_late && self.may_be_late(id, member)).then_some("it did not fetch its assignment in time")
         };
@@ -222,12 +224,12 @@ impl KafkaGroup {
         over
     }
 
-    /// Begins the next generation once all members have joined, or had their time to.
+    /// Starts the next generation once all members have joined or the rebalance timeout has passed.
     pub(super) fn advance(&mut self, now: Duration) {
         if self.phase != Phase::Joining || now < self.next_generation_at() && !self.members.is_empty() {
             return;
         }
-        // Static members are expected back until their sessions end.
+        // Static members are expected back until their sessions expire.
         self.members.retain(|_, member| member.live.is_ready || member.instance.is_some());
         if !self.members.is_empty() {
             let Some(leader) = self.choose_leader() else {
@@ -265,7 +267,7 @@ impl KafkaGroup {
         first.or_else(|| self.members.iter().find(|(_, member)| member.live.is_ready)).map(|(id, _)| id.clone())
     }
 
-    /// The protocol that most members prefer among those that all know. The leader's order decides between equals.
+    /// The protocol that most members prefer among those that all support. The leader's order breaks ties.
     pub(super) fn choose_protocol(&self) -> String {
         let is_common = |name: &str| self.members.values().all(|member| member.metadata(name).is_some());
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
@@ -281,7 +283,7 @@ impl KafkaGroup {
         chosen.map(|(name, _)| name.clone()).unwrap_or_default()
     }
 
-    /// Tells a member of the current generation.
+    /// Builds a member's join response for the current generation.
     pub(super) fn joined(&self, id: &str, skip_assignment: bool) -> KafkaAnswer {
         let described = |(id, member): (&String, &KafkaMember)| {
             (id.clone(), member.instance.clone(), member.metadata(&self.protocol).cloned().unwrap_or_default())

@@ -1,4 +1,4 @@
-//! All groups of Kafka's clients of one coordinator.
+//! Dispatches Kafka requests to the groups of one coordinator.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use super::{
 };
 use crate::{CoordinatorState, Topics};
 
-/// An answer, and whose it is.
+/// A response and the ticket of its request.
 type Answered = (Ticket, Result<KafkaAnswer, KafkaRefusal>);
 
 impl CoordinatorState {
-    /// Decides a request of a Kafka client. `now` is the time since any moment in the past, the same one in all calls. The answer is
-    /// among those of [`take_answers`](Self::take_answers), now or after a later call.
+    /// Handles a request from a Kafka client. `now` is the time since an arbitrary instant, the same in all calls.
+    /// [`take_answers`](Self::take_answers) returns the response, now or after a later call.
     pub fn ask(&mut self, ticket: Ticket, request: KafkaRequest, topics: &impl Topics, now: Duration) {
         if let Err(refusal) = self.check_kept(&request, now) {
             self.answers.push((ticket, Err(refusal)));
@@ -70,26 +70,27 @@ impl CoordinatorState {
         }
     }
 
-    /// The answers since the last call. They may be given once the [changes](Self::take_changes) are saved.
+    /// Returns the responses since the last call. They may be sent once the [changes](Self::take_changes) are
+    /// persisted.
     pub fn take_answers(&mut self) -> Vec<Answered> {
         std::mem::take(&mut self.answers)
     }
 
-    /// Whether [`expire`](Self::expire) has something to do.
+    /// Returns true if [`expire`](Self::expire) has work to do.
     #[must_use]
     pub fn is_due(&self, now: Duration) -> bool {
         let classic = self.kafka.values().filter_map(KafkaGroup::next_at);
         classic.chain(self.modern.values().filter_map(ModernGroup::next_at)).any(|at| at <= now)
     }
 
-    /// Whether any Kafka client is, or is about to be, a member of a group.
+    /// Returns true if any Kafka client is, or is about to be, a member of a group.
     #[must_use]
     pub fn has_kafka_members(&self) -> bool {
         self.kafka.values().any(|group| !group.members.is_empty() || !group.course.promised.is_empty())
             || self.modern.values().any(|group| !group.members.is_empty())
     }
 
-    /// How many members all groups have.
+    /// The total number of members in all groups.
     #[must_use]
     pub fn member_total(&self) -> usize {
         let classic: usize = self.kafka.values().map(|group| group.members.len()).sum();
@@ -97,7 +98,8 @@ impl CoordinatorState {
         self.members().count() + classic + modern
     }
 
-    /// Removes members that are gone, and goes on with groups that have waited long enough. Returns who was removed, and why.
+    /// Removes expired members, and advances groups that have waited long enough. Returns the removed members with the
+    /// reasons.
     pub fn expire(&mut self, now: Duration) -> Vec<(Name, String, &'static str)> {
         let due =
             |(name, group): (&Name, &KafkaGroup)| group.next_at().is_some_and(|at| at <= now).then(|| name.clone());
@@ -120,27 +122,27 @@ impl CoordinatorState {
         removed
     }
 
-    /// Notes that nobody waits for the answer to a request any more.
+    /// Records that the client no longer waits for the response to a request.
     pub fn abandon(&mut self, ticket: Ticket, now: Duration) {
         self.kafka.values_mut().any(|group| group.abandon(ticket, now));
     }
 
-    /// How many members a group has, of whichever kind.
+    /// The number of members in a group, of any protocol.
     pub(crate) fn member_count(&self, name: &Name) -> usize {
         self.groups.get(name).map_or(0, |entry| entry.group.members.len()) + self.kafka_member_count(name)
     }
 
-    /// How many Kafka clients are members of a group.
+    /// The number of Kafka members in a group.
     pub(crate) fn kafka_member_count(&self, name: &Name) -> usize {
         self.classic_member_count(name) + self.modern_member_count(name)
     }
 
-    /// How many members of the classic protocol a group has.
+    /// The number of classic-protocol members in a group.
     pub(super) fn classic_member_count(&self, name: &Name) -> usize {
         self.kafka.get(name).map_or(0, |group| group.members.len())
     }
 
-    /// A group is of one kind while it has members.
+    /// A group cannot change its protocol while it has members.
     fn check_classic(&self, name: &Name) -> Result<(), KafkaRefusal> {
         self.check_no_own_members(name)?;
         match self.modern_member_count(name) {
@@ -156,7 +158,7 @@ impl CoordinatorState {
         }
     }
 
-    /// Makes sure that there is a group to which committed offsets or Kafka's members can belong.
+    /// Creates the group entry for committed offsets or Kafka members, if it does not exist.
     pub(super) fn make_entry(&mut self, name: &Name) -> Result<(), KafkaRefusal> {
         if !self.groups.contains_key(name) {
             self.check_room_for_group().map_err(|refusal| KafkaRefusal::LimitReached(refusal.to_string()))?;
@@ -166,17 +168,17 @@ impl CoordinatorState {
         Ok(())
     }
 
-    /// Deletes a group whose last member has gone, if nothing was ever committed. Some programs use another random name each time they
-    /// run, and would fill the coordinators.
+    /// Deletes a group whose last member has left, if nothing was ever committed. Some applications use a new random
+    /// name on every run, and would fill the coordinators.
     pub(super) fn forget_unused(&mut self, name: &Name) {
         let is_awaited = self.kafka.get(name).is_some_and(|group| !group.course.promised.is_empty());
         if !is_awaited && self.groups.get(name).is_some_and(|entry| entry.committed.is_empty()) {
-            // Refused if there are members still.
+            // Fails if there are still members.
             drop(self.delete(name));
         }
     }
 
-    /// Changes a group, and takes over what follows from that.
+    /// Changes a group, and collects the resulting changes and responses.
     fn with_group<T>(
         &mut self,
         name: &Name,
@@ -184,7 +186,7 @@ impl CoordinatorState {
         change: impl FnOnce(&mut KafkaGroup) -> Result<T, KafkaRefusal>,
     ) -> Result<T, KafkaRefusal> {
         if !self.groups.contains_key(name) && !self.kafka.contains_key(name) {
-            // Groups of which only a first join is known count, too.
+            // Groups that have seen only a first join also count.
             self.check_room_for_group().map_err(|refusal| KafkaRefusal::LimitReached(refusal.to_string()))?;
         }
         let group = self.kafka.entry(name.clone()).or_default();

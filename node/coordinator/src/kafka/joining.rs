@@ -1,4 +1,4 @@
-//! Clients join a group, join it again, and come back under their instance names.
+//! JoinGroup handling: new members, rejoining members, and returning static members.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{
 };
 
 impl KafkaGroup {
-    /// Handles a join. It is answered now if nothing has to change, and otherwise once all members have joined.
+    /// Handles a join. Responds immediately if nothing has to change, and otherwise once all members have joined.
     pub(super) fn join(&mut self, join: &KafkaJoin, ticket: Ticket, now: Duration) -> Result<(), KafkaRefusal> {
         self.check_protocols(join)?;
         let holder = join.instance.as_ref().and_then(|instance| self.holder(instance));
@@ -45,7 +45,7 @@ impl KafkaGroup {
         self.members.iter().find(|(_, member)| has_name(member)).map(|(id, _)| id.clone())
     }
 
-    /// Checks that the client is who it says: an instance name belongs to the program that joined under it last.
+    /// Checks the member's identity: an instance name belongs to the client that last joined with it.
     pub(super) fn check_identity(&self, id: &str, instance: Option<&str>) -> Result<(), KafkaRefusal> {
         if let Some(instance) = instance {
             return match self.holder(instance) {
@@ -61,7 +61,7 @@ impl KafkaGroup {
         id == join.member || member.instance.is_some() && member.instance == join.instance
     }
 
-    /// Checks that the client goes with the other members.
+    /// Checks that the client's protocols are compatible with those of the other members.
     fn check_protocols(&self, join: &KafkaJoin) -> Result<(), KafkaRefusal> {
         let mut others = self.members.iter().filter(|(id, member)| !Self::is_same(join, id, member)).peekable();
         let is_fit = match others.peek() {
@@ -75,7 +75,7 @@ impl KafkaGroup {
         if is_fit { Ok(()) } else { Err(KafkaRefusal::OtherProtocol) }
     }
 
-    /// Checks that there is room for a client, which may take the place of a member.
+    /// Checks that the group has capacity for a client, which may replace an existing member.
     fn check_room(&self, join: &KafkaJoin, places_taken: usize) -> Result<(), KafkaRefusal> {
         let others = self.members.iter().filter(|(id, member)| !Self::is_same(join, id, member));
         let (count, bytes) = others.fold((0, 0), |(count, bytes), (id, member)| (count + 1, bytes + size(id, member)));
@@ -98,18 +98,18 @@ impl KafkaGroup {
         Ok(())
     }
 
-    /// Has the group rebalance, and the member wait for the next generation.
+    /// Starts a rebalance, and makes the member wait for the next generation.
     fn wait(&mut self, id: &str, ticket: Ticket, now: Duration) {
         self.begin(now);
         let Some(member) = self.members.get_mut(id) else { return };
         let before = std::mem::replace(&mut member.live, Live { heard: now, is_ready: true, waiting: Some(ticket) });
-        // The client has sent its join again and reads only the answer to this one.
+        // The client has resent its join and reads only the response to the new one.
         if let Some(ticket) = before.waiting {
             self.answer(ticket, Err(KafkaRefusal::Rebalancing));
         }
     }
 
-    /// A member joins again. Nothing has to change if it only missed the answer to its last join.
+    /// Handles a rejoin. Nothing changes if the member only missed the response to its last join.
     fn join_again(&mut self, join: &KafkaJoin, ticket: Ticket, now: Duration) -> Result<(), KafkaRefusal> {
         self.check_room(join, 0)?;
         let Some(member) = self.members.get_mut(&join.member) else { return Err(KafkaRefusal::UnknownMember) };
@@ -133,8 +133,8 @@ impl KafkaGroup {
         Ok(())
     }
 
-    /// A program comes back under its instance name. It takes the place of the member that it was, and gets its assignment back
-    /// without a rebalance if it still wants the same.
+    /// Handles a returning static member. It replaces its previous incarnation, and gets its assignment back without a
+    /// rebalance if its subscription is unchanged.
     fn come_back(
         &mut self,
         previous: &str,
@@ -165,7 +165,7 @@ impl KafkaGroup {
             && led
             && !join.may_skip
         {
-            // An older client that reads its own id here would assign anew.
+            // An older client that reads its own id here would compute a new assignment.
             previous.clone_into(leader);
             members.clear();
         }
@@ -187,7 +187,7 @@ fn member(join: &KafkaJoin) -> KafkaMember {
     }
 }
 
-/// The approximate size of the member that a join makes, bytes.
+/// The approximate size of the member that a join creates, in bytes.
 pub(super) fn size_of_join(join: &KafkaJoin) -> usize {
     size(&join.new_member, &member(join))
 }
@@ -203,8 +203,8 @@ pub(super) fn size(id: &str, member: &KafkaMember) -> usize {
         + 64
 }
 
-/// Whether a client that comes back reads the same topics. What else consumers say differs after each restart. Of other kinds of
-/// programs nothing is known, and they get their assignment back.
+/// Returns true if a returning client subscribes to the same topics. The rest of a consumer's metadata differs after
+/// each restart. The metadata of other protocol types is opaque, so those members get their assignment back.
 fn wants_the_same(before: Option<&Bytes>, join: &KafkaJoin, protocol: &str) -> bool {
     let Some((_, now)) = join.protocols.iter().find(|(name, _)| name == protocol) else { return false };
     join.kind != consumers::KIND || before.and_then(|before| consumers::topics(before)) == consumers::topics(now)

@@ -1,4 +1,5 @@
-//! How much the groups of a coordinator keep of what Kafka's clients say. Each group has its limits, but there are many groups.
+//! Limits the total memory that a coordinator uses for metadata from Kafka clients. Each group has its own limits, but
+//! there can be many groups.
 
 use std::time::Duration;
 
@@ -12,27 +13,27 @@ use super::{
 };
 use crate::{CoordinatorState, state::Entry};
 
-/// How often the bytes are counted anew at most.
+/// The minimum time between two recounts.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The bytes that are kept. What groups give up is noticed when they are counted.
+/// The memory in use. Memory that groups release is noticed at the next recount.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Kept {
-    /// At least as many as there are.
+pub(crate) struct MemoryUsage {
+    /// An upper bound on the bytes in use.
     bytes: usize,
     counted_at: Option<Duration>,
 }
 
 impl CoordinatorState {
-    /// Checks that there is room for what a client says. Whoever says the same again needs none.
+    /// Checks that there is space for a request's metadata. Repeating the same metadata needs no space.
     pub(super) fn check_kept(&mut self, request: &KafkaRequest, now: Duration) -> Result<(), KafkaRefusal> {
         let more = self.growth(request);
         if more == 0 {
             return Ok(());
         }
-        let is_full = |kept: Kept| kept.bytes + more > KAFKA_BYTES_PER_COORDINATOR_MAX;
+        let is_full = |kept: MemoryUsage| kept.bytes + more > KAFKA_BYTES_PER_COORDINATOR_MAX;
         if self.kept.counted_at.is_none_or(|at| is_full(self.kept) && now >= at + COUNT_INTERVAL) {
-            self.kept = Kept { bytes: self.count_kept(), counted_at: Some(now) };
+            self.kept = MemoryUsage { bytes: self.count_kept(), counted_at: Some(now) };
         }
         if !is_full(self.kept) {
             self.kept.bytes += more;
@@ -41,12 +42,12 @@ impl CoordinatorState {
         Err(match request {
             KafkaRequest::Commit { .. } => KafkaRefusal::NotesTooLarge,
             _ => KafkaRefusal::LimitReached(format!(
-                "the groups of this coordinator have members that say {KAFKA_BYTES_PER_COORDINATOR_MAX} bytes, its maximum"
+                "this coordinator has reached its maximum of {KAFKA_BYTES_PER_COORDINATOR_MAX} bytes of group metadata"
             )),
         })
     }
 
-    /// How many bytes more a group keeps after a request than before.
+    /// The number of bytes by which a request grows its group.
     fn growth(&self, request: &KafkaRequest) -> usize {
         let (says, said): (usize, usize) = match request {
             KafkaRequest::Join(join) => {
@@ -91,7 +92,7 @@ impl KafkaGroup {
 }
 
 impl ModernHeartbeat {
-    /// The approximate size of what it says of the member, bytes.
+    /// The approximate size of the member metadata in the request, in bytes.
     fn size(&self) -> usize {
         let texts = [&self.instance, &self.rack, &self.pattern].into_iter().chain([&self.assignor]).flatten();
         let topics = self.topics.iter().flatten();

@@ -1,4 +1,4 @@
-//! What members ask between joining and leaving.
+//! Heartbeat, SyncGroup and LeaveGroup handling for classic groups.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,7 +11,7 @@ use super::{
 };
 
 impl KafkaGroup {
-    /// Checks that a request comes from a member that knows the current generation, and notes that it is alive.
+    /// Checks that a request comes from a member of the current generation, and renews its session.
     pub(super) fn hear(&mut self, caller: &Caller, now: Duration) -> Result<(), KafkaRefusal> {
         self.check_identity(&caller.member, caller.instance.as_deref())?;
         if caller.generation != self.generation {
@@ -31,7 +31,7 @@ impl KafkaGroup {
         }
     }
 
-    /// Handles a sync. It is answered once the leader has assigned.
+    /// Handles a sync. Responds once the leader has sent the assignment.
     pub(super) fn sync(&mut self, sync: &KafkaSync, ticket: Ticket, now: Duration) -> Result<(), KafkaRefusal> {
         self.hear(&sync.caller, now)?;
         let is_other = |said: &Option<String>, known: &String| said.as_ref().is_some_and(|said| said != known);
@@ -47,7 +47,7 @@ impl KafkaGroup {
         let Some(member) = self.members.get_mut(id) else { return Err(KafkaRefusal::UnknownMember) };
         member.live.is_ready = true;
         if let Some(older) = member.live.waiting.replace(ticket) {
-            // The client has sent its sync again and reads only the answer to this one.
+            // The client has resent its sync and reads only the response to the new one.
             self.answer(older, Err(KafkaRefusal::Rebalancing));
         }
         if self.phase == Phase::Stable {
@@ -69,7 +69,7 @@ impl KafkaGroup {
         Ok(())
     }
 
-    /// Gives all members that wait their assignments.
+    /// Sends the assignments to all waiting members.
     fn hand_out(&mut self, now: Duration) {
         for member in self.members.values_mut() {
             let Some(ticket) = member.live.waiting.take() else { continue };
@@ -95,7 +95,7 @@ impl KafkaGroup {
         Ok(())
     }
 
-    /// Whoever waited for this answer has gone. The member has its session timeout to come back.
+    /// Drops a pending request whose client has disconnected. The member has its session timeout to come back.
     pub(super) fn abandon(&mut self, ticket: Ticket, now: Duration) -> bool {
         let Some(member) = self.members.values_mut().find(|member| member.live.waiting == Some(ticket)) else {
             return false;

@@ -1,7 +1,7 @@
-//! Groups of the newer protocol (`group.protocol=consumer`), which Kafka's own source calls modern: the members send heartbeats, and
-//! the coordinator assigns the partitions.
+//! Groups with `group.protocol=consumer` (KIP-848), which Kafka's source code calls modern: the members send
+//! heartbeats, and the coordinator assigns the partitions.
 //!
-//! Members send only what has changed, and their heartbeats are answered at once.
+//! Members send only what has changed, and heartbeats get an immediate response.
 
 mod assignors;
 mod describing;

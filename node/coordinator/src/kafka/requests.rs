@@ -1,4 +1,4 @@
-//! What Kafka's clients ask a coordinator, and what they are told.
+//! Requests from Kafka clients to a coordinator, and their responses and errors.
 
 use std::time::Duration;
 
@@ -7,69 +7,69 @@ use quorate_cluster_config::{Name, PartitionId};
 
 use super::{ModernGroupInfo, ModernHeartbeat};
 
-/// Stands for whoever waits for the answer to a request.
+/// A handle that matches a response to its pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
 /// A request to the coordinator of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KafkaRequest {
-    /// Answered with [`KafkaAnswer::Joined`] once all members have joined.
+    /// The response is [`KafkaAnswer::Joined`] once all members have joined.
     Join(KafkaJoin),
-    /// Answered with [`KafkaAnswer::Assigned`] once the leader has assigned.
+    /// The response is [`KafkaAnswer::Assigned`] once the leader has assigned.
     Sync(KafkaSync),
-    /// A member is alive.
+    /// A heartbeat of the classic protocol.
     Heartbeat {
         /// The group.
         group: Name,
         /// The member.
         caller: Caller,
     },
-    /// A heartbeat of the newer protocol. Answered with [`KafkaAnswer::Heartbeat`].
+    /// A heartbeat of the newer protocol. The response is [`KafkaAnswer::Heartbeat`].
     ModernHeartbeat(ModernHeartbeat),
-    /// Members leave. Answered with [`KafkaAnswer::Left`].
+    /// Members leave. The response is [`KafkaAnswer::Left`].
     Leave {
         /// The group.
         group: Name,
         /// The ids of members, empty if only the name of a static member is given, and that name.
         members: Vec<(String, Option<String>)>,
     },
-    /// Commits offsets, also back.
+    /// Commits offsets, forward or backward.
     Commit {
         /// The group.
         group: Name,
-        /// A member, or a tool from outside.
+        /// A member, or a client outside the group.
         caller: Caller,
         /// No partition twice.
         offsets: Vec<(PartitionId, KafkaOffset)>,
     },
-    /// Asks for committed offsets. Answered with [`KafkaAnswer::Committed`].
+    /// Asks for committed offsets. The response is [`KafkaAnswer::Committed`].
     Committed {
         /// The group.
         group: Name,
         /// The id of a member, and the epoch or generation that it knows; `None` from outside of the group.
         reader: Option<(String, i32)>,
-        /// Of which partitions; `None` for all.
+        /// The partitions; `None` for all.
         partitions: Option<Vec<PartitionId>>,
     },
-    /// Removes committed offsets. Answered with [`KafkaAnswer::OffsetsDeleted`].
+    /// Removes committed offsets. The response is [`KafkaAnswer::OffsetsDeleted`].
     DeleteOffsets {
         /// The group.
         group: Name,
-        /// Of which partitions.
+        /// The partitions.
         partitions: Vec<PartitionId>,
     },
-    /// Asks for a group of any kind. Answered with [`KafkaAnswer::Group`].
+    /// Asks for a group of any kind. The response is [`KafkaAnswer::Group`].
     Describe {
         /// The group.
         group: Name,
     },
-    /// Asks for a group of the newer protocol. Answered with [`KafkaAnswer::ModernGroup`].
+    /// Asks for a group of the newer protocol. The response is [`KafkaAnswer::ModernGroup`].
     DescribeModern {
         /// The group.
         group: Name,
     },
-    /// Asks for all groups of this coordinator. Answered with [`KafkaAnswer::Groups`].
+    /// Asks for all groups of this coordinator. The response is [`KafkaAnswer::Groups`].
     List,
     /// Deletes a group without members.
     Delete {
@@ -78,7 +78,7 @@ pub enum KafkaRequest {
     },
 }
 
-/// A client that wants to be a member, or to stay one.
+/// A request to join or rejoin a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaJoin {
     /// The group.
@@ -89,40 +89,41 @@ pub struct KafkaJoin {
     pub new_member: String,
     /// The name of a static member.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The client's address.
     pub host: String,
-    /// After this long without a sign the member is removed.
+    /// The member is removed after this long without a request.
     pub session_timeout: Duration,
-    /// How long the others wait for it when the group rebalances.
+    /// The time that the other members wait for it during a rebalance.
     pub rebalance_timeout: Duration,
-    /// The kind of program, such as `consumer`. All members are of the same kind.
+    /// The protocol type, such as `consumer`. It is the same for all members.
     pub kind: String,
-    /// The ways to assign partitions that the client knows, the preferred one first, with what the leader has to know.
+    /// The assignment protocols that the client supports, in order of preference, each with its metadata for the
+    /// leader.
     pub protocols: Vec<(String, Bytes)>,
-    /// Whether the client joins in two steps: it hears its id first, and then joins with it.
+    /// True if the client joins in two steps: it receives its id first, and then joins with it.
     pub in_two_steps: bool,
-    /// Whether the client understands that it leads but must not assign.
+    /// True if the client supports being the leader without computing an assignment.
     pub may_skip: bool,
 }
 
-/// Asks for a member's part of the assignment.
+/// A request for a member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaSync {
     /// The group.
     pub group: Name,
     /// The member.
     pub caller: Caller,
-    /// The kind of program, if the client says it.
+    /// The protocol type, if the client sends it.
     pub kind: Option<String>,
-    /// The chosen way to assign partitions, if the client says it.
+    /// The selected assignment protocol, if the client sends it.
     pub protocol: Option<String>,
     /// From the leader: what each member gets.
     pub assignments: Vec<(String, Bytes)>,
 }
 
-/// Who a client says it is.
+/// The identity that a client claims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The member's id, empty from outside of the group.
@@ -133,7 +134,7 @@ pub struct Caller {
     pub generation: i32,
 }
 
-/// A committed offset with what Kafka's clients store beside it.
+/// A committed offset with its Kafka metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaOffset {
     /// The next offset to read.
@@ -144,38 +145,38 @@ pub struct KafkaOffset {
     pub metadata: String,
 }
 
-/// The answer to a request that was not refused.
+/// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KafkaAnswer {
     /// A new generation begins.
     Joined {
         /// The generation.
         generation: i32,
-        /// The kind of program.
+        /// The protocol type.
         kind: String,
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol: String,
         /// The id of the member that assigns.
         leader: String,
-        /// Whether the leader must leave the assignment as it is.
+        /// True if the leader must leave the assignment unchanged.
         skip_assignment: bool,
         /// The id of this member.
         member: String,
-        /// For the leader: all members with their instance names and what they have said for the chosen protocol.
+        /// For the leader: all members with their instance names and their metadata for the selected protocol.
         members: Vec<(String, Option<String>, Bytes)>,
     },
-    /// The member's part.
+    /// The member's assignment.
     Assigned {
-        /// The kind of program.
+        /// The protocol type.
         kind: String,
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol: String,
-        /// What the leader has assigned to the member.
+        /// The assignment from the leader.
         assignment: Bytes,
     },
-    /// To heartbeats, commits and deletes.
+    /// The response to heartbeats, commits and deletes.
     Done,
-    /// To heartbeats of the newer protocol.
+    /// The response to a heartbeat with `group.protocol=consumer`.
     Heartbeat {
         /// The member's id.
         member: String,
@@ -183,14 +184,14 @@ pub enum KafkaAnswer {
         epoch: i32,
         /// The time to the next heartbeat.
         interval: Duration,
-        /// The partitions that the member should have. `None`: those of which it knows.
+        /// The member's assignment; `None` if it is unchanged.
         assignment: Option<Vec<PartitionId>>,
     },
-    /// What became of each member that was to leave.
+    /// The result for each leaving member.
     Left(Vec<Result<(), KafkaRefusal>>),
     /// By partition, where there are any.
     Committed(Vec<(PartitionId, KafkaOffset)>),
-    /// Whether each of the partitions is without an offset now. Not if a member reads its topic.
+    /// For each partition, true if it has no offset now. False if a member reads its topic.
     OffsetsDeleted(Vec<bool>),
     /// A group.
     Group(KafkaGroupInfo),
@@ -200,14 +201,14 @@ pub enum KafkaAnswer {
     Groups(Vec<KafkaGroupSummary>),
 }
 
-/// A group of any kind, as Kafka's tools see it.
+/// A group of any kind, as Kafka tools see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaGroupInfo {
-    /// Its state by Kafka's name.
+    /// The Kafka name of its state.
     pub state: &'static str,
-    /// The kind of program, empty without members.
+    /// The protocol type, empty without members.
     pub kind: String,
-    /// The chosen way to assign partitions.
+    /// The selected assignment protocol.
     pub protocol: String,
     /// Its members.
     pub members: Vec<KafkaMemberInfo>,
@@ -220,30 +221,30 @@ pub struct KafkaMemberInfo {
     pub id: String,
     /// The name of a static member.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The client's address.
     pub host: String,
-    /// What it has said for the chosen protocol.
+    /// Its metadata for the selected protocol.
     pub metadata: Bytes,
-    /// What it was assigned.
+    /// Its assignment.
     pub assignment: Bytes,
 }
 
-/// A group of any kind in short.
+/// The summary of a group of any protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaGroupSummary {
     /// Its name.
     pub name: Name,
-    /// Its state by Kafka's name.
+    /// The Kafka name of its state.
     pub state: &'static str,
-    /// The kind of program, empty without members.
+    /// The protocol type, empty without members.
     pub kind: String,
-    /// Whether it is one of the newer protocol.
+    /// True if it uses `group.protocol=consumer`.
     pub is_modern: bool,
 }
 
-/// Why a request was refused.
+/// The reason a request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KafkaRefusal {
     /// The client has to join with the id that it gets here.
@@ -252,20 +253,20 @@ pub enum KafkaRefusal {
     /// The member was removed, left, or never joined.
     #[error("the group has no such member")]
     UnknownMember,
-    /// Another program has joined under the same instance name since.
-    #[error("another program has taken over the instance name")]
+    /// Another client has since joined with the same instance name.
+    #[error("another client has taken over the instance name")]
     FencedInstance,
-    /// The member knows another generation than the current one.
-    #[error("the group is at another generation")]
+    /// The member's generation is not the current one.
+    #[error("the member's generation is not the group's current generation")]
     OtherGeneration,
     /// The member has to join again.
-    #[error("the group rebalances")]
+    #[error("the group is rebalancing")]
     Rebalancing,
-    /// The client and the members do not know any common way to assign partitions, or are of different kinds.
-    #[error("the client's protocols do not go with those of the group's members")]
+    /// The client and the members have no assignment protocol in common, or have different protocol types.
+    #[error("the client's protocols are incompatible with those of the group's members")]
     OtherProtocol,
-    /// The members are programs that use Quorate's own protocol.
-    #[error("the group has {0} members that use Quorate's own protocol; stop them first, or use another group")]
+    /// The members use the native protocol.
+    #[error("the group has {0} members that use Quorate's native protocol; stop them first, or use another group")]
     OwnMembers(usize),
     /// The members use the classic protocol.
     #[error("the group has {0} members with group.protocol=classic; stop them first, or use another group")]
@@ -273,48 +274,46 @@ pub enum KafkaRefusal {
     /// The members use the newer protocol.
     #[error("the group has {0} members with group.protocol=consumer; stop them first, or use another group")]
     ModernMembers(usize),
-    /// The epoch, or the partitions that the member says it has, are not its own. It has to join again.
-    #[error(
-        "the member's epoch or partitions are not those that the group knows; give up all partitions and join again"
-    )]
+    /// The member's epoch or reported partitions do not match the group's state. It has to join again.
+    #[error("the member's epoch or partitions do not match the group's state; release all partitions and join again")]
     FencedEpoch,
-    /// The member has to hear its newest epoch first.
-    #[error("the member's epoch is not the one that the group knows")]
+    /// The member has to receive its latest epoch first.
+    #[error("the member's epoch does not match the group's state")]
     StaleEpoch,
-    /// Another program has the instance name, and has not left.
-    #[error("another member has the instance name, and has neither left nor been silent for its session timeout")]
+    /// Another client has the instance name and has not left.
+    #[error("another member has the instance name, and has neither left nor timed out")]
     UnreleasedInstance,
-    /// No such way to assign partitions.
+    /// The assignor is unknown.
     #[error("there is no assignor {0}; use uniform or range")]
     UnknownAssignor(String),
     /// A regular expression cannot be used.
     #[error("{0}")]
     Pattern(String),
-    /// The request makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// Nothing but a group without members can be changed from outside.
+    /// Only an empty group can be changed by a non-member.
     #[error("the group has members")]
     NotEmpty,
     /// No such group.
     #[error("there is no such group")]
     UnknownGroup,
-    /// The group is of another kind, or there is none. Kafka's tools then ask for it in the classic protocol.
+    /// The group is of another kind, or there is none. Kafka tools then ask for it in the classic protocol.
     #[error("there is no such group with group.protocol=consumer")]
     NotModern,
-    /// The session timeout lies out of bounds.
+    /// The session timeout is out of range.
     #[error("the session timeout is out of bounds")]
     SessionTimeout,
-    /// The group has its most members, or they say more than can be kept.
-    #[error("the group has as many members, or as much metadata of them, as a group can have")]
+    /// The group has reached its limit on members or member metadata.
+    #[error("the group has reached its limit on members or member metadata")]
     GroupFull,
-    /// The assignment is larger than can be kept.
-    #[error("the assignment is larger than a group's can be")]
+    /// The assignment exceeds the size limit.
+    #[error("the assignment exceeds the size limit of a group")]
     AssignmentTooLarge,
-    /// The coordinator has its most groups, or the group its most offsets.
+    /// The coordinator has reached its limit on groups, or the group its limit on offsets.
     #[error("{0}")]
     LimitReached(String),
-    /// The texts beside the offsets take more than can be kept.
-    #[error("the metadata of the group's offsets take more than can be kept")]
+    /// The offset metadata exceeds the size limit.
+    #[error("the group's offset metadata exceeds the size limit")]
     NotesTooLarge,
 }

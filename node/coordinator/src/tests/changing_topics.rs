@@ -1,4 +1,4 @@
-//! Topics that grow and partitions that lose records while groups read them.
+//! Tests topics that gain partitions, and partitions that lose records, while groups read them.
 
 use quorate_protocol::MemberId;
 

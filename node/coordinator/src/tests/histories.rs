@@ -1,4 +1,4 @@
-//! Random histories of a group, against members that do as they are told, late, or not at all.
+//! Randomized histories of a group whose members respond promptly, late, or never.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ enum Step {
     GiveUp(u128),
     /// The member commits an offset in one of its partitions, so much further than before.
     Commit(u128, u32, u64),
-    /// The coordinator removes the member, which does not know that and goes on.
+    /// The coordinator removes the member, which does not know that and continues.
     Expire(u128),
     Grow,
     /// The coordinator loads its state again from the rows.

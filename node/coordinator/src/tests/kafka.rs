@@ -1,4 +1,4 @@
-//! Groups of Kafka's clients, in examples and in random histories.
+//! Example-based and randomized tests of Kafka groups.
 
 mod bounds;
 mod committing;
@@ -79,7 +79,7 @@ impl Coordinator {
         }
     }
 
-    /// Another coordinator takes over, whose clock begins anew.
+    /// Another coordinator takes over, whose clock restarts at zero.
     fn move_elsewhere(&mut self) {
         let mut state = CoordinatorState::default();
         for row in &self.written {

@@ -1,4 +1,4 @@
-//! Members of our own protocol, and users who are not theirs.
+//! Tests that users cannot act for other users' native members.
 
 use quorate_protocol::GroupRequest;
 

@@ -1,4 +1,4 @@
-//! Assignments are balanced, and few partitions move when members come and go.
+//! Tests that assignments are balanced, and that few partitions move when members join and leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 

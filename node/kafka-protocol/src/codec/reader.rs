@@ -1,4 +1,4 @@
-//! Reads a message field by field, and allocates nothing that the bytes or the caller do not justify.
+//! Decodes a message field by field. Allocations are bounded by the input size and by the caller's memory limit.
 
 use std::mem;
 
@@ -45,12 +45,12 @@ impl Reader {
         CodecError { message, version: self.format.version, field: path.join("."), problem }
     }
 
-    /// Goes on in another format: from a header to its message.
+    /// Switches to another format, between a header and its message.
     pub(crate) fn set_format(&mut self, format: Format) {
         self.format = format;
     }
 
-    /// Reads a field into its place, unless this version lacks it or sends it tagged.
+    /// Reads a field into `value`, unless this version lacks it or sends it tagged.
     pub(crate) fn field<T: Value>(&mut self, row: &Row, value: &mut T) -> Result<(), Problem> {
         if row.has_place(self.format) {
             *value = self.named(row, T::read)?;
@@ -84,7 +84,7 @@ impl Reader {
         (0..self.tag_count()?).try_for_each(|_| self.tagged().map(drop))
     }
 
-    /// Reads a tagged field into its place, if it is the one of this row. Unknown ones thus are skipped.
+    /// Reads a tagged field into `value`, if its tag matches this row. Unknown tags are therefore skipped.
     pub(crate) fn tagged_field<T: Value>(
         &mut self,
         row: &Row,
@@ -110,7 +110,7 @@ impl Reader {
         Ok(array)
     }
 
-    /// An unsigned number, seven bits a byte, least first.
+    /// Reads an unsigned varint: seven bits per byte, least significant first.
     fn compact_number(&mut self) -> Result<u32, Problem> {
         let mut number = 0;
         for shift in (0..35).step_by(7) {
@@ -123,12 +123,12 @@ impl Reader {
         Err(Problem::LongNumber)
     }
 
-    /// The mark before a struct that may be null: whether a value follows.
+    /// Reads the marker before a nullable struct. Returns true if a value follows.
     pub(crate) fn mark(&mut self) -> Result<bool, Problem> {
         self.array().map(|mark| i8::from_be_bytes(mark) >= 0)
     }
 
-    /// The length of an array or a byte string; none stands for null.
+    /// Reads the length of an array or a byte string; `None` means null.
     pub(super) fn length(&mut self) -> Result<Option<usize>, Problem> {
         if self.format.is_flexible {
             self.compact_length()
@@ -137,7 +137,7 @@ impl Reader {
         }
     }
 
-    /// The length of a text; none stands for null.
+    /// Reads the length of a string; `None` means null.
     pub(super) fn text_length(&mut self) -> Result<Option<usize>, Problem> {
         if self.format.is_flexible {
             self.compact_length()

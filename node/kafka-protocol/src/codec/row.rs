@@ -2,12 +2,12 @@
 
 use super::Value;
 
-/// How a version of a message is encoded.
+/// The encoding of one version of a message.
 #[derive(Clone, Copy, Debug)]
 pub struct Format {
     /// The version of the message.
     pub version: i16,
-    /// Whether lengths are compact and tagged fields follow each struct.
+    /// True if lengths are compact and tagged fields follow each struct.
     pub is_flexible: bool,
 }
 
@@ -42,17 +42,17 @@ impl Row {
         format.version >= self.since && format.version <= self.until
     }
 
-    /// Whether null is allowed, for a field that may be null at all.
+    /// Returns true if a nullable field may be null in this version.
     pub(super) const fn may_be_null(&self, format: Format) -> bool {
         format.version >= self.null_since
     }
 
-    /// Whether the field has its place among the others, and does not follow as a tagged field.
+    /// Returns true if the field is sent in sequence, not as a tagged field.
     pub(super) const fn has_place(&self, format: Format) -> bool {
         self.tag.is_none() && self.exists(format)
     }
 
-    /// The least size of the field; 0 if the version lacks it.
+    /// The minimum size of the field; 0 if the version lacks it.
     pub(crate) fn size_min<T: Value>(&self, format: Format) -> usize {
         if self.has_place(format) { T::size_min(format) } else { 0 }
     }

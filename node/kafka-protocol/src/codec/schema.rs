@@ -1,4 +1,4 @@
-//! Tables of fields, much like Kafka's own, and the structs made from them.
+//! A macro that generates message structs from field tables, which resemble Kafka's own schemas.
 
 /// Defines structs by their fields, in the order in which they are sent:
 ///
@@ -6,9 +6,9 @@
 /// name: type = default, since 3, until 5, null since 4, tag 0;
 /// ```
 ///
-/// The clauses after the type are optional, and their versions are inclusive. Without `since` and `until` all versions have the
-/// field, without `null since` an `Option` may be null in all of them. Fields with a tag come last, by their tags. When a version
-/// lacks a field, it has its default.
+/// The clauses after the type are optional, and their versions are inclusive. Without `since` and `until` all versions
+/// have the field, without `null since` an `Option` may be null in all of them. Fields with a tag come last, by their
+/// tags. When a version lacks a field, it has its default.
 macro_rules! schema {
     ($(
         $(#[$attribute:meta])*

@@ -1,4 +1,4 @@
-//! The types of fields, and how each looks in bytes.
+//! The field types and their wire encodings.
 
 use bytes::Bytes;
 
@@ -13,10 +13,10 @@ pub trait Value: Sized + PartialEq {
     /// Writes the value.
     fn write(&self, to: &mut Writer) -> Result<(), Problem>;
 
-    /// The least size that any value has, bytes; at least 1.
+    /// The minimum encoded size of a value, in bytes; at least 1.
     fn size_min(format: Format) -> usize;
 
-    /// Whether this is null.
+    /// Returns true if this is null.
     fn is_null(&self) -> bool {
         false
     }
@@ -29,7 +29,7 @@ pub trait Value: Sized + PartialEq {
     /// Sets the field `throttle_time_ms` of a message that has one.
     fn set_throttle_time(&mut self, _: i32) {}
 
-    /// Any value, for tests.
+    /// An arbitrary value, for tests.
     #[cfg(test)]
     fn any(choices: &mut crate::tests::Choices) -> Self;
 }

@@ -1,4 +1,4 @@
-//! Writes a message field by field into one buffer. Records stay where they are: only their place is noted.
+//! Encodes a message field by field into one buffer. Records are not copied: only their position is recorded.
 
 use bytes::{Bytes, BytesMut};
 
@@ -20,7 +20,7 @@ pub struct Writer {
     path: Vec<&'static str>,
 }
 
-/// Where the number of a struct's tagged fields stands.
+/// The buffer position of a struct's tagged field count.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TagCount(usize);
 
@@ -31,7 +31,7 @@ impl Writer {
         Self { own, records: Vec::new(), format, path: Vec::new() }
     }
 
-    /// Goes on in another format: from a header to its message.
+    /// Switches to another format, between a header and its message.
     pub(crate) fn set_format(&mut self, format: Format) {
         self.format = format;
     }
@@ -62,7 +62,8 @@ impl Writer {
         CodecError { message, version: self.format.version, field: path.join("."), problem }
     }
 
-    /// Writes a field, unless this version lacks it or sends it tagged. An empty value replaces null where that is not allowed.
+    /// Writes a field, unless this version lacks it or sends it tagged. An empty value replaces null where that is not
+    /// allowed.
     pub(crate) fn field<T: Value>(&mut self, row: &Row, value: &T) -> Result<(), Problem> {
         if !row.has_place(self.format) {
             return Ok(());
@@ -93,7 +94,7 @@ impl Writer {
         self.compact_number(tag);
         let start = self.own.len();
         value.write(self).inspect_err(|_| self.path.push(row.name))?;
-        // The size stands before the content, and takes more bytes the greater it is.
+        // The size precedes the content, and is a varint of variable length.
         let size = self.own.len() - start;
         self.compact_number(u32::try_from(size).map_err(|_| Problem::TooLong(size))?);
         let size_of_size = self.own.len() - start - size;
@@ -105,7 +106,7 @@ impl Writer {
         self.own.extend_from_slice(bytes);
     }
 
-    /// An unsigned number, seven bits a byte, least first.
+    /// Writes an unsigned varint: seven bits per byte, least significant first.
     fn compact_number(&mut self, mut number: u32) {
         while number >= 0x80 {
             self.raw(&[number as u8 | 0x80]);
@@ -114,12 +115,12 @@ impl Writer {
         self.raw(&[number as u8]);
     }
 
-    /// The mark before a struct that may be null.
+    /// Writes the marker before a nullable struct.
     pub(crate) fn mark(&mut self, is_some: bool) {
         self.raw(&[if is_some { 1 } else { 0xff }]);
     }
 
-    /// The length of an array or a byte string; none stands for null.
+    /// Writes the length of an array or a byte string; `None` means null.
     pub(super) fn length(&mut self, length: Option<usize>) -> Result<(), Problem> {
         let checked = |length| i32::try_from(length).map_err(|_| Problem::TooLong(length));
         let length = length.map(checked).transpose()?;
@@ -130,7 +131,7 @@ impl Writer {
         Ok(())
     }
 
-    /// The length of a text; none stands for null.
+    /// Writes the length of a string; `None` means null.
     pub(super) fn text_length(&mut self, length: Option<usize>) -> Result<(), Problem> {
         let checked = |length| i16::try_from(length).map_err(|_| Problem::TooLong(length));
         let short = length.map(checked).transpose()?;

@@ -1,22 +1,24 @@
-//! ACLs: who may do what. The numbers of operations and resources are explained where they are first used.
+//! ACL messages. The codes for operations and resource types are explained where they are first used.
 
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for ACLs. Those that fit all fields are meant.
+    /// Requests ACLs. Those that match all fields are returned.
     DescribeAclsRequest {
-        /// 1: any, 2: a topic, 3: a consumer group, 4: the cluster, 5: a transactional id, 6: a delegation token, 7: a user.
+        /// 1: any, 2: a topic, 3: a consumer group, 4: the cluster, 5: a transactional id, 6: a delegation token, 7: a
+        /// user.
         resource_type_filter: i8;
         /// The name of the resource; null: any.
         resource_name_filter: Option<String>;
-        /// 1: any, 2: all that hold for the name, 3: the name itself, 4: names that begin with it.
+        /// 1: any, 2: all that apply to the name, 3: the name itself, 4: names that begin with it.
         pattern_type_filter: i8 = 3;
         /// The user, such as `User:anna`; null: any.
         principal_filter: Option<String>;
         /// The address that the user comes from; null: any.
         host_filter: Option<String>;
-        /// 1: any, 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 9: cluster action, 10: describe
-        /// configurations, 11: alter configurations, 12: idempotent write, 13: create tokens, 14: describe tokens.
+        /// 1: any, 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 9: cluster action, 10:
+        /// describe configurations, 11: alter configurations, 12: idempotent write, 13: create tokens, 14: describe
+        /// tokens.
         operation: i8;
         /// 1: any, 2: deny, 3: allow.
         permission_type: i8;
@@ -24,11 +26,11 @@ schema! {
 
     /// The ACLs.
     DescribeAclsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why there is no list.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there is no list, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The ACLs, by resource.
         resources: Vec<DescribeAclsResponseResource>;
@@ -82,9 +84,9 @@ schema! {
         permission_type: i8;
     }
 
-    /// Tells which ACLs were created.
+    /// Reports which ACLs were created.
     CreateAclsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, in the order of the request.
         results: Vec<CreateAclsResponseAcl>;
@@ -92,19 +94,19 @@ schema! {
 
     /// The result of one ACL.
     CreateAclsResponseAcl {
-        /// Why it was not created.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it was not created, for people.
+        /// The error message.
         error_message: Option<String>;
     }
 
     /// Deletes ACLs.
     DeleteAclsRequest {
-        /// Which ones: those that fit one of these.
+        /// Which ones: those that match one of these.
         filters: Vec<DeleteAclsRequestFilter>;
     }
 
-    /// Stands for all ACLs that fit its fields. These are as in [`DescribeAclsRequest`].
+    /// Selects all ACLs that match its fields. These are as in [`DescribeAclsRequest`].
     DeleteAclsRequestFilter {
         /// The kind of resource.
         resource_type_filter: i8;
@@ -122,9 +124,9 @@ schema! {
         permission_type: i8;
     }
 
-    /// Tells which ACLs were deleted.
+    /// Reports which ACLs were deleted.
     DeleteAclsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, in the order of the request.
         filter_results: Vec<DeleteAclsResponseFilter>;
@@ -132,19 +134,19 @@ schema! {
 
     /// The result of one filter.
     DeleteAclsResponseFilter {
-        /// Why nothing was deleted.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why nothing was deleted, for people.
+        /// The error message.
         error_message: Option<String>;
-        /// The ACLs that fit.
+        /// The ACLs that match.
         matching_acls: Vec<DeleteAclsResponseAcl>;
     }
 
-    /// An ACL that fits a filter.
+    /// An ACL that matches a filter.
     DeleteAclsResponseAcl {
-        /// Why it was not deleted.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it was not deleted, for people.
+        /// The error message.
         error_message: Option<String>;
         /// As in [`DescribeAclsRequest`].
         resource_type: i8;

@@ -3,9 +3,9 @@
 use crate::{ErrorCode, Float64, codec::schema};
 
 schema! {
-    /// Asks for quotas.
+    /// Requests quotas.
     DescribeClientQuotasRequest {
-        /// Whose quotas: all of these must fit.
+        /// The filter components, all of which must match.
         components: Vec<DescribeClientQuotasRequestComponent>;
         /// Whether quotas of entities with further parts are left out.
         strict: bool;
@@ -23,11 +23,11 @@ schema! {
 
     /// The quotas.
     DescribeClientQuotasResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why there are none.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there are none, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The quotas, by entity.
         entries: Option<Vec<DescribeClientQuotasResponseEntry>>;
@@ -35,7 +35,7 @@ schema! {
 
     /// The quotas of an entity.
     DescribeClientQuotasResponseEntry {
-        /// Whose they are.
+        /// The entity.
         entity: Vec<ClientQuotaEntity>;
         /// The quotas.
         values: Vec<DescribeClientQuotasResponseValue>;
@@ -61,13 +61,13 @@ schema! {
     AlterClientQuotasRequest {
         /// The changes, by entity.
         entries: Vec<AlterClientQuotasRequestEntry>;
-        /// Whether to check the request only.
+        /// Whether to only validate the request.
         validate_only: bool;
     }
 
     /// The changes of an entity's quotas.
     AlterClientQuotasRequestEntry {
-        /// Whose they are.
+        /// The entity.
         entity: Vec<ClientQuotaEntity>;
         /// The changes.
         ops: Vec<AlterClientQuotasRequestOp>;
@@ -83,9 +83,9 @@ schema! {
         remove: bool;
     }
 
-    /// Tells what was changed.
+    /// Reports what was changed.
     AlterClientQuotasResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by entity.
         entries: Vec<AlterClientQuotasResponseEntry>;
@@ -93,11 +93,11 @@ schema! {
 
     /// The result of one entity.
     AlterClientQuotasResponseEntry {
-        /// Why nothing was changed.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why nothing was changed, for people.
+        /// The error message.
         error_message: Option<String>;
-        /// Whose quotas they are.
+        /// The entity.
         entity: Vec<ClientQuotaEntity>;
     }
 }

@@ -1,17 +1,17 @@
-//! Brokers, leaders and coordinators: what clients need to find their way.
+//! Discovery messages: brokers, partition leaders and coordinators.
 
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for the brokers, and for the topics with their leaders.
+    /// Requests the brokers, and for the topics with their leaders.
     MetadataRequest {
         /// Null asks for all topics. Version 0 has no null: there, an empty list does.
         topics: Option<Vec<MetadataRequestTopic>>, null since 1;
         /// Whether the broker may create topics that do not exist.
         allow_auto_topic_creation: bool = true, since 4;
-        /// Whether to say what the client may do with the cluster.
+        /// Whether to include the authorized operations on the cluster.
         include_cluster_authorized_operations: bool, since 8, until 10;
-        /// Whether to say what the client may do with each topic.
+        /// Whether to include the authorized operations on each topic.
         include_topic_authorized_operations: bool, since 8;
     }
 
@@ -25,7 +25,7 @@ schema! {
 
     /// Brokers, topics and their leaders.
     MetadataResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 3;
         /// All brokers that are up.
         brokers: Vec<MetadataResponseBroker>;
@@ -35,9 +35,9 @@ schema! {
         controller_id: i32 = -1, since 1;
         /// The topics.
         topics: Vec<MetadataResponseTopic>;
-        /// What the client may do with the cluster, a bit an operation.
+        /// A bit field of the authorized operations on the cluster.
         cluster_authorized_operations: i32 = i32::MIN, since 8, until 10;
-        /// What is wrong with the request as a whole.
+        /// The top-level error code.
         error_code: ErrorCode, since 13;
     }
 
@@ -49,31 +49,31 @@ schema! {
         host: String;
         /// The TCP port.
         port: i32;
-        /// Where the broker stands.
+        /// The rack.
         rack: Option<String>, since 1;
     }
 
     /// A topic.
     MetadataResponseTopic {
-        /// What is wrong with the topic.
+        /// The error code of the topic.
         error_code: ErrorCode;
         /// The name of the topic; null if an unknown id was asked for.
         name: Option<String>, null since 12;
         /// The id of the topic.
         topic_id: u128, since 10;
-        /// Whether the topic is one of the cluster's own.
+        /// Whether the topic is internal.
         is_internal: bool, since 1;
         /// The partitions.
         partitions: Vec<MetadataResponsePartition>;
-        /// What the client may do with the topic, a bit an operation.
+        /// A bit field of the authorized operations on the topic.
         topic_authorized_operations: i32 = i32::MIN, since 8;
     }
 
     /// A partition.
     MetadataResponsePartition {
-        /// What is wrong with the partition.
+        /// The error code of the partition.
         error_code: ErrorCode;
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The id of the broker that leads it, or -1.
         leader_id: i32;
@@ -87,9 +87,9 @@ schema! {
         offline_replicas: Vec<i32>, since 5;
     }
 
-    /// Asks for the brokers.
+    /// Requests the brokers.
     DescribeClusterRequest {
-        /// Whether to say what the client may do with the cluster.
+        /// Whether to include the authorized operations on the cluster.
         include_cluster_authorized_operations: bool;
         /// 1: brokers, 2: controllers.
         endpoint_type: i8 = 1, since 1;
@@ -99,11 +99,11 @@ schema! {
 
     /// The brokers.
     DescribeClusterResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why there is no answer.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there is no answer, for people.
+        /// The error message.
         error_message: Option<String>;
         /// 1: brokers, 2: controllers.
         endpoint_type: i8 = 1, since 1;
@@ -113,7 +113,7 @@ schema! {
         controller_id: i32 = -1;
         /// The brokers.
         brokers: Vec<DescribeClusterResponseBroker>;
-        /// What the client may do with the cluster, a bit an operation.
+        /// A bit field of the authorized operations on the cluster.
         cluster_authorized_operations: i32 = i32::MIN;
     }
 
@@ -125,13 +125,13 @@ schema! {
         host: String;
         /// The TCP port.
         port: i32;
-        /// Where the broker stands.
+        /// The rack.
         rack: Option<String>;
         /// Whether the broker is fenced off.
         is_fenced: bool, since 2;
     }
 
-    /// Asks for the coordinators of groups or transactions.
+    /// Requests the coordinators of groups or transactions.
     FindCoordinatorRequest {
         /// The name of the group or the transactional id.
         key: String, until 3;
@@ -143,11 +143,11 @@ schema! {
 
     /// The coordinators: one up to version 3, a list since.
     FindCoordinatorResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
-        /// Why there is no coordinator.
+        /// The error code.
         error_code: ErrorCode, until 3;
-        /// Why there is no coordinator, for people.
+        /// The error message.
         error_message: Option<String>, since 1, until 3;
         /// The id of the broker, or -1.
         node_id: i32, until 3;
@@ -169,9 +169,9 @@ schema! {
         host: String;
         /// The TCP port.
         port: i32;
-        /// Why there is no coordinator.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there is no coordinator, for people.
+        /// The error message.
         error_message: Option<String>;
     }
 }

@@ -3,11 +3,11 @@
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for configurations.
+    /// Requests configurations.
     DescribeConfigsRequest {
         /// The topics and brokers.
         resources: Vec<DescribeConfigsRequestResource>;
-        /// Whether to tell the values that would hold if one were removed.
+        /// Whether to include the values that would apply if one were removed.
         include_synonyms: bool;
         /// Whether to explain each configuration.
         include_documentation: bool, since 3;
@@ -25,7 +25,7 @@ schema! {
 
     /// The configurations.
     DescribeConfigsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic and broker.
         results: Vec<DescribeConfigsResponseResource>;
@@ -33,9 +33,9 @@ schema! {
 
     /// The configurations of a topic or broker.
     DescribeConfigsResponseResource {
-        /// Why there are none.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there are none, for people.
+        /// The error message.
         error_message: Option<String>;
         /// 2: a topic, 4: a broker.
         resource_type: i8;
@@ -53,21 +53,21 @@ schema! {
         value: Option<String>;
         /// Whether it cannot be changed.
         read_only: bool;
-        /// Where the value comes from. 1: the topic, 2: the broker, changed at run time, 3: all brokers, changed at run time, 4: the
-        /// broker's file, 5: the default.
+        /// Where the value comes from. 1: the topic, 2: the broker, changed at run time, 3: all brokers, changed at run
+        /// time, 4: the broker's file, 5: the default.
         config_source: i8 = -1;
         /// Whether the value is secret, and thus null.
         is_sensitive: bool;
-        /// The values that would hold if one were removed.
+        /// The values that would apply if one were removed.
         synonyms: Vec<DescribeConfigsResponseSynonym>;
-        /// 0: unknown, 1: boolean, 2: text, 3: 32 bits, 4: 16 bits, 5: 64 bits, 6: floating point, 7: a list, 8: a class,
-        /// 9: a password.
+        /// 0: unknown, 1: boolean, 2: string, 3: 32 bits, 4: 16 bits, 5: 64 bits, 6: floating point, 7: a list, 8: a
+        /// class, 9: a password.
         config_type: i8, since 3;
         /// What it is for.
         documentation: Option<String>, since 3;
     }
 
-    /// A value that would hold if those before it were removed.
+    /// A value that would apply if those before it were removed.
     DescribeConfigsResponseSynonym {
         /// The name of the configuration it comes from.
         name: String;
@@ -81,7 +81,7 @@ schema! {
     AlterConfigsRequest {
         /// The topics and brokers.
         resources: Vec<AlterConfigsRequestResource>;
-        /// Whether to check the request only.
+        /// Whether to only validate the request.
         validate_only: bool;
     }
 
@@ -103,9 +103,9 @@ schema! {
         value: Option<String>;
     }
 
-    /// Tells what was changed.
+    /// Reports what was changed.
     AlterConfigsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic and broker.
         responses: Vec<AlterConfigsResponseResource>;
@@ -113,9 +113,9 @@ schema! {
 
     /// The result of one topic or broker.
     AlterConfigsResponseResource {
-        /// Why it was not changed.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it was not changed, for people.
+        /// The error message.
         error_message: Option<String>;
         /// 2: a topic, 4: a broker.
         resource_type: i8;
@@ -127,7 +127,7 @@ schema! {
     IncrementalAlterConfigsRequest {
         /// The topics and brokers.
         resources: Vec<IncrementalAlterConfigsRequestResource>;
-        /// Whether to check the request only.
+        /// Whether to only validate the request.
         validate_only: bool;
     }
 
@@ -151,9 +151,9 @@ schema! {
         value: Option<String>;
     }
 
-    /// Tells what was changed.
+    /// Reports what was changed.
     IncrementalAlterConfigsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic and broker.
         responses: Vec<AlterConfigsResponseResource>;

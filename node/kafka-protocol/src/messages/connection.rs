@@ -1,11 +1,11 @@
-//! What a client does first on a connection: agree on versions, and say who it is.
+//! Connection setup messages: version negotiation and SASL authentication.
 
 use bytes::Bytes;
 
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for the APIs and versions of the broker.
+    /// Requests the APIs and versions of the broker.
     ApiVersionsRequest {
         /// The client library.
         client_software_name: String, since 3;
@@ -22,7 +22,7 @@ schema! {
         error_code: ErrorCode;
         /// The APIs.
         api_keys: Vec<ApiVersionsResponseApi>;
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
         /// The features that the broker could have.
         supported_features: Vec<ApiVersionsResponseSupportedFeature>, since 3, tag 0;
@@ -86,9 +86,9 @@ schema! {
 
     /// One message of the chosen mechanism, from the broker.
     SaslAuthenticateResponse {
-        /// Why the client is refused.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why the client is refused, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The message.
         auth_bytes: Bytes;

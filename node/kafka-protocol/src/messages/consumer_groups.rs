@@ -1,25 +1,25 @@
-//! The newer protocol of consumer groups: the coordinator assigns the partitions.
+//! Messages for `group.protocol=consumer` (KIP-848), in which the coordinator assigns the partitions.
 
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Joins a group, tells that the member is alive and what it has, or leaves.
+    /// Joins a group, sends a heartbeat with the owned partitions, or leaves.
     ConsumerGroupHeartbeatRequest {
         /// The name of the group.
         group_id: String;
         /// The member's id. In version 0 it is empty at first, and the coordinator gives one.
         member_id: String;
-        /// The epoch that the member knows. 0: joins, -1: leaves, -2: a static member leaves for a while.
+        /// The epoch that the member knows. 0: joins, -1: leaves, -2: a static member leaves temporarily.
         member_epoch: i32;
-        /// The name of a static member. Null also stands for no change.
+        /// The name of a static member. Null also means no change.
         instance_id: Option<String>;
-        /// Where the member stands. Null also stands for no change.
+        /// The rack. Null also means no change.
         rack_id: Option<String>;
-        /// How long the member may take to give up partitions, or -1 for no change.
+        /// How long the member may take to release partitions, or -1 for no change.
         rebalance_timeout_ms: i32 = -1;
         /// The topics to read, or null for no change.
         subscribed_topic_names: Option<Vec<String>>;
-        /// Reads all topics that match, too. Null stands for no change.
+        /// Reads all topics that match, too. Null means no change.
         subscribed_topic_regex: Option<String>, since 1;
         /// How the coordinator should assign, or null for no change.
         server_assignor: Option<String>;
@@ -31,17 +31,17 @@ schema! {
     ConsumerGroupHeartbeatTopic {
         /// The id of the topic.
         topic_id: u128;
-        /// The numbers of the partitions.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
-    /// Tells a member its partitions.
+    /// The member's assignment.
     ConsumerGroupHeartbeatResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why the member is refused.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why the member is refused, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The member's id, if the coordinator has given one.
         member_id: Option<String>;
@@ -59,17 +59,17 @@ schema! {
         topic_partitions: Vec<ConsumerGroupHeartbeatTopic>;
     }
 
-    /// Asks for groups of the newer protocol.
+    /// Requests groups of the newer protocol.
     ConsumerGroupDescribeRequest {
         /// The names of the groups.
         group_ids: Vec<String>;
-        /// Whether to say what the client may do with each group.
+        /// Whether to include the authorized operations on each group.
         include_authorized_operations: bool;
     }
 
     /// The groups.
     ConsumerGroupDescribeResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The groups.
         groups: Vec<ConsumerGroupDescribeGroup>;
@@ -77,9 +77,9 @@ schema! {
 
     /// A group.
     ConsumerGroupDescribeGroup {
-        /// Why the group is not described.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why the group is not described, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The name of the group.
         group_id: String;
@@ -93,7 +93,7 @@ schema! {
         assignor_name: String;
         /// The members.
         members: Vec<ConsumerGroupDescribeMember>;
-        /// What the client may do with the group, a bit an operation.
+        /// A bit field of the authorized operations on the group.
         authorized_operations: i32 = i32::MIN;
     }
 
@@ -103,11 +103,11 @@ schema! {
         member_id: String;
         /// The name of a static member.
         instance_id: Option<String>;
-        /// Where the member stands.
+        /// The rack.
         rack_id: Option<String>;
         /// Its epoch.
         member_epoch: i32;
-        /// The client's name for itself.
+        /// The client id.
         client_id: String;
         /// The client's address.
         client_host: String;
@@ -135,7 +135,7 @@ schema! {
         topic_id: u128;
         /// The name of the topic.
         topic_name: String;
-        /// The numbers of the partitions.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 }

@@ -10,13 +10,13 @@ schema! {
         replica_id: i32 = -1, until 14;
         /// How long to wait for `min_bytes`.
         max_wait_ms: i32;
-        /// Answer once there are this many bytes.
+        /// Respond once there are this many bytes.
         min_bytes: i32;
-        /// Answer with no more than this, except for a first batch that is longer.
+        /// Respond with no more than this, except for a first batch that is longer.
         max_bytes: i32 = i32::MAX;
         /// 0: all records, 1: only those of committed transactions.
         isolation_level: i8;
-        /// The session that this request goes on with, or 0.
+        /// The session that this request continues, or 0.
         session_id: i32, since 7;
         /// 0 asks for a new session, -1 for none.
         session_epoch: i32 = -1, since 7;
@@ -24,7 +24,7 @@ schema! {
         topics: Vec<FetchRequestTopic>;
         /// What to remove from the session.
         forgotten_topics_data: Vec<FetchRequestForgottenTopic>, since 7;
-        /// Where the consumer stands, so that it can be sent to a replica nearby.
+        /// The rack, so that it can be sent to a replica nearby.
         rack_id: String, since 11;
         /// The cluster of a broker that replicates.
         cluster_id: Option<String>, since 12, tag 0;
@@ -40,19 +40,19 @@ schema! {
         replica_epoch: i64 = -1;
     }
 
-    /// What to read of one topic.
+    /// The partitions to read from one topic.
     FetchRequestTopic {
         /// The name of the topic.
         topic: String, until 12;
         /// The id of the topic.
         topic_id: u128, since 13;
-        /// What to read, by partition.
+        /// The partitions to read, by partition.
         partitions: Vec<FetchRequestPartition>;
     }
 
-    /// What to read of one partition.
+    /// The fetch parameters of one partition.
     FetchRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition: i32;
         /// The leader epoch that the client knows, or -1.
         current_leader_epoch: i32 = -1, since 9;
@@ -62,7 +62,7 @@ schema! {
         last_fetched_epoch: i32 = -1, since 12;
         /// The first offset that a replica has, -1 for consumers.
         log_start_offset: i64 = -1, since 5;
-        /// Answer with no more than this for the partition, except for a first batch that is longer.
+        /// Respond with no more than this for the partition, except for a first batch that is longer.
         partition_max_bytes: i32;
         /// The directory in which a broker keeps the replica.
         replica_directory_id: u128, since 17, tag 0;
@@ -76,15 +76,15 @@ schema! {
         topic: String, until 12;
         /// The id of the topic.
         topic_id: u128, since 13;
-        /// The numbers of the partitions.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
     /// The records that were read.
     FetchResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// What is wrong with the request or its session.
+        /// The error code of the request or its session.
         error_code: ErrorCode, since 7;
         /// The id of the session; 0 declines it.
         session_id: i32, since 7;
@@ -106,9 +106,9 @@ schema! {
 
     /// The records of one partition.
     FetchResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
-        /// Why the partition was not read.
+        /// The error code.
         error_code: ErrorCode;
         /// The first offset that is not committed yet.
         high_watermark: i64;
@@ -124,7 +124,7 @@ schema! {
         records: Option<Records>;
         /// Where the log of a replica leaves that of the leader.
         diverging_epoch: FetchResponseEpochEnd, since 12, tag 0;
-        /// Who leads the partition, if this broker does not.
+        /// The partition leader, if this broker does not.
         current_leader: CurrentLeader, since 12, tag 1;
         /// The snapshot that a replica should fetch instead.
         snapshot_id: FetchResponseSnapshot, since 12, tag 2;
@@ -148,7 +148,7 @@ schema! {
 
     /// A transaction that was aborted.
     FetchResponseAbortedTransaction {
-        /// Who wrote it.
+        /// The producer id.
         producer_id: i64;
         /// Its first offset.
         first_offset: i64;

@@ -5,17 +5,17 @@ use bytes::Bytes;
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for groups of the classic protocol.
+    /// Requests groups of the classic protocol.
     DescribeGroupsRequest {
         /// The names of the groups.
         groups: Vec<String>;
-        /// Whether to say what the client may do with each group.
+        /// Whether to include the authorized operations on each group.
         include_authorized_operations: bool, since 3;
     }
 
     /// The groups.
     DescribeGroupsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
         /// The groups.
         groups: Vec<DescribeGroupsResponseGroup>;
@@ -23,21 +23,21 @@ schema! {
 
     /// A group.
     DescribeGroupsResponseGroup {
-        /// Why the group is not described.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why the group is not described, for people.
+        /// The error message.
         error_message: Option<String>, since 6;
         /// The name of the group.
         group_id: String;
         /// Its state, such as `Stable`.
         group_state: String;
-        /// The kind of group.
+        /// The protocol type.
         protocol_type: String;
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol_data: String;
         /// The members.
         members: Vec<DescribeGroupsResponseMember>;
-        /// What the client may do with the group, a bit an operation.
+        /// A bit field of the authorized operations on the group.
         authorized_operations: i32 = i32::MIN, since 3;
     }
 
@@ -47,13 +47,13 @@ schema! {
         member_id: String;
         /// The name of a static member.
         group_instance_id: Option<String>, since 4;
-        /// The client's name for itself.
+        /// The client id.
         client_id: String;
         /// The client's address.
         client_host: String;
         /// Its metadata for the chosen protocol.
         member_metadata: Bytes;
-        /// Its partitions: the clients' business.
+        /// Its partitions, opaque to the broker.
         member_assignment: Bytes;
     }
 
@@ -67,9 +67,9 @@ schema! {
 
     /// The groups.
     ListGroupsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
-        /// Why there is no list.
+        /// The error code.
         error_code: ErrorCode;
         /// The groups.
         groups: Vec<ListGroupsResponseGroup>;
@@ -79,7 +79,7 @@ schema! {
     ListGroupsResponseGroup {
         /// The name of the group.
         group_id: String;
-        /// The kind of group.
+        /// The protocol type.
         protocol_type: String;
         /// Its state, such as `Stable`.
         group_state: String, since 4;
@@ -93,9 +93,9 @@ schema! {
         groups_names: Vec<String>;
     }
 
-    /// Tells which groups were deleted.
+    /// Reports which groups were deleted.
     DeleteGroupsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by group.
         results: Vec<DeleteGroupsResponseGroup>;
@@ -105,7 +105,7 @@ schema! {
     DeleteGroupsResponseGroup {
         /// The name of the group.
         group_id: String;
-        /// Why it was not deleted.
+        /// The error code.
         error_code: ErrorCode;
     }
 }

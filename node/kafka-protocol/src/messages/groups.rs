@@ -1,4 +1,4 @@
-//! The classic protocol of consumer groups: a member that the coordinator names assigns the partitions.
+//! Messages of the classic group protocol, in which a leader that the coordinator selects assigns the partitions.
 
 use bytes::Bytes;
 
@@ -17,33 +17,33 @@ schema! {
         member_id: String;
         /// The name of a static member, which keeps its partitions over a restart.
         group_instance_id: Option<String>, since 5;
-        /// The kind of group: `consumer`, `connect` and others.
+        /// The protocol type: `consumer`, `connect` and others.
         protocol_type: String;
-        /// The ways to assign partitions that the member knows, the preferred one first.
+        /// The assignment protocols that the member supports, in order of preference.
         protocols: Vec<JoinGroupRequestProtocol>;
-        /// Why the member joins, for people.
+        /// A human-readable reason.
         reason: Option<String>, since 8;
     }
 
-    /// A way to assign partitions.
+    /// An assignment protocol.
     JoinGroupRequestProtocol {
         /// Its name, such as `range`.
         name: String;
-        /// What the assigning member should know, such as the topics: the clients' business.
+        /// What the assigning member should know, such as the topics, opaque to the broker.
         metadata: Bytes;
     }
 
-    /// Tells a member the group's new generation.
+    /// The group's new generation.
     JoinGroupResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 2;
-        /// Why the member has not joined.
+        /// The error code.
         error_code: ErrorCode;
         /// The generation, or -1.
         generation_id: i32 = -1;
-        /// The kind of group.
+        /// The protocol type.
         protocol_type: Option<String>, since 7;
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol_name: Option<String>, null since 7;
         /// The id of the member that assigns.
         leader: String;
@@ -65,7 +65,7 @@ schema! {
         metadata: Bytes;
     }
 
-    /// Asks for the member's partitions; the member that assigns tells those of all.
+    /// Requests the member's partitions; the group leader also sends all assignments.
     SyncGroupRequest {
         /// The name of the group.
         group_id: String;
@@ -75,9 +75,9 @@ schema! {
         member_id: String;
         /// The name of a static member.
         group_instance_id: Option<String>, since 3;
-        /// The kind of group.
+        /// The protocol type.
         protocol_type: Option<String>, since 5;
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol_name: Option<String>, since 5;
         /// The partitions of each member; empty unless this member assigns.
         assignments: Vec<SyncGroupRequestAssignment>;
@@ -87,25 +87,25 @@ schema! {
     SyncGroupRequestAssignment {
         /// The member's id.
         member_id: String;
-        /// Its partitions: the clients' business.
+        /// Its partitions, opaque to the broker.
         assignment: Bytes;
     }
 
     /// The member's partitions.
     SyncGroupResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
-        /// Why there is no assignment.
+        /// The error code.
         error_code: ErrorCode;
-        /// The kind of group.
+        /// The protocol type.
         protocol_type: Option<String>, since 5;
-        /// The chosen way to assign partitions.
+        /// The selected assignment protocol.
         protocol_name: Option<String>, since 5;
-        /// The partitions: the clients' business.
+        /// The partitions, opaque to the broker.
         assignment: Bytes;
     }
 
-    /// Tells that a member is alive.
+    /// A heartbeat of a member.
     HeartbeatRequest {
         /// The name of the group.
         group_id: String;
@@ -117,9 +117,9 @@ schema! {
         group_instance_id: Option<String>, since 3;
     }
 
-    /// Tells a member whether it has to join again.
+    /// Reports whether the member has to rejoin.
     HeartbeatResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
         /// [`ErrorCode::REBALANCE_IN_PROGRESS`], among others.
         error_code: ErrorCode;
@@ -141,15 +141,15 @@ schema! {
         member_id: String;
         /// The name of a static member.
         group_instance_id: Option<String>;
-        /// Why it leaves, for people.
+        /// A human-readable reason.
         reason: Option<String>, since 5;
     }
 
-    /// Tells what became of each member.
+    /// The result for each member.
     LeaveGroupResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 1;
-        /// What is wrong with the request; up to version 2, with the member.
+        /// The error code of the request; up to version 2, of the member.
         error_code: ErrorCode;
         /// The results, by member.
         members: Vec<LeaveGroupResponseMember>, since 3;
@@ -161,7 +161,7 @@ schema! {
         member_id: String;
         /// The name of a static member.
         group_instance_id: Option<String>;
-        /// Why it was not removed.
+        /// The error code.
         error_code: ErrorCode;
     }
 }

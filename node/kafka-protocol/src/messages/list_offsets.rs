@@ -3,42 +3,42 @@
 use crate::{ErrorCode, codec::schema};
 
 schema! {
-    /// Asks for the offsets of points in time.
+    /// Requests the offsets of points in time.
     ListOffsetsRequest {
         /// The id of a broker that replicates, -1 for consumers.
         replica_id: i32;
         /// 0: all records, 1: only those of committed transactions.
         isolation_level: i8, since 2;
-        /// The questions, by topic.
+        /// The queries, by topic.
         topics: Vec<ListOffsetsRequestTopic>;
         /// How long the broker may read from remote storage.
         timeout_ms: i32, since 10;
     }
 
-    /// The questions about one topic.
+    /// The queries for one topic.
     ListOffsetsRequestTopic {
         /// The name of the topic.
         name: String;
-        /// The questions, by partition.
+        /// The queries, by partition.
         partitions: Vec<ListOffsetsRequestPartition>;
     }
 
-    /// The question about one partition.
+    /// The query for one partition.
     ListOffsetsRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The leader epoch that the client knows, or -1.
         current_leader_epoch: i32 = -1, since 4;
-        /// Asks for the first record of this time or later. -1: the end, -2: the first offset, -3: the record of the greatest time,
-        /// -4: the first offset on the broker's own disks, -5: the last one in remote storage.
+        /// Requests the first record of this time or later. -1: the end, -2: the first offset, -3: the record of the
+        /// greatest time, -4: the first offset on the broker's own disks, -5: the last one in remote storage.
         timestamp: i64;
     }
 
     /// The offsets.
     ListOffsetsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 2;
-        /// The answers, by topic.
+        /// The results, by topic.
         topics: Vec<ListOffsetsResponseTopic>;
     }
 
@@ -46,15 +46,15 @@ schema! {
     ListOffsetsResponseTopic {
         /// The name of the topic.
         name: String;
-        /// The answers, by partition.
+        /// The results, by partition.
         partitions: Vec<ListOffsetsResponsePartition>;
     }
 
     /// The offset of one partition.
     ListOffsetsResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
-        /// Why there is no answer.
+        /// The error code.
         error_code: ErrorCode;
         /// The time of the record, or -1.
         timestamp: i64 = -1;
@@ -64,25 +64,25 @@ schema! {
         leader_epoch: i32 = -1, since 4;
     }
 
-    /// Asks where leader epochs end, to find out whether a log was cut.
+    /// Asks where leader epochs end, to find out whether a log was truncated.
     OffsetForLeaderEpochRequest {
         /// The id of a broker that replicates, -1 for consumers.
         replica_id: i32 = -2, since 3;
-        /// The questions, by topic.
+        /// The queries, by topic.
         topics: Vec<OffsetForLeaderEpochRequestTopic>;
     }
 
-    /// The questions about one topic.
+    /// The queries for one topic.
     OffsetForLeaderEpochRequestTopic {
         /// The name of the topic.
         topic: String;
-        /// The questions, by partition.
+        /// The queries, by partition.
         partitions: Vec<OffsetForLeaderEpochRequestPartition>;
     }
 
-    /// The question about one partition.
+    /// The query for one partition.
     OffsetForLeaderEpochRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition: i32;
         /// The leader epoch that the client knows, or -1.
         current_leader_epoch: i32 = -1;
@@ -92,25 +92,25 @@ schema! {
 
     /// The ends of leader epochs.
     OffsetForLeaderEpochResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// The answers, by topic.
+        /// The results, by topic.
         topics: Vec<OffsetForLeaderEpochResponseTopic>;
     }
 
-    /// The answers for one topic.
+    /// The results for one topic.
     OffsetForLeaderEpochResponseTopic {
         /// The name of the topic.
         topic: String;
-        /// The answers, by partition.
+        /// The results, by partition.
         partitions: Vec<OffsetForLeaderEpochResponsePartition>;
     }
 
     /// The end of a leader epoch in one partition.
     OffsetForLeaderEpochResponsePartition {
-        /// Why there is no answer.
+        /// The error code.
         error_code: ErrorCode;
-        /// The number of the partition.
+        /// The partition index.
         partition: i32;
         /// The greatest epoch that is not greater than the asked one, or -1.
         leader_epoch: i32 = -1;

@@ -31,7 +31,7 @@ schema! {
 
     /// The offset of one partition.
     OffsetCommitRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The next offset to read.
         committed_offset: i64;
@@ -41,9 +41,9 @@ schema! {
         committed_metadata: Option<String>;
     }
 
-    /// Tells which offsets were committed.
+    /// Reports which offsets were committed.
     OffsetCommitResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 3;
         /// The results, by topic.
         topics: Vec<OffsetCommitResponseTopic>;
@@ -61,13 +61,13 @@ schema! {
 
     /// The result of one partition.
     OffsetCommitResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
-        /// Why the offset was not committed.
+        /// The error code.
         error_code: ErrorCode;
     }
 
-    /// Asks for committed offsets: of one group up to version 7, of several since.
+    /// Requests committed offsets: of one group up to version 7, of several since.
     OffsetFetchRequest {
         /// The name of the group.
         group_id: String, until 7;
@@ -75,11 +75,11 @@ schema! {
         topics: Option<Vec<OffsetFetchRequestTopic>>, until 7, null since 2;
         /// The groups.
         groups: Vec<OffsetFetchRequestGroup>, since 8;
-        /// Whether to refuse offsets of open transactions.
+        /// Whether to reject offsets of open transactions.
         require_stable: bool, since 7;
     }
 
-    /// The question about one group.
+    /// The query for one group.
     OffsetFetchRequestGroup {
         /// The name of the group.
         group_id: String;
@@ -97,17 +97,17 @@ schema! {
         name: String, until 9;
         /// The id of the topic.
         topic_id: u128, since 10;
-        /// The numbers of the partitions.
+        /// The partition indexes.
         partition_indexes: Vec<i32>;
     }
 
     /// Committed offsets: of one group up to version 7, of several since.
     OffsetFetchResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32, since 3;
         /// The offsets, by topic.
         topics: Vec<OffsetFetchResponseTopic>, until 7;
-        /// Why there are no offsets.
+        /// The error code.
         error_code: ErrorCode, since 2, until 7;
         /// The groups.
         groups: Vec<OffsetFetchResponseGroup>, since 8;
@@ -119,7 +119,7 @@ schema! {
         group_id: String;
         /// The offsets, by topic.
         topics: Vec<OffsetFetchResponseTopic>;
-        /// Why there are no offsets.
+        /// The error code.
         error_code: ErrorCode;
     }
 
@@ -135,7 +135,7 @@ schema! {
 
     /// The offset of one partition.
     OffsetFetchResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The next offset to read, or -1 if none was committed.
         committed_offset: i64;
@@ -143,7 +143,7 @@ schema! {
         committed_leader_epoch: i32 = -1, since 5;
         /// The text that was committed with the offset.
         metadata: Option<String>;
-        /// Why there is no offset.
+        /// The error code.
         error_code: ErrorCode;
     }
 
@@ -165,15 +165,15 @@ schema! {
 
     /// A partition.
     OffsetDeleteRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
     }
 
-    /// Tells which offsets were deleted.
+    /// Reports which offsets were deleted.
     OffsetDeleteResponse {
-        /// What is wrong with the request as a whole.
+        /// The top-level error code.
         error_code: ErrorCode;
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic.
         topics: Vec<OffsetDeleteResponseTopic>;
@@ -189,9 +189,9 @@ schema! {
 
     /// The result of one partition.
     OffsetDeleteResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
-        /// Why the offset was not deleted.
+        /// The error code.
         error_code: ErrorCode;
     }
 }

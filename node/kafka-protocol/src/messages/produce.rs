@@ -12,7 +12,7 @@ schema! {
         acks: i16;
         /// How long the broker may wait for other replicas.
         timeout_ms: i32;
-        /// What to append, by topic.
+        /// The partitions to append, by topic.
         topic_data: Vec<ProduceRequestTopic>;
     }
 
@@ -22,23 +22,23 @@ schema! {
         name: String, until 12;
         /// The id of the topic.
         topic_id: u128, since 13;
-        /// What to append, by partition.
+        /// The partitions to append, by partition.
         partition_data: Vec<ProduceRequestPartition>;
     }
 
     /// The records for one partition.
     ProduceRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         index: i32;
         /// A record batch.
         records: Option<Records>;
     }
 
-    /// Tells what became of each batch.
+    /// The result for each batch.
     ProduceResponse {
         /// The results, by topic.
         responses: Vec<ProduceResponseTopic>;
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The addresses of the leaders that [`ProduceResponsePartition`] names.
         node_endpoints: Vec<NodeEndpoint>, since 10, tag 0;
@@ -56,9 +56,9 @@ schema! {
 
     /// The result of one partition.
     ProduceResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         index: i32;
-        /// Why the batch was refused.
+        /// The error code.
         error_code: ErrorCode;
         /// The offset of the first record.
         base_offset: i64;
@@ -66,23 +66,23 @@ schema! {
         log_append_time_ms: i64 = -1;
         /// The first offset of the partition.
         log_start_offset: i64 = -1, since 5;
-        /// The records because of which the whole batch was refused.
+        /// The records because of which the whole batch was rejected.
         record_errors: Vec<ProduceResponseRecord>, since 8;
-        /// Why the batch was refused, for people.
+        /// The error message.
         error_message: Option<String>, since 8;
-        /// Who leads the partition, if this broker does not.
+        /// The partition leader, if this broker does not.
         current_leader: CurrentLeader, since 10, tag 0;
     }
 
-    /// A record because of which a batch was refused.
+    /// A record because of which a batch was rejected.
     ProduceResponseRecord {
         /// The position of the record in the batch.
         batch_index: i32;
-        /// What is wrong with it, for people.
+        /// The error message.
         batch_index_error_message: Option<String>;
     }
 
-    /// Asks for a producer id, so that retries are recognised.
+    /// Requests a producer id, so that retries are recognized.
     InitProducerIdRequest {
         /// Null outside of transactions.
         transactional_id: Option<String>;
@@ -96,9 +96,9 @@ schema! {
 
     /// Gives a producer its id and epoch.
     InitProducerIdResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why there is no id.
+        /// The error code.
         error_code: ErrorCode;
         /// The id.
         producer_id: i64 = -1;

@@ -1,4 +1,4 @@
-//! The passwords of users who log in with SCRAM.
+//! Messages that describe and alter SCRAM credentials.
 
 use bytes::Bytes;
 
@@ -19,11 +19,11 @@ schema! {
 
     /// The users.
     DescribeUserScramCredentialsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
-        /// Why there is no answer.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why there is no answer, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The users.
         results: Vec<DescribeUserScramCredentialsResponseUser>;
@@ -33,9 +33,9 @@ schema! {
     DescribeUserScramCredentialsResponseUser {
         /// The name of the user.
         user: String;
-        /// Why the user is not described.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why the user is not described, for people.
+        /// The error message.
         error_message: Option<String>;
         /// How the password is hashed.
         credential_infos: Vec<DescribeUserScramCredentialsResponseCredential>;
@@ -75,13 +75,13 @@ schema! {
         iterations: i32;
         /// Random bytes.
         salt: Bytes;
-        /// The password after PBKDF2. Whoever has it can log in.
+        /// The password after PBKDF2. Anyone who has it can log in.
         salted_password: Bytes;
     }
 
-    /// Tells which passwords were set and removed.
+    /// Reports which passwords were set and removed.
     AlterUserScramCredentialsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by user.
         results: Vec<AlterUserScramCredentialsResponseUser>;
@@ -91,9 +91,9 @@ schema! {
     AlterUserScramCredentialsResponseUser {
         /// The name of the user.
         user: String;
-        /// Why nothing was changed.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why nothing was changed, for people.
+        /// The error message.
         error_message: Option<String>;
     }
 }

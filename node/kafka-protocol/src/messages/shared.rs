@@ -1,9 +1,9 @@
-//! Structs that several messages have.
+//! Structs shared by several messages.
 
 use crate::codec::schema;
 
 schema! {
-    /// Tells a client that asked the wrong broker who leads the partition.
+    /// The partition leader, for a client that contacted the wrong broker.
     CurrentLeader {
         /// -1: unknown.
         leader_id: i32 = -1;
@@ -19,7 +19,7 @@ schema! {
         host: String;
         /// The TCP port.
         port: i32;
-        /// Where the broker stands.
+        /// The rack.
         rack: Option<String>;
     }
 }

@@ -9,7 +9,7 @@ schema! {
         topics: Vec<CreateTopicsRequestTopic>;
         /// How long the broker may wait until the topics exist.
         timeout_ms: i32 = 60_000;
-        /// Whether to check the request only.
+        /// Whether to only validate the request.
         validate_only: bool;
     }
 
@@ -29,7 +29,7 @@ schema! {
 
     /// The replicas of one partition.
     CreateTopicsRequestAssignment {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The ids of the brokers.
         broker_ids: Vec<i32>;
@@ -43,9 +43,9 @@ schema! {
         value: Option<String>;
     }
 
-    /// Tells which topics were created.
+    /// Reports which topics were created.
     CreateTopicsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic.
         topics: Vec<CreateTopicsResponseTopic>;
@@ -57,9 +57,9 @@ schema! {
         name: String;
         /// The id of the topic.
         topic_id: u128, since 7;
-        /// Why it was not created.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it was not created, for people.
+        /// The error message.
         error_message: Option<String>;
         /// The number of partitions, or -1.
         num_partitions: i32 = -1, since 5;
@@ -67,7 +67,7 @@ schema! {
         replication_factor: i16 = -1, since 5;
         /// The configurations; null if the client may not see them.
         configs: Option<Vec<CreateTopicsResponseConfig>>, since 5;
-        /// Why there are no configurations.
+        /// The error code.
         topic_config_error_code: ErrorCode, since 5, tag 0;
     }
 
@@ -103,9 +103,9 @@ schema! {
         topic_id: u128;
     }
 
-    /// Tells which topics were deleted.
+    /// Reports which topics were deleted.
     DeleteTopicsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic.
         responses: Vec<DeleteTopicsResponseTopic>;
@@ -117,9 +117,9 @@ schema! {
         name: Option<String>, null since 6;
         /// The id of the topic.
         topic_id: u128, since 6;
-        /// Why it was not deleted.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it was not deleted, for people.
+        /// The error message.
         error_message: Option<String>, since 5;
     }
 
@@ -129,7 +129,7 @@ schema! {
         topics: Vec<CreatePartitionsRequestTopic>;
         /// How long the broker may wait until the partitions exist.
         timeout_ms: i32;
-        /// Whether to check the request only.
+        /// Whether to only validate the request.
         validate_only: bool;
     }
 
@@ -149,9 +149,9 @@ schema! {
         broker_ids: Vec<i32>;
     }
 
-    /// Tells which topics got their partitions.
+    /// Reports which topics got their partitions.
     CreatePartitionsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic.
         results: Vec<CreatePartitionsResponseTopic>;
@@ -161,9 +161,9 @@ schema! {
     CreatePartitionsResponseTopic {
         /// The name of the topic.
         name: String;
-        /// Why it got no partitions.
+        /// The error code.
         error_code: ErrorCode;
-        /// Why it got no partitions, for people.
+        /// The error message.
         error_message: Option<String>;
     }
 
@@ -185,15 +185,15 @@ schema! {
 
     /// The offset of one partition.
     DeleteRecordsRequestPartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The first offset to keep; -1: the high watermark.
         offset: i64;
     }
 
-    /// Tells where partitions begin now.
+    /// Reports where partitions begin now.
     DeleteRecordsResponse {
-        /// How long the request was held back because of a quota.
+        /// The throttle time caused by a quota.
         throttle_time_ms: i32;
         /// The results, by topic.
         topics: Vec<DeleteRecordsResponseTopic>;
@@ -209,11 +209,11 @@ schema! {
 
     /// The result of one partition.
     DeleteRecordsResponsePartition {
-        /// The number of the partition.
+        /// The partition index.
         partition_index: i32;
         /// The first offset of the partition.
         low_watermark: i64;
-        /// Why no records were deleted.
+        /// The error code.
         error_code: ErrorCode;
     }
 }

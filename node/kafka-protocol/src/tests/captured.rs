@@ -1,7 +1,7 @@
-//! Requests of real clients: decoded and encoded again, each has the same bytes.
+//! Round-trip tests with requests captured from real clients: decoding and re-encoding must yield the same bytes.
 //!
-//! Each file in `captured/` has the requests of one client, one of each API and version, as they came.
-//! `make kafka-clients RECORD=node/kafka-protocol/src/tests/captured` writes them anew.
+//! Each file in `captured/` contains one client's requests, one per API and version, unmodified. `make kafka-clients
+//! RECORD=node/kafka-protocol/src/tests/captured` regenerates them.
 
 use std::{collections::BTreeSet, fs, path::Path};
 

@@ -1,4 +1,4 @@
-//! Any values: made from a list of numbers, which proptest shortens and lowers to find the simplest message that fails.
+//! Generates arbitrary values from a list of numbers, which proptest shrinks to find the simplest failing message.
 
 /// Numbers that decide what a value is. After the last one all are 0, so that each value is small and ends.
 #[derive(Debug)]

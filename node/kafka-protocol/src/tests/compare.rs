@@ -1,4 +1,4 @@
-//! Every message in every version, against the crate `kafka-protocol`.
+//! Compares every message in every version with the `kafka-protocol` crate.
 
 use std::fmt::Debug;
 

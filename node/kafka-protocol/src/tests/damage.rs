@@ -1,4 +1,4 @@
-//! Malformed messages: always an error or a message, never more memory than allowed.
+//! Tests that malformed input yields an error or a message, and never exceeds the memory limit.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Whole frames: headers, records without a copy, and what errors say.
+//! Tests whole frames: headers, zero-copy records and error messages.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as theirs;
@@ -163,7 +163,7 @@ fn errors_say_what_is_wrong_and_where() {
         ),
         (metadata(1, &[255, 255, 255, 254]), "MetadataRequest v1, field topics: the length -2 is negative"),
         (metadata(1, &[0, 0, 0, 1, 255, 255]), "MetadataRequest v1, field topics.name: null is not allowed"),
-        (metadata(1, &[0, 0, 0, 1, 0, 1, 255]), "MetadataRequest v1, field topics.name: the text is not UTF-8"),
+        (metadata(1, &[0, 0, 0, 1, 0, 1, 255]), "MetadataRequest v1, field topics.name: the string is not valid UTF-8"),
         (metadata(9, &[255, 255, 255, 255, 31]), "MetadataRequest v9, field topics: the number exceeds 32 bits"),
         (
             metadata(1, &[0, 0, 0, 2, 0, 0, 0, 0]),
@@ -190,7 +190,7 @@ fn the_lists_of_a_request_have_so_many_elements_and_no_more() {
     let refused = decoded(REQUEST_ELEMENTS_MAX / 2).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "DeleteRecordsRequest v2, field topics.partitions: its lists have more than 50000 elements in all"
+        "DeleteRecordsRequest v2, field topics.partitions: its lists have more than 50000 elements in total"
     );
 }
 

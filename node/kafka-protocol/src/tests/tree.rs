@@ -1,4 +1,4 @@
-//! Reads what `Debug` prints into a tree, so that structs of two crates can be compared by the names of their fields.
+//! Parses `Debug` output into a tree, so that structs of two crates can be compared by field name.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The ways to assign partitions that members can ask for.
+//! The server-side assignors that members can select.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::assign::{Subscriber, assign};
 
-/// A way to assign partitions, by Kafka's name. New ones are added at the end.
+/// An assignor, under its Kafka name. New variants may only be appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Assignor {
     /// Balances all partitions, and moves as few as it can.
     #[default]
     Uniform,
-    /// Gives each member neighbouring partitions, and the same ones of each topic.
+    /// Gives each member a contiguous range of partitions, the same range in each topic.
     Range,
 }
 
-/// A member, as far as its partitions depend on it.
+/// The inputs of the assignment for one member.
 #[derive(Clone, Debug)]
 pub(super) struct Reader {
-    /// Which of the subscriptions is its own.
+    /// The index of its subscription.
     pub(super) subscription: usize,
     /// The partitions it has.
     pub(super) has: BTreeSet<PartitionId>,
@@ -34,7 +34,7 @@ impl Assignor {
         [Self::Uniform, Self::Range].into_iter().find(|assignor| assignor.name() == name)
     }
 
-    /// Its name in Kafka's protocol.
+    /// Its name in the Kafka protocol.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -43,8 +43,8 @@ impl Assignor {
         }
     }
 
-    /// What each of the readers gets. `topics` have their numbers of partitions. Many readers share a subscription, so it is not
-    /// looked at once for each.
+    /// Returns the assignment of each reader. `topics` contains the partition counts. Many readers share a
+    /// subscription, so each subscription is processed only once.
     pub(super) fn assign(
         self,
         readers: &[Reader],
@@ -66,7 +66,7 @@ impl Assignor {
     }
 }
 
-/// Topics that the same members read are all one here: the work grows with the number of topics that a member has.
+/// Treats topics with the same subscribers as one, because the work grows with the number of topics per member.
 fn uniform(
     readers: &[Reader],
     topics: impl Iterator<Item = (Vec<usize>, Vec<PartitionId>)>,

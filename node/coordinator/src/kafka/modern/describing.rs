@@ -1,4 +1,4 @@
-//! Groups of the newer protocol, as the tools of either side see them.
+//! Describes `group.protocol=consumer` groups for both native and Kafka tools.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::{ModernGroup, ModernGroupInfo, ModernMember, ModernMemberInfo, heartb
 use crate::kafka::{KafkaGroupInfo, KafkaMemberInfo, consumers};
 
 impl ModernGroup {
-    /// What the group is doing.
+    /// The state of the group.
     pub(crate) fn state(&self) -> GroupState {
         let has_all = |member: &ModernMember| member.target.iter().all(|partition| member.held.contains_key(partition));
         match self.members.is_empty() {
@@ -21,7 +21,7 @@ impl ModernGroup {
         }
     }
 
-    /// The state by Kafka's name.
+    /// The Kafka name of the state.
     pub(crate) fn state_name(&self) -> &'static str {
         match self.state() {
             GroupState::Empty => "Empty",
@@ -50,7 +50,7 @@ impl ModernGroup {
         }
     }
 
-    /// The members as tools of Quorate see them.
+    /// The members as native tools see them.
     pub(crate) fn member_infos(&self) -> Vec<MemberInfo> {
         let info = |(id, member): (&String, &ModernMember)| MemberInfo {
             id: member_id(id),
@@ -68,7 +68,7 @@ impl ModernGroup {
         self.members.iter().map(info).collect()
     }
 
-    /// The group for tools that only know the classic protocol.
+    /// Describes the group for tools that support only the classic protocol.
     pub(crate) fn classic_info(&self) -> KafkaGroupInfo {
         let member = |(id, member): (&String, &ModernMember)| {
             let topics: Vec<String> = self.read_by(member).iter().map(ToString::to_string).collect();
@@ -103,7 +103,7 @@ impl ModernGroup {
     }
 }
 
-/// A number for a member whose id is a text: FNV-1a, 128 bits.
+/// Hashes a string member id to a number: FNV-1a, 128 bits.
 fn member_id(id: &str) -> MemberId {
     let (basis, prime) = (0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, 0x0100_0000_0000_0000_0000_013b);
     MemberId(id.bytes().fold(basis, |hash, byte| (hash ^ u128::from(byte)).wrapping_mul(prime)))

@@ -1,4 +1,4 @@
-//! One group of the newer protocol: who has which partition, and how that changes step by step.
+//! One `group.protocol=consumer` group: partition ownership and its incremental reconciliation.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,25 +8,25 @@ use std::{
 use quorate_cluster_config::{PartitionId, TopicName};
 use serde::{Deserialize, Serialize};
 
-use super::{Assignor, topics::Known};
+use super::{Assignor, topics::ResolvedTopics};
 
-/// What a member wants to read.
+/// The subscription of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Wish {
     /// Topics by name. Some may not exist yet.
     pub topics: BTreeSet<TopicName>,
-    /// All topics that match this regular expression, too.
+    /// A regular expression that selects additional topics.
     pub pattern: Option<String>,
 }
 
-/// A partition that a member has.
+/// A partition that a member owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holding {
     /// The epoch at which it was assigned.
     pub since: i32,
-    /// Whether the member has reported it as its own since then.
+    /// True if the member has reported owning it since then.
     pub is_taken: bool,
-    /// The epoch at which the member was told to give it up.
+    /// The epoch at which it was revoked.
     pub revoked: Option<i32>,
 }
 
@@ -42,37 +42,37 @@ impl Holding {
 pub struct ModernMember {
     /// The name of a static member.
     pub instance: Option<String>,
-    /// Whether it is a static member that has left for a while. It reads nothing, and its partitions wait for it.
+    /// True for a static member that has left temporarily. It reads nothing, and its partitions are reserved for it.
     pub is_away: bool,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
-    /// Where it stands.
+    /// Its rack.
     pub rack: Option<String>,
-    /// How long it may take to give up partitions.
+    /// The time it may take to release partitions.
     pub rebalance_timeout: Duration,
-    /// The way to assign partitions that it asks for.
+    /// The assignor that it requests.
     pub assignor: Option<Assignor>,
-    /// What it reads.
+    /// Its subscription.
     pub wish: Wish,
-    /// The epoch at which it joined. Who knows an earlier one speaks of a former life.
+    /// The epoch at which it joined. An earlier epoch belongs to a previous incarnation.
     pub joined: i32,
     /// The epoch at which its partitions changed last.
     pub epoch: i32,
-    /// The partitions it has, until it reports that it has given them up.
+    /// The partitions it owns, until it reports that it has released them.
     pub held: BTreeMap<PartitionId, Holding>,
-    /// The partitions it will have in the end.
+    /// Its target assignment.
     #[serde(skip)]
     pub(super) target: BTreeSet<PartitionId>,
     #[serde(skip)]
     pub(super) live: Live,
 }
 
-/// What only the memory of the coordinator knows of a member.
+/// The in-memory state of a member, which is not persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Live {
-    /// When it gave a sign last.
+    /// The time of its last heartbeat.
     pub(super) heard: Duration,
-    /// Since when it has partitions that it should not keep.
+    /// The time since which it has owned partitions that it should release.
     pub(super) awaited: Option<Duration>,
 }
 
@@ -82,16 +82,16 @@ impl ModernMember {
         self.held.iter().filter(|(_, held)| held.revoked.is_none()).map(|(partition, _)| *partition)
     }
 
-    /// The partitions it was told to give up, and still has.
+    /// The partitions that are being revoked from it.
     pub(super) fn revoking(&self) -> impl Iterator<Item = PartitionId> {
         self.held.iter().filter(|(_, held)| held.revoked.is_some()).map(|(partition, _)| *partition)
     }
 }
 
-/// A group of the newer protocol, without its committed offsets.
+/// A `group.protocol=consumer` group, without its committed offsets.
 ///
-/// Invariants: no partition is held by two members. The epoch grows whenever partitions are assigned, revoked or given up, so that no
-/// partition is held by two members at the same epoch.
+/// Invariants: no partition is held by two members. The epoch grows whenever partitions are assigned, revoked or given
+/// up, so that no partition is held by two members at the same epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModernGroup {
     /// The epoch of the last change.
@@ -100,10 +100,10 @@ pub struct ModernGroup {
     pub metadata_index: u64,
     /// By id.
     pub members: BTreeMap<String, ModernMember>,
-    /// The topics that its members read. `None` after the group was loaded, until the node knows metadata as new as those.
+    /// The subscribed topics. `None` after the group was loaded, until the node's metadata reaches `metadata_index`.
     #[serde(skip)]
-    pub(super) topics: Option<Known>,
-    /// Whether the times are known. They are not after the group was loaded.
+    pub(super) topics: Option<ResolvedTopics>,
+    /// True if the timers are initialized. False right after the group was loaded.
     #[serde(skip)]
     pub(super) is_timed: bool,
 }
@@ -124,14 +124,14 @@ impl ModernGroup {
     }
 
     pub(super) fn next_epoch(&self) -> i32 {
-        // At one change a second, the numbers last for 68 years.
+        // At one change per second, the epochs last for 68 years.
         self.epoch.saturating_add(1)
     }
 
-    /// Tells members to give up partitions that they should not keep, and gives each member its partitions that are free by now.
-    /// Returns whether anything has changed.
+    /// Revokes partitions that members should not keep, and assigns each member its target partitions that are free.
+    /// Returns true if anything changed.
     pub(super) fn reconcile(&mut self, now: Duration) -> bool {
-        // Otherwise members would lose partitions of topics that this node has not heard of.
+        // Otherwise members would lose partitions of topics that this node does not know yet.
         let Some(known) = &self.topics else { return false };
         let (epoch, mut changed) = (self.next_epoch(), false);
         for member in self.members.values_mut() {
@@ -144,8 +144,8 @@ impl ModernGroup {
             for (partition, held) in &mut member.held {
                 let exists = known.names.contains_key(&partition.topic);
                 let goes = !member.target.contains(partition);
-                // Clients report their partitions only when those have changed. One that has not taken a partition yet, and then hears
-                // that it is not to have it, would never report that it is free.
+                // Clients report their partitions only when those change. If a partition were revoked before the client
+                // had taken it, the client would never report it as released.
                 if goes && held.revoked.is_none() && (held.is_taken || !exists) {
                     (held.revoked, differs) = (Some(epoch), true);
                 }
@@ -172,7 +172,7 @@ impl ModernGroup {
         changed
     }
 
-    /// Notes which partitions a member has that knows this epoch. Returns whether that is news.
+    /// Records the partitions that a member owns as of this epoch. Returns true if anything changed.
     pub(super) fn report(&mut self, id: &str, epoch: i32, owned: &BTreeSet<PartitionId>, now: Duration) -> bool {
         let next = self.next_epoch();
         let Some(member) = self.members.get_mut(id) else { return false };
@@ -182,11 +182,11 @@ impl ModernGroup {
             held.is_taken |= held.since <= epoch;
         }
         let before = member.held.len();
-        // The report may have been on its way when the member was told to give up a partition.
+        // The report may have been in flight when a partition was revoked.
         let is_given_up = |held: &Holding| held.revoked.is_some_and(|revoked| revoked <= epoch);
         member.held.retain(|partition, held| owned.contains(partition) || !is_given_up(held));
         if member.held.len() < before {
-            // A commit that is still on its way must not count once another member has the partition.
+            // A commit that is still in flight must be rejected once another member owns the partition.
             (member.epoch, self.epoch, member.live.awaited) = (next, next, None);
             is_news = true;
         }

@@ -1,4 +1,4 @@
-//! What a heartbeat means to the group that it is for.
+//! Applies a heartbeat to one group: joining, updating and leaving.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -12,19 +12,19 @@ use crate::{
     kafka::{Caller, KafkaAnswer, KafkaRefusal},
 };
 
-/// The most regular expressions of a group, each with the topics that are named beside it. The coordinator keeps what matches for each.
-/// All members use the same one, except while programs are replaced.
+/// The maximum number of regular expressions in a group, each combined with its explicitly named topics. The
+/// coordinator keeps the matches of each. All members use the same one, except during a rolling deployment.
 const PATTERNS_PER_GROUP_MAX: usize = 10;
 
 impl ModernGroup {
-    /// A client joins, or joins again with the id that it had. Returns its id.
+    /// Handles a join, or a rejoin with the previous id. Returns the member id.
     pub(super) fn join(&mut self, heartbeat: &ModernHeartbeat, now: Duration) -> Result<String, KafkaRefusal> {
         let invalid = |message: &str| Err(KafkaRefusal::Invalid(message.to_owned()));
         if heartbeat.rebalance_timeout.is_none() || heartbeat.topics.is_none() && heartbeat.pattern.is_none() {
-            return invalid("a member that joins says what it reads, and its rebalance timeout");
+            return invalid("a joining member must send its subscription and its rebalance timeout");
         }
         if heartbeat.owned.iter().flatten().next().is_some() {
-            return invalid("a member that joins has no partitions yet");
+            return invalid("a joining member must not own partitions");
         }
         let id = if heartbeat.member.is_empty() { &heartbeat.new_member } else { &heartbeat.member };
         let holder = heartbeat.instance.as_deref().and_then(|instance| self.holder(instance)).cloned();
@@ -36,7 +36,7 @@ impl ModernGroup {
         let own = self.members.remove(id);
         let previous = holder.and_then(|holder| self.members.remove(&holder)).or(own);
         let epoch = self.next_epoch();
-        // The client has no partition at the moment. It gets back what it need not give up.
+        // The client currently owns no partitions. It gets back those that are not being revoked.
         let again = previous.iter().flat_map(ModernMember::assigned);
         let held = again.map(|partition| (partition, Holding::new(epoch))).collect();
         let live = Live { heard: now, awaited: None };
@@ -47,7 +47,7 @@ impl ModernGroup {
         Ok(id.clone())
     }
 
-    /// A member is alive. Returns the member as it wants to be from now on, if it says anything new of itself.
+    /// Handles a regular heartbeat. Returns the updated member if the heartbeat changes its settings.
     pub(super) fn hear(
         &mut self,
         heartbeat: &ModernHeartbeat,
@@ -64,7 +64,7 @@ impl ModernGroup {
         Ok((said != *member).then_some(said))
     }
 
-    /// A member leaves, or a static member leaves for a while.
+    /// Removes a member, or marks a static member as temporarily away.
     pub(super) fn leave(&mut self, heartbeat: &ModernHeartbeat, now: Duration) -> Result<(), KafkaRefusal> {
         self.check_identity(&heartbeat.member, heartbeat.instance.as_deref())?;
         if heartbeat.epoch == super::heartbeats::LEAVES {
@@ -75,7 +75,7 @@ impl ModernGroup {
         let epoch = self.next_epoch();
         let member = self.members.get_mut(&heartbeat.member).filter(|member| member.instance.is_some());
         let Some(member) = member else {
-            return Err(KafkaRefusal::Invalid("only static members leave for a while".to_owned()));
+            return Err(KafkaRefusal::Invalid("only static members can leave temporarily".to_owned()));
         };
         (member.is_away, member.epoch, member.live) = (true, epoch, Live { heard: now, awaited: None });
         member.held.retain(|_, held| held.revoked.is_none());
@@ -90,7 +90,7 @@ impl ModernGroup {
         self.members.iter().find(|(_, member)| has_name(member)).map(|(id, _)| id)
     }
 
-    /// Checks that the client is who it says.
+    /// Checks the member's identity.
     fn check_identity(&self, id: &str, instance: Option<&str>) -> Result<(), KafkaRefusal> {
         match instance.map(|instance| self.holder(instance)) {
             Some(Some(holder)) if *holder != id => Err(KafkaRefusal::FencedInstance),
@@ -100,7 +100,7 @@ impl ModernGroup {
         }
     }
 
-    /// Takes over what members have said, if the group has room for it.
+    /// Applies the members' new settings, if they are within the group's limits.
     pub(super) fn settle(
         &mut self,
         topics: &impl Topics,
@@ -112,7 +112,7 @@ impl ModernGroup {
         }
         let wishes = self.members.values().map(|member| &member.wish);
         if wishes.filter(|wish| wish.pattern.is_some()).collect::<BTreeSet<_>>().len() > PATTERNS_PER_GROUP_MAX {
-            let message = format!("the members of a group use at most {PATTERNS_PER_GROUP_MAX} regular expressions");
+            let message = format!("a group can use at most {PATTERNS_PER_GROUP_MAX} regular expressions");
             return Err(KafkaRefusal::LimitReached(message));
         }
         self.resolve(topics, patterns);
@@ -125,7 +125,7 @@ impl ModernGroup {
         Ok(())
     }
 
-    /// The approximate size of what all members have said, bytes.
+    /// The approximate size of the metadata of all members, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.members.iter().map(|(id, member)| id.len() + size(member)).sum()
     }
@@ -135,7 +135,7 @@ impl ModernGroup {
         self.members.get(id).map_or(0, |member| id.len() + size(member))
     }
 
-    /// The answer to a member that knows an epoch. It hears its partitions only if they may be new to it.
+    /// Builds the response for a member at epoch `knows`. Includes the assignment only if it may be new to the member.
     pub(super) fn tell(&self, id: &str, knows: i32, wants_all: bool) -> Result<KafkaAnswer, KafkaRefusal> {
         let member = self.members.get(id).ok_or(KafkaRefusal::UnknownMember)?;
         Ok(KafkaAnswer::Heartbeat {
@@ -146,8 +146,8 @@ impl ModernGroup {
         })
     }
 
-    /// Checks that a member may commit offsets of these partitions: of none that another member has. With an earlier epoch, only of
-    /// those that it has had since then.
+    /// Checks that a member may commit offsets for these partitions: no other member may own any of them. With an
+    /// earlier epoch, the member must have owned them since that epoch.
     pub(crate) fn check_commit<'a>(
         &self,
         caller: &Caller,
@@ -175,13 +175,13 @@ impl ModernGroup {
 }
 
 impl ModernMember {
-    /// Whether the member was at this epoch since it joined. It may have missed the last ones.
+    /// Returns true if the member has been at this epoch since it joined. It may have missed the latest ones.
     fn has_known(&self, epoch: i32) -> bool {
         (self.joined..=self.epoch).contains(&epoch)
     }
 }
 
-/// The member with what a heartbeat says of it.
+/// Returns the member with the heartbeat's changes applied.
 fn said(member: &ModernMember, heartbeat: &ModernHeartbeat) -> Result<ModernMember, KafkaRefusal> {
     let mut said = ModernMember { client: heartbeat.client.clone(), ..member.clone() };
     if let Some(name) = &heartbeat.assignor {
@@ -201,7 +201,7 @@ fn said(member: &ModernMember, heartbeat: &ModernHeartbeat) -> Result<ModernMemb
     Ok(said)
 }
 
-/// The approximate size of what a member says in a saved row, bytes.
+/// The approximate size of a member's metadata in a saved row, in bytes.
 fn size(member: &ModernMember) -> usize {
     let Wish { topics, pattern } = &member.wish;
     let names: usize = topics.iter().map(|name| name.stream.as_str().len() + name.topic.as_str().len() + 16).sum();

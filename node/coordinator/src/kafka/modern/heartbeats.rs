@@ -1,4 +1,4 @@
-//! Heartbeats of the newer protocol, for all groups of a coordinator.
+//! Dispatches ConsumerGroupHeartbeat requests to the groups of a coordinator.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -10,7 +10,7 @@ use crate::{
     kafka::{KafkaAnswer, KafkaRefusal},
 };
 
-/// The epochs by which members say what they do.
+/// Special member epochs that signal joining and leaving.
 const JOINS: i32 = 0;
 pub(super) const LEAVES: i32 = -1;
 pub(super) const LEAVES_FOR_A_WHILE: i32 = -2;
@@ -37,7 +37,7 @@ impl CoordinatorState {
                 Ok(KafkaAnswer::Heartbeat { member, epoch, interval: Duration::ZERO, assignment: None })
             }
             1.. => self.go_on(heartbeat, topics, now),
-            epoch => Err(KafkaRefusal::Invalid(format!("{epoch} is no epoch of a member"))),
+            epoch => Err(KafkaRefusal::Invalid(format!("{epoch} is not a valid member epoch"))),
         }
     }
 
@@ -53,7 +53,7 @@ impl CoordinatorState {
             0 => {}
             members => return Err(KafkaRefusal::ClassicMembers(members)),
         }
-        // The group changes only if it has room for the member.
+        // The group changes only if it has capacity for the member.
         let mut group = self.modern.get(name).cloned().unwrap_or_default();
         group.resume(now);
         let id = group.join(heartbeat, now)?;
@@ -73,7 +73,7 @@ impl CoordinatorState {
         now: Duration,
     ) -> Result<KafkaAnswer, KafkaRefusal> {
         let ModernHeartbeat { group: name, member: id, epoch, owned, .. } = heartbeat;
-        // A group that was deleted had no members. Clients that were removed from it before join it anew.
+        // A deleted group had no members. Clients that were removed from it earlier must rejoin.
         let group = self.modern.get_mut(name).ok_or(KafkaRefusal::UnknownMember)?;
         group.resume(now);
         let mut is_changed = false;
@@ -90,12 +90,12 @@ impl CoordinatorState {
         if is_changed {
             self.modern_changed.insert(name.clone());
         }
-        // After an error, clients say everything again and expect to hear everything.
+        // After an error, clients send their full state and expect a full response.
         let says_all = heartbeat.topics.is_some() && owned.is_some() && heartbeat.rebalance_timeout.is_some();
         group.tell(id, *epoch, says_all)
     }
 
-    /// A tool removes members, by their ids or their instance names.
+    /// Removes members by id or instance name, at the request of a tool.
     pub(crate) fn remove_modern(
         &mut self,
         name: &Name,
@@ -116,19 +116,19 @@ impl CoordinatorState {
         removed
     }
 
-    /// An empty group of the classic protocol becomes one of the newer protocol.
+    /// Converts an empty classic group to the consumer protocol.
     fn forget_classic(&mut self, name: &Name) {
         self.kafka.remove(name);
         self.kafka_changed.remove(name);
     }
 
-    /// An empty group of the newer protocol becomes one of the classic protocol.
+    /// Converts an empty consumer-protocol group to the classic protocol.
     pub(crate) fn forget_modern(&mut self, name: &Name) {
         self.modern.remove(name);
         self.modern_changed.remove(name);
     }
 
-    /// How many members of the newer protocol a group has.
+    /// The number of consumer-protocol members in a group.
     pub(crate) fn modern_member_count(&self, name: &Name) -> usize {
         self.modern.get(name).map_or(0, |group| group.members.len())
     }

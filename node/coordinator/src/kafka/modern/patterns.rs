@@ -1,4 +1,4 @@
-//! Topics that members ask for by a regular expression.
+//! Subscriptions by regular expression.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,12 +15,13 @@ use crate::{Topics, kafka::KafkaRefusal};
 
 /// The longest expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 4 << 10;
-/// The most memory that an expression may take when it is compiled, in bytes.
+/// The maximum memory of a compiled expression, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
-/// The most expressions whose topics are kept. Groups that need more have them looked up again.
+/// The maximum number of expressions whose matches are cached. Additional ones are evaluated again.
 const KEPT_MAX: usize = 1_000;
 
-/// The topics that match the expressions of all groups. Metadata change often, and the names of topics seldom.
+/// A cache of the topics that match the expressions of all groups. The metadata changes often, but topic names rarely
+/// do.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Patterns {
     names: Vec<TopicName>,
@@ -28,7 +29,7 @@ pub(crate) struct Patterns {
 }
 
 impl Patterns {
-    /// Takes over the names of topics that exist.
+    /// Updates the names of the existing topics.
     pub(super) fn follow(&mut self, topics: &impl Topics) {
         let names = topics.names();
         if names != self.names {
@@ -41,7 +42,7 @@ impl Patterns {
         if let Some(known) = self.matching.get(pattern) {
             return known.clone();
         }
-        // An expression is checked when a member names it.
+        // An expression is validated when a member sends it.
         let is_match = |regex: &Regex, name: &TopicName| regex.is_match(name.to_string().as_str());
         let found = compile(pattern)
             .map(|regex| self.names.iter().filter(|name| is_match(&regex, name)).cloned().collect::<BTreeSet<_>>());
@@ -54,10 +55,10 @@ impl Patterns {
     }
 }
 
-/// Checks an expression that a member names.
+/// Validates an expression that a member sent.
 pub(super) fn check(pattern: &str) -> Result<(), KafkaRefusal> {
     if pattern.len() > PATTERN_BYTES_MAX {
-        let message = format!("the regular expression has {} bytes, at most {PATTERN_BYTES_MAX} can be", pattern.len());
+        let message = format!("the regular expression has {} bytes, the maximum is {PATTERN_BYTES_MAX}", pattern.len());
         return Err(KafkaRefusal::Pattern(message));
     }
     compile(pattern).map(drop).map_err(KafkaRefusal::Pattern)

@@ -1,10 +1,10 @@
-//! What members of the newer protocol say, and how Kafka's tools see them.
+//! Heartbeats and group descriptions for `group.protocol=consumer`.
 
 use std::time::Duration;
 
 use quorate_cluster_config::{Name, PartitionId};
 
-/// A heartbeat, which also joins and leaves. `None` stands for no change.
+/// A heartbeat, which is also used to join and leave. `None` means no change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModernHeartbeat {
     /// The group.
@@ -13,34 +13,34 @@ pub struct ModernHeartbeat {
     pub member: String,
     /// An id that was never used before.
     pub new_member: String,
-    /// The epoch that the member knows. 0: joins, -1: leaves, -2: a static member leaves for a while.
+    /// The member's epoch. 0: join, -1: leave, -2: a static member leaves temporarily.
     pub epoch: i32,
     /// The name of a static member.
     pub instance: Option<String>,
-    /// Where the member stands.
+    /// The member's rack.
     pub rack: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
-    /// How long the member may take to give up partitions.
+    /// The time the member may take to release partitions.
     pub rebalance_timeout: Option<Duration>,
     /// The names of the topics to read.
     pub topics: Option<Vec<String>>,
-    /// Reads all topics whose names match this regular expression, too. An empty one matches nothing.
+    /// A regular expression that selects additional topics. An empty one matches nothing.
     pub pattern: Option<String>,
-    /// How the coordinator should assign.
+    /// The requested assignor.
     pub assignor: Option<String>,
     /// The partitions that the member has.
     pub owned: Option<Vec<PartitionId>>,
 }
 
-/// A group of the newer protocol, as Kafka's tools see it.
+/// A `group.protocol=consumer` group, as Kafka tools see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModernGroupInfo {
-    /// Its state by Kafka's name.
+    /// The Kafka name of its state.
     pub state: &'static str,
     /// The epoch of the last change.
     pub epoch: i32,
-    /// How its partitions are assigned.
+    /// Its assignor.
     pub assignor: &'static str,
     /// Its members.
     pub members: Vec<ModernMemberInfo>,
@@ -53,18 +53,18 @@ pub struct ModernMemberInfo {
     pub id: String,
     /// The name of a static member.
     pub instance: Option<String>,
-    /// Where it stands.
+    /// The member's rack.
     pub rack: Option<String>,
-    /// Its epoch, or -2 if it has left for a while.
+    /// Its epoch, or -2 if it has left temporarily.
     pub epoch: i32,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The topics it reads.
     pub topics: Vec<String>,
-    /// It reads all topics that match, too.
+    /// A regular expression that selects additional topics.
     pub pattern: Option<String>,
     /// The partitions it should read now.
     pub assigned: Vec<PartitionId>,
-    /// The partitions it will have in the end.
+    /// Its target assignment.
     pub target: Vec<PartitionId>,
 }

@@ -1,4 +1,4 @@
-//! The topics that the members of a group read, and who is to have which of their partitions.
+//! Resolves the subscriptions of a group to topics, and computes the target assignment.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,19 +10,19 @@ use quorate_cluster_config::{TopicId, TopicName, limits};
 use super::{Assignor, ModernGroup, ModernMember, Patterns, Wish, assignors::Reader};
 use crate::{CoordinatorState, Topics};
 
-/// The topics that the members of a group want and that exist.
+/// The existing topics that the members of a group subscribe to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Known {
-    /// Their numbers of partitions.
+pub(super) struct ResolvedTopics {
+    /// Their partition counts.
     counts: BTreeMap<TopicId, u32>,
     pub(super) names: BTreeMap<TopicId, TopicName>,
-    /// Those of each wish.
+    /// The topics of each subscription.
     wished: BTreeMap<Wish, BTreeSet<TopicId>>,
-    /// Whether topics were left out, the last ones by name, because a group can only share so many partitions.
+    /// True if topics were left out, the last by name first, because of the group's partition limit.
     pub(super) is_cut: bool,
 }
 
-impl Known {
+impl ResolvedTopics {
     fn find<'a>(wishes: impl Iterator<Item = &'a Wish>, topics: &impl Topics, patterns: &mut Patterns) -> Self {
         let wishes: BTreeSet<&Wish> = wishes.collect();
         if wishes.iter().any(|wish| wish.pattern.is_some()) {
@@ -56,19 +56,21 @@ impl Known {
 }
 
 impl ModernGroup {
-    /// Looks up the topics that the members want; returns whether they have changed. Older metadata than the known ones are ignored.
+    /// Looks up the subscribed topics, and returns true if they have changed. Ignores metadata older than the last
+    /// lookup.
     pub(super) fn resolve(&mut self, topics: &impl Topics, patterns: &mut Patterns) -> bool {
         if topics.metadata_index() < self.metadata_index {
             return false;
         }
-        let known = Known::find(self.members.values().map(|member| &member.wish), topics, patterns);
+        let known = ResolvedTopics::find(self.members.values().map(|member| &member.wish), topics, patterns);
         self.metadata_index = topics.metadata_index();
         let changed = self.topics.as_ref() != Some(&known);
         self.topics = Some(known);
         changed
     }
 
-    /// Assigns all partitions anew, and moves towards that assignment as far as possible now. Returns whether anything has changed.
+    /// Recomputes the target assignment, and moves toward it as far as is currently possible. Returns true if anything
+    /// changed.
     pub(super) fn retarget(&mut self, now: Duration) -> bool {
         let Some(known) = &self.topics else { return false };
         let places: BTreeMap<&Wish, usize> = known.wished.keys().zip(0..).collect();
@@ -87,8 +89,8 @@ impl ModernGroup {
         self.reconcile(now)
     }
 
-    /// The topics that a member asks for by name, and those of which it has partitions. Others may match its expression, too, but
-    /// thousands of members with thousands of topics each would fill the memory.
+    /// The topics that a member asks for by name, and those of which it has partitions. Others may match its
+    /// expression, too, but thousands of members with thousands of topics each would fill the memory.
     pub(super) fn read_by(&self, member: &ModernMember) -> Vec<TopicName> {
         let has = member.held.keys().filter_map(|partition| self.topics.as_ref()?.names.get(&partition.topic));
         has.chain(&member.wish.topics).cloned().collect::<BTreeSet<_>>().into_iter().collect()
@@ -100,22 +102,22 @@ impl ModernGroup {
         known.chain(self.members.values().flat_map(|member| &member.wish.topics)).cloned().collect()
     }
 
-    /// The way in which the partitions are assigned.
+    /// The assignor of the group.
     pub(super) fn assignor(&self) -> Assignor {
         preferred(self.members.values().filter_map(|member| member.assignor))
     }
 }
 
-/// What most members ask for.
+/// The assignor that most members request.
 fn preferred(asked: impl Iterator<Item = Assignor>) -> Assignor {
     let mut votes: BTreeMap<Assignor, usize> = BTreeMap::new();
     asked.for_each(|assignor| *votes.entry(assignor).or_default() += 1);
-    // Between equals, the first one wins.
+    // The first one wins a tie.
     votes.into_iter().rev().max_by_key(|(_, votes)| *votes).map(|(assignor, _)| assignor).unwrap_or_default()
 }
 
 impl CoordinatorState {
-    /// Adapts the groups of the newer protocol to topics that were created, deleted or got more partitions. Call it with
+    /// Updates `group.protocol=consumer` groups after topics were created, deleted or expanded. Call it with
     /// [`refresh`](Self::refresh).
     pub fn refresh_modern(&mut self, topics: &impl Topics, now: Duration) {
         for (name, group) in self.modern.iter_mut().filter(|(_, group)| !group.members.is_empty()) {

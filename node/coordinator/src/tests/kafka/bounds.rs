@@ -1,4 +1,4 @@
-//! What a coordinator keeps of its clients, and what it tells of them: never more than it can.
+//! Tests the size limits on the client metadata that a coordinator stores and returns.
 
 use quorate_cluster_config::{Name, limits};
 
@@ -85,7 +85,7 @@ fn all_groups_together_keep_so_much_and_no_more() {
     };
     let joins = |coordinator: &mut Coordinator, number: usize, member: &str| {
         let ticket = coordinator.ask(join(number, member));
-        // Whoever is not refused waits for others.
+        // A join that is not rejected waits for the other members.
         coordinator.take(ticket)
     };
     let count = (0..).take_while(|number| joins(&mut coordinator, *number, "").is_none()).count();

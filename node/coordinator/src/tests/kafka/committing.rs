@@ -1,4 +1,4 @@
-//! Committed offsets, which both kinds of clients share.
+//! Tests committed offsets, which native and Kafka clients share.
 
 use quorate_protocol::Committer;
 

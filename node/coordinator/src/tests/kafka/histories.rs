@@ -1,4 +1,4 @@
-//! Random histories: clients that follow the protocol, die, leave and come back, and coordinators that die.
+//! Randomized histories: clients that follow the protocol, crash, leave and return, and coordinators that crash.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! How members come and come back, and which protocol they get.
+//! Tests joining, rejoining and protocol selection.
 
 use super::*;
 use crate::tests::{Heartbeat, beat, join_as, settings};

@@ -1,4 +1,4 @@
-//! Groups of the newer protocol, in examples and in random histories.
+//! Example-based and randomized tests of `group.protocol=consumer` groups.
 
 mod committing;
 mod histories;

@@ -1,4 +1,4 @@
-//! Kafka clients, and users who are not theirs.
+//! Tests that users cannot act for other users' Kafka members.
 
 use super::*;
 use crate::{ModernHeartbeat, Requester, tests::owners::user};

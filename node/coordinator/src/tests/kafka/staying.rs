@@ -1,4 +1,4 @@
-//! Members that fall silent, do not do their part, or meet a new coordinator.
+//! Tests members that time out, stall a rebalance, or move to a new coordinator.
 
 use quorate_protocol::{GroupRequest, GroupResponse, GroupState, MemberId};
 

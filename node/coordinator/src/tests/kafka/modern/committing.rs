@@ -1,4 +1,4 @@
-//! Committed offsets of members of the newer protocol.
+//! Tests offset commits with `group.protocol=consumer`.
 
 use super::*;
 use crate::KafkaOffset;

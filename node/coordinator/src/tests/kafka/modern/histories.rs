@@ -1,4 +1,4 @@
-//! Random histories: clients that follow the protocol, late or not at all, answers that get lost, and coordinators that die.
+//! Randomized histories: clients that follow the protocol late or never, lost responses, and coordinator crashes.
 
 use std::collections::BTreeSet;
 

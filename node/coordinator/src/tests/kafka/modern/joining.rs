@@ -1,4 +1,4 @@
-//! Clients join, come back, and are refused.
+//! Tests joining, rejoining and rejected joins.
 
 use quorate_protocol::{GroupRequest, Heartbeat, MemberId};
 

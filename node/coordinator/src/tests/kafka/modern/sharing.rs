@@ -1,4 +1,4 @@
-//! Who has which partition, while members come and go and topics change.
+//! Tests partition assignment while members join and leave and topics change.
 
 use quorate_cluster_config::TopicId;
 use quorate_protocol::{GroupRequest, GroupResponse, GroupState};
@@ -34,7 +34,8 @@ fn what_a_member_has_not_taken_yet_is_not_given_up() {
     let (mut one, mut other) = (Client::new("one"), Client::new("other"));
     one.beat(&mut coordinator).unwrap();
     other.beat(&mut coordinator).unwrap();
-    // It was told four partitions, and reports none, as it has not begun with them. It does not know yet that it gets only two.
+    // It was told four partitions, and reports none, as it has not begun with them. It does not know yet that it gets
+    // only two.
     let report = ModernHeartbeat { owned: Some(Vec::new()), ..one.heartbeat() };
     drop(coordinator.call(KafkaRequest::ModernHeartbeat(report)));
     other.beat(&mut coordinator).unwrap();
@@ -123,7 +124,7 @@ fn members_go_on_under_another_coordinator_also_if_it_has_not_heard_of_their_top
     coordinator.learn(topics);
     settle(&mut coordinator, &mut [&mut one, &mut other, &mut third]);
     assert_eq!(third.owned.len(), 1);
-    // A session begins anew with the coordinator.
+    // A new coordinator restarts the session.
     coordinator.pass(SESSION_TIMEOUT - HEARTBEAT_INTERVAL);
     coordinator.hand_over();
     coordinator.pass(SESSION_TIMEOUT - HEARTBEAT_INTERVAL);
