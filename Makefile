@@ -1,4 +1,4 @@
-# `make demo` and `make test` are all a newcomer needs; both build first.
+# `make demo` and `make test` are all you need to get started; both build first.
 
 CARGO ?= cargo
 TARGET := $(or $(CARGO_TARGET_DIR),target)
@@ -9,7 +9,7 @@ PROGRAMS := --package quorate-cli --package quorate-node
 EVERYTHING := --workspace --all-targets --no-default-features
 COMMIT = $(shell packaging/commit.sh)
 export CARGO
-# The user's own wrapper of rustc, such as sccache: scripts/rustc-for-tests.sh calls it.
+# The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
 .PHONY: demo test test-late kafka-clients http console install chaos chaos-tests planted soak verify lint-scripts fix expectations release \
@@ -17,31 +17,31 @@ export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER))
 	rocksdb-bindings help
 
 help:
-	@echo "make demo    three nodes replicate a real file, one is killed, every line is accounted for"
-	@echo "make test    the tests; SUITE=node/tests/kafka and TEST=name select some, SEED and LATE=1 replay one: CONTRIBUTING.md"
-	@echo "make test-late   the tests in virtual time again, with other seeds and late wake-ups"
-	@echo "make kafka-clients   unmodified Kafka clients, and the tests of some, use a cluster; CLIENTS names some of them"
-	@echo "make http    curl, an EventSource and schemathesis use the HTTP interface, also while nodes are killed"
-	@echo "make console a browser uses all pages of the console; PICTURES names a directory for pictures of them"
-	@echo "make install quorate and quorate-node, optimized, into cargo's directory for programs, or PREFIX/bin"
-	@echo "make optimized   the same programs, in target/release"
-	@echo "make build   everything that make test runs"
-	@echo "make release archives, Debian packages, the container image and the Helm chart, in dist/"
-	@echo "make packaging   checks what is in packaging/, with the programs of make demo; some minutes; installs tools with apt"
-	@echo "make installed   installs what make release has made on fresh systems, and uses it there; root"
-	@echo "make from-git    installs the last commit with cargo install --git, and builds a program that depends on it"
-	@echo "make chaos-tests the long chaos tests, with fixed seeds"
-	@echo "make chaos   the long chaos tests, then a cluster under all faults for two minutes; SEED chooses what happens when"
-	@echo "make planted builds with a bug each, planted on purpose: every one must be found; half an hour; SEED"
-	@echo "make soak    the log engine's random tests for about an hour, then a cluster under all faults for four; SOAK_CASES, SEED"
-	@echo "make verify  formatting, lints, documentation; changes no source file"
-	@echo "make fix     repairs what verify would complain about, as far as tools can"
-	@echo "make expectations   writes what tests expect, and the generated documents, anew: read the difference before you keep it"
-	@echo "make build-times    the CPU time of a cold make demo and make test, by crate"
-	@echo "make bench   throughput, latency and memory of three nodes on this machine, beside its disk: docs/benchmarks.md"
-	@echo "make bench-kafka    the tools of Kafka's users against Quorate and Apache Kafka: docs/benchmarks.md"
-	@echo "make bench-http     what followers, NDJSON and consoles cost a node: docs/benchmarks.md"
-	@echo "make bench-engine   the log engine alone, beside a plain write+fdatasync loop"
+	@echo "make demo    replicate a file across three nodes, kill one node, and verify that no line is lost"
+	@echo "make test    run the Rust tests; SUITE=node/tests/kafka and TEST=name select, SEED and LATE=1 replay: see CONTRIBUTING.md"
+	@echo "make test-late   rerun the virtual-time tests with other seeds and late wake-ups"
+	@echo "make kafka-clients   run unmodified Kafka clients, and the test suites of some, against a cluster; CLIENTS selects clients"
+	@echo "make http    test the HTTP API with curl, an EventSource and schemathesis, including while nodes are killed"
+	@echo "make console test all console pages in a browser; PICTURES sets a directory for screenshots"
+	@echo "make install install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
+	@echo "make optimized   build the same binaries in target/release"
+	@echo "make build   build everything that make test runs"
+	@echo "make release build the archives, Debian packages, the container image and the Helm chart, in dist/"
+	@echo "make packaging   check packaging/ with the binaries of make demo; takes a few minutes; installs tools with apt"
+	@echo "make installed   install and test the output of make release on fresh systems; requires root"
+	@echo "make from-git    install the last commit with cargo install --git, and build an application that depends on it"
+	@echo "make chaos-tests run the long chaos tests, with fixed seeds"
+	@echo "make chaos   run the long chaos tests, then a cluster under all faults for two minutes; SEED selects the fault schedule"
+	@echo "make planted check that the chaos tests detect every deliberately planted bug; takes half an hour; accepts SEED"
+	@echo "make soak    run the log engine's random tests (about 1 hour), then a cluster under all faults (4 hours); accepts SOAK_CASES, SEED"
+	@echo "make verify  check formatting, lints and documentation; changes no source file"
+	@echo "make fix     fix the problems that make verify reports, where tools can"
+	@echo "make expectations   regenerate expected test outputs and generated documents; review the diff before you commit it"
+	@echo "make build-times    measure the CPU time of a cold make demo and make test, by crate"
+	@echo "make bench   measure throughput, latency and memory of three local nodes, compared with the raw disk: see docs/benchmarks.md"
+	@echo "make bench-kafka    benchmark Quorate and Apache Kafka with Kafka client tools: see docs/benchmarks.md"
+	@echo "make bench-http     measure the load that subscribers, NDJSON and consoles put on a node: see docs/benchmarks.md"
+	@echo "make bench-engine   benchmark the log engine alone, compared with a plain write+fdatasync loop"
 
 rocksdb:
 	@raft/rocksdb/configure.sh "$(TARGET)" debug >/dev/null
@@ -55,7 +55,7 @@ rocksdb-bindings:
 	@raft/rocksdb/bindings.sh "$(TARGET)" >"$(TARGET)/bindings.rs"
 	mv "$(TARGET)/bindings.rs" raft/rocksdb/bindings.rs
 
-# What the demo needs. The tests share all of it.
+# The binaries that the demo needs. The tests reuse this build.
 programs: rocksdb
 	$(CARGO) build --locked $(PROGRAMS)
 
@@ -87,14 +87,14 @@ test-late:
 build-times:
 	@scripts/build-times.sh
 
-# Not a part of `make test`, which needs nothing but Rust.
+# Not part of `make test`, which needs nothing but Rust.
 kafka-clients: programs
 	@node/tests/clients/run.py "$(BIN)" $(CLIENTS)
 
 http: programs
 	@http/tests/acceptance/run.py "$(BIN)"
 
-# Of the package, only axe itself is used.
+# Only axe itself is used from the package.
 console: programs
 	@command -v chromedriver >/dev/null || { apt-get update -qq && apt-get install -y -qq chromium chromium-driver; }
 	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
@@ -104,7 +104,7 @@ install: rocksdb-release
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path cli
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path node
 
-# docs/install.md says how they are used. On Debian 12: programs that are built there also run on older systems.
+# docs/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
 release: rocksdb-release
 	@packaging/release.sh "$(TARGET)"
 
@@ -112,7 +112,7 @@ packaging: programs
 	@packaging/tools.sh "$(TARGET)/packaging"
 	@packaging/check.sh "$(BIN)" "$(TARGET)"
 
-# Installs what `make release` has made on systems of their own. Needs root.
+# Installs the output of `make release` on separate, fresh systems. Requires root.
 installed:
 	@{ command -v debootstrap && command -v systemd-nspawn; } >/dev/null || { apt-get update -qq && apt-get install -y -qq debootstrap systemd-container; }
 	@packaging/system_check.sh dist "$(TARGET)/packaging"
@@ -123,12 +123,12 @@ from-git: rocksdb
 chaos-tests:
 	@$(MAKE) --no-print-directory test SUITE=chaos-tests/tests/faults
 
-# Nodes are killed, paused and cut off while producers and consumers run; the history is judged at the end.
+# Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
 SEED ?= 1
 chaos: chaos-tests
 	"$(BIN)/quorate-chaos" run --profile quick --seed $(SEED)
 
-# Programs with bugs planted on purpose, apart from the others. Optimized, because some bugs only show under full load.
+# Binaries with deliberately planted bugs, kept separate from the others. Optimized, because some bugs only show under full load.
 planted: rocksdb-release
 	$(CARGO) build --profile checked --locked --package quorate-chaos-tests --features planted-bugs
 	mkdir -p "$(TARGET)/planted"
@@ -153,15 +153,15 @@ verify: rocksdb lint-scripts
 	$(CARGO) clippy --locked $(PROGRAMS) --package quorate-chaos-tests --all-targets --features quorate-chaos-tests/planted-bugs -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-default-features --no-deps --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
-	else echo "cargo-deny is not installed: licences and duplicates were not checked (cargo install cargo-deny)"; fi
+	else echo "cargo-deny is not installed: licenses and duplicates were not checked (cargo install cargo-deny)"; fi
 
 fix: rocksdb
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	$(CARGO) fmt --all
 	$(MAKE) expectations
 
-# Golden scripts, the seeds of the fuzz targets, the answers of the command line, docs/cli.md, docs/configuration.md and
-# docs/openapi.json. The last line chooses the tests that compare them.
+# Golden scripts, the seeds of the fuzz targets, the CLI output snapshots, docs/cli.md, docs/configuration.md and
+# docs/openapi.json. The last line selects the tests that compare them.
 expectations: rocksdb
 	SNAPSHOTS=overwrite TRYCMD=overwrite $(CARGO) test --locked --no-fail-fast --workspace --no-default-features \
 	--bin quorate --test cli --test reference --test engine --test format --test groups \

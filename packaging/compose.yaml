@@ -1,6 +1,6 @@
-# A cluster of three nodes on one machine, for development: `docker load -i quorate-0.1.0-image.tar && docker compose up -d`.
+# A three-node cluster on one machine, for development: `docker load -i quorate-0.1.0-image.tar && docker compose up -d`.
 #
-# Programs on this machine begin at localhost:7101, containers of the network at n1:7101. Both may do everything.
+# Clients on this machine connect to localhost:7101, and containers on the network to n1:7101. There is no authentication.
 # `docker compose --profile monitoring up -d` adds Prometheus (http://localhost:9090) and Grafana (http://localhost:3000).
 name: quorate
 
@@ -10,7 +10,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # A node hands over what it leads, and stops within 25 seconds.
+  # A node transfers its leaderships and stops within 25 seconds.
   stop_grace_period: 60s
 
 x-settings: &settings

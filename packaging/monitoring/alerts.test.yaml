@@ -17,7 +17,7 @@ tests:
       - { series: 'quorate_under_replicated_partitions{job="quorate", instance="n1"}', values: "0x60 5x120" }
       - { series: 'quorate_failed_replica_count{job="quorate", instance="n1"}', values: "0x60 1x120" }
       - { series: 'quorate_scrub_damages_total{job="quorate", instance="n1"}', values: "0x60 1+0x120" }
-      # 100 GB, of which a node takes 100 MB a minute.
+      # 100 GB, of which a node uses 100 MB per minute.
       - { series: 'quorate_disk_available_bytes{job="quorate", instance="n1"}', values: "100000000000-100000000x180" }
       - { series: 'quorate_disk_reserve_bytes{job="quorate", instance="n1"}', values: "1073741824x180" }
       - { series: 'quorate_fsync_duration_seconds_bucket{job="quorate", instance="n1", le="0.1"}', values: "0+100x60 6000x120" }
@@ -70,8 +70,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No node of any cluster answers Prometheus, so no other alert can tell of it"
-              action: "See where the nodes are: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` answers, correct the job of Prometheus."
+              summary: "No node of any cluster is responding to Prometheus, so no other alert can fire for it"
+              action: "Check the state of the nodes: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` responds, fix the Prometheus job."
 
   - name: a healthy cluster under load, and one restart of each node
     interval: 1m
@@ -85,7 +85,7 @@ tests:
       - { series: 'quorate_under_replicated_partitions{job="quorate", instance="n1"}', values: "0x60 9x10 0x110" }
       - { series: 'quorate_failed_replica_count{job="quorate", instance="n1"}', values: "0x180" }
       - { series: 'quorate_scrub_damages_total{job="quorate", instance="n1"}', values: "3x180" }
-      # What is written is deleted again after a while.
+      # Retention periodically frees the space that was written.
       - { series: 'quorate_disk_available_bytes{job="quorate", instance="n1"}', values: "100000000000-1000000x90 99910000000+1000000x90" }
       - { series: 'quorate_disk_reserve_bytes{job="quorate", instance="n1"}', values: "1073741824x180" }
       - { series: 'quorate_fsync_duration_seconds_bucket{job="quorate", instance="n1", le="0.1"}', values: "0+100x180" }

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each node tells its own view of the cluster, so the rules take the worst one.
+# Prometheus alerts. Each node reports its own view of the cluster, so the rules use the worst one.
 #
 # The job must have "quorate" in its name: see prometheus.yaml.
 groups:
@@ -9,11 +9,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus"
-          action: "Start the node, or see why it has stopped: `journalctl -u quorate-node`. A closed cluster wants a login with the right `monitor`."
+          summary: "{{ $labels.instance }} is not responding to Prometheus"
+          action: "Start the node, or check why it stopped: `journalctl -u quorate-node`. If the cluster requires authentication, Prometheus must log in with the `monitor` permission."
 
-      # Pods that are gone are no targets any more, and all other rules fall silent with them. While another cluster has targets,
-      # this alert ends a day after the last target of the gone one.
+      # Deleted pods are no longer targets, so no other rule can fire for them. If another cluster still has targets,
+      # this alert resolves one day after the last target of the missing cluster disappeared.
       - alert: QuorateClusterGone
         expr: >-
           (group by (job) (max_over_time(up{job=~".*quorate.*"}[1d])) unless on (job) (up == 1))
@@ -21,24 +21,24 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No node of {{ or $labels.job \"any cluster\" }} answers Prometheus, so no other alert can tell of it"
-          action: "See where the nodes are: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` answers, correct the job of Prometheus."
+          summary: "No node of {{ or $labels.job \"any cluster\" }} is responding to Prometheus, so no other alert can fire for it"
+          action: "Check the state of the nodes: `kubectl get statefulsets,pods -A -l app.kubernetes.io/name=quorate`, or `systemctl status quorate-node`. If `quorate cluster health` responds, fix the Prometheus job."
 
       - alert: QuorateLeaderlessPartitions
         expr: max by (job) (quorate_leaderless_partitions) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions take no records, because a majority of their replicas does not answer"
-          action: "Start their nodes: `quorate topic describe TOPIC` names them. If they are gone for good, `quorate topic recover TOPIC` says what is left."
+          summary: "{{ $value }} partitions have no leader and reject writes, because a majority of their replicas is not responding"
+          action: "Start their nodes: `quorate topic describe TOPIC` lists them. If they are permanently lost, `quorate topic recover TOPIC` shows what can be recovered."
 
       - alert: QuorateNoMetadataLeader
         expr: max by (job) (quorate_metadata_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Topics, nodes and groups cannot be changed, because a majority of the metadata voters does not answer"
-          action: "Start their nodes: `quorate node list` names them. If they are gone for good, `quorate-node recover-metadata --help` says how to go on."
+          summary: "Topics, nodes and groups cannot be changed, because a majority of the metadata voters is not responding"
+          action: "Start their nodes: `quorate node list` lists them. If they are permanently lost, `quorate-node recover-metadata --help` explains how to recover."
 
       - alert: QuorateNodeDown
         expr: max by (job) (quorate_nodes_down) > 0
@@ -46,46 +46,46 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes are down"
-          action: "Start them: `quorate node list` names them. If one has lost its disk, it comes back under a new id, in a closed cluster after `quorate node invite`: `quorate node remove OLD --dead` rebuilds what the old one had."
+          action: "Start them: `quorate node list` lists them. A node that has lost its disk rejoins with a new id; with mutual TLS between nodes, it first needs `quorate node invite`. `quorate node remove OLD --dead` rebuilds the replicas of the old node."
 
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_under_replicated_partitions) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} partitions have a replica that is down, failed or behind, and may not survive the next failure"
-          action: "`quorate cluster health` says why. Replicas that are on their way are in `quorate cluster tasks`."
+          summary: "{{ $value }} partitions have a replica that is down, failed or lagging, and may not survive the next failure"
+          action: "`quorate cluster health` shows the cause. `quorate cluster tasks` lists the reassignments in progress."
 
       - alert: QuorateFailedReplicas
         expr: quorate_failed_replica_count > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} have failed"
-          action: "`quorate topic describe TOPIC` gives the reason. Check whether the disk is mounted and has room, then restart the node."
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have failed"
+          action: "`quorate topic describe TOPIC` shows the cause. Check that the disk is mounted and has free space, then restart the node."
 
       - alert: QuorateDamage
         expr: increase(quorate_scrub_damages_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has found damaged records on its disk"
-          action: "They are repaired from the other replicas. Check the disk: `dmesg`, `smartctl`. If it goes on, replace it."
+          summary: "{{ $labels.instance }} has found corrupt records on its disk"
+          action: "They are repaired from the other replicas. Check the disk: `dmesg`, `smartctl`. If the corruption recurs, replace the disk."
 
       - alert: QuorateDiskFills
         expr: predict_linear(quorate_disk_available_bytes[6h], 86400) < quorate_disk_reserve_bytes
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} will take no more records within a day, because its disk fills"
-          action: "Make room, or lower the retention of topics: `quorate topic alter TOPIC --retention-time 3d`. quorate_topic_bytes names the largest."
+          summary: "{{ $labels.instance }} will start rejecting writes within a day, because its disk is filling up"
+          action: "Free up disk space, or lower the retention of topics: `quorate topic alter TOPIC --retention-time 3d`. The metric quorate_topic_bytes shows the largest topics."
 
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(quorate_fsync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync, for which every acknowledgement waits"
-          action: "See what else writes to it, or move the data to a faster one. `quorate doctor --dir DIR` measures a disk."
+          summary: "The p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}, which delays every acknowledgment"
+          action: "Check what else writes to the disk, or move the data to a faster one. `quorate doctor --dir DIR` benchmarks a disk."
 
       - alert: QuorateGroupFallsBehind
         expr: >-
@@ -96,12 +96,12 @@ groups:
           and sum by (job, group, topic) (quorate_consumer_group_lag offset 35m) >= 0
         labels: { severity: warning }
         annotations:
-          summary: "The group {{ $labels.group }} has fallen further behind on {{ $labels.topic }} for half an hour"
-          action: "`quorate group describe {{ $labels.group }}` says which members read, and how far each partition is behind. Add members, or start those that have stopped."
+          summary: "The lag of group {{ $labels.group }} on {{ $labels.topic }} has been growing for 30 minutes"
+          action: "`quorate group describe {{ $labels.group }}` shows the members and the lag of each partition. Add members, or restart those that have stopped."
 
       - alert: QuorateMembersLost
         expr: sum by (job) (increase(quorate_consumer_group_members_lost_total[15m])) > 3
         labels: { severity: info }
         annotations:
-          summary: "Members of consumer groups were removed, because they were silent or did not give partitions up"
-          action: "The logs of the nodes name them. Such a member polls too rarely, or its program has crashed."
+          summary: "Consumer group members were removed, because they timed out or did not release their partitions"
+          action: "The node logs list them. Such a member polls too rarely, or its application has crashed."

@@ -1,4 +1,4 @@
-# For compose.yaml. Elsewhere, name the HTTP addresses of your nodes (http_listen).
+# For compose.yaml. In other deployments, list the HTTP addresses of your nodes (http_listen).
 global:
   scrape_interval: 15s
 rule_files: [alerts.yaml]

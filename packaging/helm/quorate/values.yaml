@@ -1,27 +1,29 @@
-# Pods. More of them may be added at any time; the cluster moves replicas to them by itself.
-# Fewer: first `quorate node remove` the nodes of the highest pods, then set confirmScaleDown to the new number, too.
+# The number of pods. You can scale up at any time; the cluster reassigns replicas to new pods automatically.
+# To scale down, first run `quorate node remove` for the nodes of the highest-numbered pods, then set both replicas and
+# confirmScaleDown to the new number.
 replicas: 3
 confirmScaleDown: 0
 
-# The first pods, which form the cluster. Later pods join through them. Raise it only when a single pod gets company.
+# The number of pods that form the cluster. Later pods join through them. Raise it only when scaling up from one pod.
 seeds: 3
 
-# closed: clients must log in, and the nodes prove with a secret that they belong together.
-# open: whoever reaches the pods may read, write and delete everything.
+# closed: clients must log in, and the nodes authenticate each other with a shared secret.
+# open: no authentication. Anyone who can reach the pods can read, write and delete everything.
 access: closed
 
 image:
   repository: quorate
-  tag: "" # that of the chart
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The data of each node. Volumes stay when the chart is removed. Kubernetes refuses to change these values later: patch the claims.
+# The data volume of each node. Volumes are kept when the chart is uninstalled. Kubernetes rejects later changes to
+# these values; patch the PersistentVolumeClaims instead.
 storage:
   size: 100Gi
-  className: "" # the default one of Kubernetes
+  className: "" # defaults to the default StorageClass
 
-# Without a limit on processors: a node that is held back looks dead to the others.
+# There is no CPU limit, because a throttled node appears dead to the others.
 resources:
   requests:
     cpu: 500m
@@ -29,15 +31,15 @@ resources:
   limits:
     memory: 2Gi
 
-# Settings of the nodes, as in docs/configuration.md: `log.writer_threads: 4`.
+# Node settings, as in docs/configuration.md: `log.writer_threads: 4`.
 settings: {}
 
-# The failure domain of all pods. Empty: the zone of each pod, which Kubernetes tells from 1.35 on.
+# The failure domain of all pods. If empty, each pod uses its zone, which Kubernetes provides since version 1.35.
 rack: ""
 
-# Clients outside of Kubernetes reach each pod by an address of its own: POD.domain.
+# Clients outside Kubernetes reach each pod at its own address: POD.domain.
 outside:
-  domain: "" # kafka.example.com; empty: nobody does
+  domain: "" # for example kafka.example.com; empty disables external access
   port: 7102
   type: LoadBalancer
   annotations: {} # "POD" in a value is replaced by the name of the pod
@@ -45,7 +47,7 @@ outside:
 # For the Prometheus operator.
 monitor:
   enabled: false
-  endpoint: {} # scheme, basicAuth, tlsConfig: a closed cluster shows its metrics only to logins, by HTTPS
+  endpoint: {} # scheme, basicAuth, tlsConfig: with access=closed, metrics require a login over HTTPS
 
 nodeSelector: {}
 tolerations: []

@@ -1,4 +1,4 @@
-# For compose.yaml: Grafana reads it at its start.
+# For compose.yaml: Grafana reads it at startup.
 apiVersion: 1
 datasources:
   - name: Prometheus

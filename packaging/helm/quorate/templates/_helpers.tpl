@@ -1,4 +1,4 @@
-{{/* What selects the pods. It can never change. */}}
+{{/* The selector labels of the pods. They can never change. */}}
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -11,19 +11,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
-{{/* The address of a pod, by its name, inside of Kubernetes. */}}
+{{/* The address of a pod, by its name, inside Kubernetes. */}}
 {{- define "quorate.host" -}}
 {{ .pod }}.{{ .root.Release.Name }}-nodes.{{ .root.Release.Namespace }}.svc
 {{- end }}
 
-{{/* The names of the Service, and those of the settings. Certificates must be valid for them, and HTTP refuses other names. */}}
+{{/* The names of the Service, and those from the settings. Certificates must be valid for them, and HTTP rejects other names. */}}
 {{- define "quorate.names" -}}
 {{- $service := printf "%s.%s" .Release.Name .Release.Namespace -}}
 {{ .Release.Name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.cluster.local
 {{- with get .Values.settings "tls.names" }},{{ join "," . }}{{ end -}}
 {{- end }}
 
-{{/* The first pods, whose number stays the same. */}}
+{{/* The seed pods, whose number does not change. */}}
 {{- define "quorate.seeds" -}}
 {{- $root := . -}}
 {{- range $index := until (int .Values.seeds) -}}

@@ -1,4 +1,4 @@
-# Two nodes at once may be a majority of a partition.
+# Two nodes can be the majority of a partition, so only one may be unavailable at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -10,7 +10,7 @@ spec:
   podMetricsEndpoints:
     - port: http
       relabelings:
-        # The alerts look for "quorate" in the job, and take each job for one cluster.
+        # The alerts match jobs whose name contains "quorate", and treat each job as one cluster.
         - action: replace
           targetLabel: job
           replacement: quorate/{{ .Release.Namespace }}/{{ .Release.Name }}

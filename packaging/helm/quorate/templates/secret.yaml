@@ -1,7 +1,7 @@
 {{- if eq .Values.access "closed" }}
 {{- $name := printf "%s-cluster" .Release.Name }}
 {{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
-# Only the forming of the cluster needs it. It stays the same, so that an upgrade restarts nothing.
+# Needed only to form the cluster. It never changes, so that an upgrade does not restart pods.
 apiVersion: v1
 kind: Secret
 metadata:

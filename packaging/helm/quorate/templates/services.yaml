@@ -1,4 +1,4 @@
-# The addresses of the nodes. They must find each other before they are ready.
+# The addresses of the nodes. They must be able to find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
     - name: http
       port: 7301
 ---
-# Where clients begin. Any node tells them the addresses of all.
+# The bootstrap address for clients. Any node returns the addresses of all nodes.
 apiVersion: v1
 kind: Service
 metadata:

@@ -3,7 +3,7 @@
 {{- if $present }}
 {{- $pods = int $present.spec.replicas }}
 {{- else if .Release.IsUpgrade }}
-{{- /* For larger volumes the StatefulSet is deleted, and its pods go on. */}}
+{{- /* To enlarge volumes, the StatefulSet is deleted while its pods keep running. */}}
 {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
 {{- if regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $.Release.Name)) .metadata.name }}
 {{- if eq (dig "labels" "app.kubernetes.io/instance" "" .metadata) $.Release.Name }}
@@ -20,13 +20,13 @@
 {{- fail (printf "seeds is 1, so the first pod would form a second cluster if it lost its volume: set seeds=%d" (min 3 (int .Values.replicas))) }}
 {{- end }}
 {{- if and (lt (int .Values.replicas) $pods) (ne (int .Values.confirmScaleDown) (int .Values.replicas)) }}
-{{- fail (printf "there are %d replicas, and %d are wanted: first run `quorate node remove` for the nodes of the highest pods, which moves their data, then set confirmScaleDown=%d" $pods (int .Values.replicas) (int .Values.replicas)) }}
+{{- fail (printf "scaling down from %d to %d replicas: first run `quorate node remove` for the nodes of the highest-numbered pods, which moves their data, then set confirmScaleDown=%d" $pods (int .Values.replicas) (int .Values.replicas)) }}
 {{- end }}
 {{- if not (has (int .Values.confirmScaleDown) (list 0 (int .Values.replicas))) }}
-{{- fail (printf "confirmScaleDown is still %d, and would let a later change to that many replicas pass unasked: set confirmScaleDown=0" (int .Values.confirmScaleDown)) }}
+{{- fail (printf "confirmScaleDown is still %d, which would allow a later scale-down to that many replicas without confirmation: set confirmScaleDown=0" (int .Values.confirmScaleDown)) }}
 {{- end }}
 {{- if and $new (eq .Values.access "closed") (lookup "v1" "Secret" .Release.Namespace (printf "%s-invitation" .Release.Name)) }}
-{{- fail (printf "the secret %s-invitation is left from an earlier installation, and with it the pods would wait to join that cluster: delete it first" .Release.Name) }}
+{{- fail (printf "the secret %s-invitation is left over from an earlier installation, and would make the pods wait to join that cluster: delete it first" .Release.Name) }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -36,7 +36,8 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.replicas }}
-  # The nodes form their cluster together. With the other policy, the first would wait for the second, which would not be created.
+  # The nodes form their cluster together. With OrderedReady, the first pod would wait for the second, which would never
+  # be created.
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -45,7 +46,7 @@ spec:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
     metadata:
-      # Without versions: pods restart only if the nodes change.
+      # No version labels, so that pods restart only if the nodes change.
       labels: {{- include "quorate.selector" . | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
@@ -54,7 +55,7 @@ spec:
       # A Service of that name would set variables that look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # A node hands over what it leads, and stops within 25 seconds.
+      # A node transfers its leaderships and stops within 25 seconds.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -166,7 +167,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # A rolling update goes on only when the replicas of this node have caught up, and after a lost volume when they are rebuilt.
+          # A rolling update continues only after the replicas of this node have caught up or, after a volume loss, are
+          # rebuilt.
           readinessProbe:
             httpGet:
               path: /readyz?caught-up
@@ -196,7 +198,7 @@ spec:
           secret:
             secretName: {{ .Release.Name }}-cluster
             defaultMode: 0400
-        # There is none while the cluster forms. `quorate node invite` makes one for a pod that comes later.
+        # Absent while the cluster forms. `quorate node invite` creates an invitation for a pod that joins later.
         - name: invitation
           secret:
             secretName: {{ .Release.Name }}-invitation
