@@ -1,6 +1,6 @@
 //! The settings of one node process.
 
-mod entry;
+mod bootstrap;
 mod error;
 mod http;
 mod kafka;

@@ -22,12 +22,12 @@ use crate::{
 use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
-use carried::ReplicaCounts;
 pub use invitations::{Invitation, InvitedNode};
 pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches};
 pub use nodes::{Leaving, NodePlace, NodeRow};
 pub use peers::{PeerSecurity, PeersRow};
 pub use recoveries::{MetadataRecoveryRow, RecoverMetadata, RecoverPartition, RecoveryRow};
+use replica_counts::ReplicaCounts;
 pub use topics::TopicAlteration;
 use users::Users;
 pub use users::{ChangeUsers, ClientKeyRow, Credential, QuotaRow, UserChange, UserRow};
@@ -382,13 +382,13 @@ impl MetadataState {
 
 mod audit;
 mod authority;
-mod carried;
 mod invitations;
 pub(crate) mod levels;
 mod moves;
 mod nodes;
 mod peers;
 mod recoveries;
+mod replica_counts;
 #[cfg(test)]
 mod tests;
 mod topics;

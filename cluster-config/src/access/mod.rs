@@ -6,13 +6,13 @@
 mod grant;
 mod login_name;
 mod pattern;
+mod permissions;
 mod quota;
-mod rights;
 #[cfg(test)]
 mod tests;
 
 pub use grant::{Grant, GrantError};
 pub use login_name::{ANONYMOUS, LoginName, LoginNameError, PASSWORD};
 pub use pattern::{NamePattern, PatternError, TopicPattern};
+pub use permissions::{ClusterRight, GroupRight, TopicRight};
 pub use quota::{Quota, QuotaKind, QuotaOf};
-pub use rights::{ClusterRight, GroupRight, TopicRight};

@@ -12,8 +12,8 @@ mod describing;
 mod group;
 mod groups;
 mod joining;
-mod kept;
 mod members;
+mod memory_limit;
 mod modern;
 mod requests;
 
@@ -21,7 +21,7 @@ pub use committing::OffsetNote;
 #[cfg(test)]
 pub(crate) use consumers::{write_partitions, write_topics};
 pub use group::{KafkaGroup, KafkaMember, Phase};
-pub(crate) use kept::MemoryUsage;
+pub(crate) use memory_limit::MemoryUsage;
 pub(crate) use modern::Patterns;
 pub use modern::{
     Assignor, HEARTBEAT_INTERVAL, Holding, ModernGroup, ModernGroupInfo, ModernHeartbeat, ModernMember,

@@ -8,10 +8,10 @@ mod client_name;
 mod group;
 mod kafka;
 mod owners;
+mod persistence;
 mod refusal;
 mod requests;
 mod rows;
-mod saved;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -6,8 +6,8 @@
 mod assignors;
 mod describing;
 mod group;
-mod hearing;
 mod heartbeats;
+mod membership;
 mod patterns;
 mod requests;
 mod sessions;
