@@ -9,11 +9,11 @@ use tokio::time::Instant;
 use crate::support::{Answer, Api};
 
 /// A generous timeout.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until the response is as expected.
 async fn until(api: &Api, path: &str, is_good: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = api.get(path).await;
         if answer.status == 200 && is_good(&answer.json()) {
@@ -62,7 +62,7 @@ async fn a_newcomer_creates_a_topic_with_one_line_and_finds_out_the_rest() {
     let described = api.get("/v1/topics/orders").await.json();
     assert_eq!(described["partitions"][0]["replicas"][0]["role"], "leader", "{described}");
     let health = until(&api, "/v1/health", |health| health["healthy"] == true).await;
-    assert!(health["summary"].as_str().unwrap().starts_with("All is well: 1 node is up, and"), "{health}");
+    assert!(health["summary"].as_str().unwrap().starts_with("The cluster is healthy: 1 node is up, and"), "{health}");
     assert_eq!(api.get("/v1/cluster").await.json()["nodes_up"], 1);
     assert_eq!(api.get("/v1/tasks").await.json()["moves"], json!([]));
 }
@@ -95,7 +95,7 @@ async fn topics_are_changed_trimmed_listed_and_deleted() {
     assert_eq!(altered["retention_time_ms"], 129_600_000, "what is not given stays");
     assert_refused(&api.call("PATCH", path, &[], r#"{"partitions": 1}"#).await, 400, "partition");
     assert_refused(&api.call("PATCH", path, &[], r#"{"segment_bytes": "1MiB"}"#).await, 400, "segment_bytes");
-    assert_refused(&api.call("PATCH", path, &[], "{}").await, 400, "nothing is to be changed");
+    assert_refused(&api.call("PATCH", path, &[], "{}").await, 400, "no settings to change");
 
     append(&api, "a", 5).await;
     let trim = |before: &'static str| api.call("POST", "/v1/topics/a/partitions/0/trim", &[], before);
@@ -118,7 +118,7 @@ async fn a_group_is_shown_with_its_lag_and_sent_elsewhere() {
     let mut consumer = building.build().await.unwrap();
     let mut read = 0;
     while read < 10 {
-        read += consumer.poll(PATIENCE).await.unwrap().len();
+        read += consumer.poll(TIMEOUT).await.unwrap().len();
     }
     consumer.commit().await.unwrap();
     let path = "/v1/groups/billing/offsets";
@@ -128,8 +128,12 @@ async fn a_group_is_shown_with_its_lag_and_sent_elsewhere() {
 
     let reset = api.call("PUT", path, &[], to("4")).await.json();
     assert_eq!(reset["partitions"], json!([{"partition": 0, "before": 10, "now": 4}]));
-    assert_refused(&api.call("PUT", path, &[], to("11")).await, 400, "from 0 to before 10");
-    assert_refused(&api.call("PUT", path, &[], r#"{"to": "first"}"#).await, 400, "say which topic");
+    assert_refused(&api.call("PUT", path, &[], to("11")).await, 400, "between 0 and 10");
+    assert_refused(
+        &api.call("PUT", path, &[], r#"{"to": "first"}"#).await,
+        400,
+        "the fields topic and to are required",
+    );
     let group = api.get("/v1/groups/billing").await.json();
     assert_eq!(
         (&group["partitions"][0]["committed"], &group["partitions"][0]["lag"]),

@@ -17,9 +17,9 @@ const LINES: &str = "/v1/topics/orders/records?split=lines";
 const GZIP: (&str, &str) = ("content-encoding", "gzip");
 
 fn gzip(text: &str) -> Vec<u8> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(text.as_bytes()).unwrap();
-    packed.finish().unwrap()
+    let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+    compressed.write_all(text.as_bytes()).unwrap();
+    compressed.finish().unwrap()
 }
 
 /// A text in UTF-8 and in UTF-16, each with its byte-order mark.
@@ -69,7 +69,7 @@ async fn the_break_after_the_last_line_is_no_record_and_keys_count_for_each_line
     let most = "a\n".repeat(100_000);
     assert_eq!(api.post(LINES, &[], format!("{most}a")).await.status, 413);
     let keyed = api.post(&format!("{LINES}&key={}", "k".repeat(100)), &[], most.clone()).await;
-    assert!(keyed.status == 413 && keyed.text().contains("a request has at most"), "{keyed:?}");
+    assert!(keyed.status == 413 && keyed.text().contains("a request is limited to"), "{keyed:?}");
     assert_eq!(api.post(LINES, &[], most).await.json()["appended"][0]["count"], 100_000);
 }
 

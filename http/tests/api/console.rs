@@ -81,14 +81,14 @@ async fn all_pages_are_there_and_nothing_in_them_can_run() {
     }
     let hostile = api.get("/console/topics?q=%22%3E%3Cimg%20src=x%20onerror=alert(1)%3E").await;
     assert!(hostile.text().contains("No topic name matches") && !hostile.text().contains("<img"));
-    until(&api, "/console", "All is well").await;
+    until(&api, "/console", "The cluster is healthy").await;
     api.cluster.kill(2).unwrap();
     let page = until(&api, "/console", "Node 2 ").await;
     assert!(page.contains("is down, but") && page.contains("quorate node remove 2 --dead"), "{page}");
     until(&api, "/console", "First seen").await;
     until(&api, "/console/topics", "2 replicas missing").await;
     api.cluster.restart(2).await.unwrap();
-    until(&api, "/console", "All is well").await;
+    until(&api, "/console", "The cluster is healthy").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -118,7 +118,7 @@ async fn the_search_line_finds_what_people_have_at_hand() {
     assert!(by_text.text().contains("<mark>Paid</mark>"), "{}", by_text.text());
     assert!(by_text.text().contains("173 records scanned (complete)"), "{}", by_text.text());
     assert!(found("nowhere").await.text().contains("strong>0 found"));
-    assert!(found("%40yesterday").await.text().contains("is no point in time"));
+    assert!(found("%40yesterday").await.text().contains("is not a valid time"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -213,10 +213,10 @@ async fn a_group_goes_on_exactly_where_its_page_says() {
     assert!(groups.text().contains("billing") && groups.text().contains("no members"), "{}", groups.text());
 
     let reset = "/console/groups/billing/reset";
-    assert!(api.get(&format!("{reset}?topic=shop/orders&to=frist")).await.text().contains("write first, last"));
+    assert!(api.get(&format!("{reset}?topic=shop/orders&to=frist")).await.text().contains("enter first, last"));
     let asked = api.get(&format!("{reset}?topic=shop/orders&to=first")).await;
     for end in ends.values() {
-        assert!(asked.text().contains(&format!("reads {end} again")), "{}", asked.text());
+        assert!(asked.text().contains(&format!("rereads {end}")), "{}", asked.text());
     }
     let fields = |page: &Answer, name: &str| {
         let [topic, offsets, seen] = ["topic", "offsets", "confirm_seen"].map(|name| hidden(page, name));
@@ -227,7 +227,7 @@ async fn a_group_goes_on_exactly_where_its_page_says() {
     api.client.reset_group(&billing, &[(id(0), Some(3))]).await.unwrap();
     let again = post(&api, reset, &fields(&asked, "billing")).await;
     assert_eq!(again.status, StatusCode::CONFLICT, "{}", again.text());
-    assert!(again.text().contains("reads 3 again"), "{}", again.text());
+    assert!(again.text().contains("rereads 3"), "{}", again.text());
     assert_eq!(post(&api, reset, &fields(&again, "billing")).await.status, StatusCode::SEE_OTHER);
     let committed = api.client.group(&billing).await.unwrap().committed;
     assert!(committed.iter().all(|(_, committed)| committed.offset == 0), "{committed:?}");

@@ -21,7 +21,7 @@ use tokio::{net::TcpListener, time::timeout};
 use crate::support::{Answer, Api};
 
 /// The timeout for expected events.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const NDJSON: (&str, &str) = ("content-type", "application/x-ndjson");
 
@@ -81,7 +81,7 @@ impl Reading {
                 self.text = rest;
                 return Some(next);
             }
-            let more = timeout(PATIENCE, self.body.next()).await.expect("nothing came in time")?;
+            let more = timeout(TIMEOUT, self.body.next()).await.expect("nothing came in time")?;
             self.text.push_str(str::from_utf8(&more.unwrap()).unwrap());
         }
     }
@@ -168,10 +168,10 @@ async fn pages_follow_each_other_and_each_position_has_its_records() {
     found.sort();
     assert_eq!(found, lines);
 
-    let packed = api.call("GET", path, &[("accept-encoding", "gzip")], Body::empty()).await;
-    let mut unpacked = String::new();
-    GzDecoder::new(&*packed.body).read_to_string(&mut unpacked).unwrap();
-    assert_eq!((unpacked.lines().count(), packed.header("content-encoding")), (100, "gzip"));
+    let compressed = api.call("GET", path, &[("accept-encoding", "gzip")], Body::empty()).await;
+    let mut decompressed = String::new();
+    GzDecoder::new(&*compressed.body).read_to_string(&mut decompressed).unwrap();
+    assert_eq!((decompressed.lines().count(), compressed.header("content-encoding")), (100, "gzip"));
 
     let read = async |from: &str| values(&api.get(&format!("{path}?partition=2&limit=100&from={from}")).await);
     assert_eq!(read("48").await, ["line 248", "line 249"]);
@@ -246,10 +246,10 @@ async fn oversized_bodies_are_rejected_however_well_they_compress() {
     let large = api.post(path, &[], vec![0; (1 << 20) + 1]).await;
     assert!(large.status == 413 && large.text().contains("?split=lines"), "{}", large.text());
     // 64 MiB of line breaks.
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    (0..64).for_each(|_| packed.write_all(&[b'\n'; 1 << 20]).unwrap());
-    let packed = packed.finish().unwrap();
-    let bomb = api.post(&format!("{path}?split=lines"), &[("content-encoding", "gzip")], packed).await;
+    let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+    (0..64).for_each(|_| compressed.write_all(&[b'\n'; 1 << 20]).unwrap());
+    let compressed = compressed.finish().unwrap();
+    let bomb = api.post(&format!("{path}?split=lines"), &[("content-encoding", "gzip")], compressed).await;
     assert!(bomb.status == 413 && bomb.text().contains("split -l"), "{}", bomb.text());
     let many = api.post(&format!("{path}?split=lines"), &[], "\n".repeat(200_000)).await;
     assert_eq!(many.status, 413);
@@ -307,7 +307,7 @@ async fn followers_see_new_partitions_deleted_records_and_the_end_of_the_topic()
     let grown = TopicAlteration::default().partitions(2);
     api.client.alter_topic(&name("orders"), &grown).await.unwrap();
     let line = "{\"partition\":1,\"value\":\"new\"}";
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
     // The new partition needs a leader first.
     while api.post(path, &[NDJSON], line).await.status != 200 {
         assert!(tokio::time::Instant::now() < deadline);
@@ -371,13 +371,13 @@ async fn a_websocket_has_a_message_for_each_record_and_takes_none() {
     api.client.append(&name("orders")).records(records).await.unwrap();
     let url = format!("ws://{address}/v1/topics/orders/records");
     let (mut socket, _) = tokio_tungstenite::connect_async(&url).await.unwrap();
-    let mut next = async || timeout(PATIENCE, socket.next()).await.unwrap().unwrap().unwrap();
+    let mut next = async || timeout(TIMEOUT, socket.next()).await.unwrap().unwrap().unwrap();
     for value in ["a", "b"] {
         let message: Value = serde_json::from_str(next().await.to_text().unwrap()).unwrap();
         assert_eq!(message["value"], value);
     }
     futures::SinkExt::send(&mut socket, "hello".into()).await.unwrap();
-    let closed = timeout(PATIENCE, socket.next()).await.unwrap().unwrap().unwrap();
+    let closed = timeout(TIMEOUT, socket.next()).await.unwrap().unwrap().unwrap();
     assert!(closed.is_close() && closed.to_string().contains("POST"), "{closed}");
     serving.abort();
 }

@@ -51,7 +51,7 @@ class OtherOrigins(Case):
                 self.assertEqual(browser.run(READ, records), [False] * 3)
                 browser.run("return fetch(arguments[0], {method: 'POST', mode: 'no-cors', body: 'x'}).then(() => 0, () => 0)", records)
                 browser.run(SUBMIT, target, confirmed)
-                browser.says("may not use this node")
+                browser.says("cross-origin requests from")
                 self.assertEqual(browser.status(), 403)
         browser.open(cluster.address("/console").replace("localhost", FOREIGN_NAME))
         self.assertEqual((browser.status(), browser.run(POST, "/v1/topics/orders/records", {"a": "b"})), (403, 403))
@@ -79,7 +79,7 @@ class Sessions(Case):
         (cookie,) = self.browser.call("GET", "/cookie")
         self.assertTrue(cookie["httpOnly"] and cookie["secure"])
         self.open("/console", node=3)
-        self.browser.says("All is well")
+        self.browser.says("The cluster is healthy")
         self.cluster.run("token", "revoke", "anna/laptop")
         self.browser.says("Log in", "h1", seconds=10)
         for node in self.cluster.nodes:

@@ -73,7 +73,7 @@ class EventSource(Case):
                     until(lambda node=node: browser.run("return opened") > node, "the stream opens at another node")
                     receives(browser.run("return places.length") + 500)
                     cluster.local("restart", node)
-                    until(lambda: "All is well" in cluster.ask("/console", node=3), "the node is back")
+                    until(lambda: "The cluster is healthy" in cluster.ask("/console", node=3), "the node is back")
             finally:
                 done.set()
             producer.result()

@@ -22,12 +22,12 @@ class Live(Case):
 
     def test_the_overview_tells_of_a_dead_node_and_of_its_return(self):
         self.open("/console")
-        self.browser.says("All is well")
+        self.browser.says("The cluster is healthy")
         # The focus pauses its part of the page, which must not be the verdict.
         self.browser.run("document.querySelector('h2 a').focus()")
         for command, parts in [
-            ("kill", ["Node 2 at", "is down, but all", "take records", "First seen", "it catches up by itself"]),
-            ("restart", ["All is well"]),
+            ("kill", ["Node 2 at", "is down, but all", "accept writes", "First seen", "it catches up automatically"]),
+            ("restart", ["The cluster is healthy"]),
         ]:
             with self.subTest(command):
                 begun = time.monotonic()
@@ -65,7 +65,7 @@ class Live(Case):
         self.open("/console/groups/stopped")
         browser.go("Reset…")
         browser.go("Show the offsets", to="first")
-        self.assertEqual(browser.text("tbody tr").split("\t"), ["0", "100", "0", "reads 100 again"])
+        self.assertEqual(browser.text("tbody tr").split("\t"), ["0", "100", "0", "rereads 100"])
         browser.go("Reset group stopped", confirm_name="stopped")
         self.assertEqual(cluster.run("consume", "bills", "--group", "stopped", "--count", 1, "--format", "%o"), "0")
 

@@ -43,7 +43,7 @@ class Pages(Case):
         cluster.run("consume", "orders", "--group", "billing")
         cluster.produce("orders", RECORDS, "--header", "a-header-with-a-name-that-is-longer-than-a-phone-is-wide=1")
         cluster.create("shop/payments", 8)
-        self.overview_says("All is well")
+        self.overview_says("The cluster is healthy")
         with cluster.member("orders", "shipping"):
             self.look_at("all is well", OF_HEALTH + BEHIND_FORMS, follows_links=True)
         cluster.local("kill", 2)
@@ -59,7 +59,7 @@ class Pages(Case):
         self.look_at("replicas are damaged", OF_HEALTH)
         cluster.local("kill", 3)
         self.addCleanup(cluster.local, "restart", 3)
-        self.overview_says("take no records")
+        self.overview_says("partitions are unavailable")
         # Also those that node 1 still leads.
         self.overview_says(f"{DAMAGED} partitions without a leader")
         self.look_at("no majority", ["", "/damage", "/damage/shop:payments/7", "/nodes/3/remove"])
