@@ -1,9 +1,9 @@
-//! Prints the records of topic `example` from its beginning to where it ends now.
+//! Prints the records of topic `example` from the beginning to its current end.
 //!
 //! ```sh
 //! cargo run -p quorate --example consume -- --server 127.0.0.1:7101
 //! ```
-//! Run the `produce` example first. `QUORATE_SERVER` works in place of `--server`.
+//! Run the `produce` example first. `QUORATE_SERVER` can be used instead of `--server`.
 
 mod common;
 

@@ -3,7 +3,7 @@
 //! ```sh
 //! cargo run -p quorate --example discover -- --server 127.0.0.1:7102
 //! ```
-//! The address may be that of any node: the answer is the same. `QUORATE_SERVER` works in place of `--server`.
+//! You can pass the address of any node; the result is the same. `QUORATE_SERVER` can be used instead of `--server`.
 
 mod common;
 

@@ -1,14 +1,14 @@
-//! Keeps appending numbers to topic `exactly-once` for half a minute, while you kill leaders, and then proves that
-//! each acknowledged number is in the log once and in order.
+//! Appends numbers to topic `exactly-once` for 30 seconds while you kill leaders, and then verifies that each
+//! acknowledged number is in the log exactly once and in order.
 //!
 //! ```sh
 //! quorate local start --nodes 3
 //! cargo run -p quorate --example exactly_once -- --server 127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
 //! quorate local kill 1      # in another terminal, while it runs: the leader it prints
 //! ```
-//! `QUORATE_SERVER` works in place of `--server`. There is no code for retries in this file: the producer sends a batch
-//! again with the same id, epoch and sequence. So the partition recognises a batch whose answer was lost when the
-//! leader changed.
+//! `QUORATE_SERVER` can be used instead of `--server`. This file contains no retry logic: the producer resends a batch
+//! with the same id, epoch and sequence, so the partition deduplicates a batch whose response was lost in a leader
+//! change.
 
 mod common;
 

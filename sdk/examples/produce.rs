@@ -1,9 +1,9 @@
-//! Appends a thousand records to topic `example`, spread over its partitions by key, and prints where the last went.
+//! Appends 1,000 records to topic `example`, partitioned by key, and prints the partition and offset of the last one.
 //!
 //! ```sh
 //! cargo run -p quorate --example produce -- --server 127.0.0.1:7101
 //! ```
-//! The topic is created if it does not exist. `QUORATE_SERVER` works in place of `--server`.
+//! The topic is created if it does not exist. `QUORATE_SERVER` can be used instead of `--server`.
 
 mod common;
 

@@ -4,7 +4,7 @@
 //! ```sh
 //! cargo run --release -p quorate --example throughput -- --server 127.0.0.1:7101
 //! ```
-//! The topics are created if they do not exist. `QUORATE_SERVER` works in place of `--server`.
+//! The topics are created if they do not exist. `QUORATE_SERVER` can be used instead of `--server`.
 
 mod common;
 
@@ -43,7 +43,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Appends records while `more` are wanted; returns how many, and the seconds until all were on stable storage of a majority.
+/// Appends records while `more` returns true. Returns their number and the seconds until all were acknowledged.
 async fn append(
     client: &Client,
     topic: &TopicInfo,
@@ -66,7 +66,7 @@ fn rate(records: u64, seconds: f64, what: &str) -> String {
     format!("{records} records {what} in {seconds:.2} s, {:.0} records/s", records as f64 / seconds)
 }
 
-/// User and system time of this process, where there is `/proc`.
+/// Returns the CPU time (user and system) of this process, if `/proc` is available.
 fn processor_seconds() -> Option<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2).map(str::parse::<f64>);

@@ -1,11 +1,10 @@
-//! A clock that stands still while the program is stopped: by Ctrl-Z, in a frozen container, by a debugger.
+//! A clock that does not advance while the process is suspended (by Ctrl-Z, a frozen container or a debugger).
 //!
-//! Timeouts promised to callers use this clock, because a deadline that passes while the program is stopped says
-//! nothing about the cluster. Not here: sessions of group members, which the coordinator ends whether the program runs
-//! or not.
+//! Caller-visible timeouts use this clock, because a deadline that passes during a suspension says nothing about the
+//! cluster. Consumer group sessions do not use it: the coordinator expires them even if the process is suspended.
 //!
-//! While there is a client, a thread reads the clock twice a second. A long gap between two readings means that the
-//! program was stopped.
+//! While a client exists, a thread reads the clock twice per second. A long gap between two readings indicates a
+//! suspension.
 
 use std::{
     thread,
@@ -15,7 +14,7 @@ use std::{
 use parking_lot::{Mutex, MutexGuard};
 /// The time between two readings.
 const TICK: Duration = Duration::from_millis(500);
-/// A shorter gap between two readings may be the scheduler's doing.
+/// Shorter gaps between two readings may be scheduling delays.
 const STOP_MIN: Duration = Duration::from_millis(1500);
 
 static CLOCK: Mutex<Clock> = Mutex::new(Clock { clients: 0, ticks: false, looked: None, stopped: Duration::ZERO });
@@ -23,10 +22,10 @@ static CLOCK: Mutex<Clock> = Mutex::new(Clock { clients: 0, ticks: false, looked
 #[derive(Debug)]
 struct Clock {
     clients: usize,
-    /// Whether the thread that reads the clock runs.
+    /// True while the thread that reads the clock is running.
     ticks: bool,
     looked: Option<Instant>,
-    /// How long the program was stopped in total, up to the last reading.
+    /// The total time that the process was suspended, up to the last reading.
     stopped: Duration,
 }
 
@@ -49,13 +48,13 @@ fn clock() -> MutexGuard<'static, Clock> {
     CLOCK.lock()
 }
 
-/// The present time by this clock. Compare it only with other times of this clock.
+/// Returns the current time. Compare it only with other times from this clock.
 pub(crate) fn now() -> Instant {
     let now = Instant::now();
     now.checked_sub(clock().look(now)).unwrap_or(now)
 }
 
-/// Converts a time of this clock into an `Instant` for a timer. Later stops of the program are not included.
+/// Converts a time of this clock into an `Instant` for a timer. Later suspensions are not included.
 pub(crate) fn timer(moment: Instant) -> Instant {
     moment + clock().look(Instant::now())
 }
@@ -72,7 +71,7 @@ pub(crate) async fn until<T>(moment: Instant, awaited: impl Future<Output = T>) 
     }
 }
 
-/// Pretends that the program was stopped for this long.
+/// Simulates a suspension of this length.
 #[cfg(test)]
 pub(crate) fn pretend_stop(stopped: Duration) {
     clock().stopped += stopped;
@@ -88,7 +87,7 @@ impl Watched {
         clock.clients += 1;
         if !clock.ticks {
             clock.looked = None;
-            // If the thread cannot start, stops of the program go unnoticed.
+            // If the thread cannot start, suspensions go unnoticed.
             clock.ticks = thread::Builder::new().name("quorate-awake".to_owned()).spawn(tick).is_ok();
         }
         Self(())

@@ -1,4 +1,4 @@
-//! Calls about the cluster and its topics.
+//! Admin operations on the cluster and its topics.
 
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,14 @@ use crate::{TopicAlteration, client::Client, connection::NodeApi, error::Error, 
 const CONDITIONS_SINCE: u16 = 8;
 /// The first version of the client protocol that lists topics in pages.
 const PAGES_SINCE: u16 = 8;
-/// How often a new topic is looked up until its partitions have leaders.
+/// The polling interval while waiting for the partitions of a new topic to elect leaders.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Client {
-    /// The cluster, its nodes and its health, as the node that answers sees them.
+    /// Returns the cluster's nodes and health, as seen by the responding node.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn cluster_info(&self) -> Result<ClusterInfo, Error> {
         let call = self.call("describe the cluster");
         let info = self.router().call_any(call, |api, context| async move { api.cluster_info(context).await }).await?;
@@ -32,11 +32,11 @@ impl Client {
         Ok(info)
     }
 
-    /// Problems and notices that live nodes report about themselves, as far as the answering node has heard of them.
-    /// Nodes of older builds report none.
+    /// Returns the problems and notices that live nodes report about themselves, as far as the responding node has
+    /// received them. Nodes that run older builds report none.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn conditions(&self) -> Result<Vec<Condition>, Error> {
         let call = self.call("list the node conditions");
         let ask = |api: NodeApi, context| async move {
@@ -45,12 +45,12 @@ impl Client {
         self.router().call_any(call, ask).await
     }
 
-    /// All topics, sorted by name, with their partitions and leaders. A large cluster sends them in several pages, so
-    /// the list may mix several moments.
+    /// Lists all topics, sorted by name, with their partitions and leaders. A large cluster returns them in several
+    /// pages, so the list may not be a consistent snapshot.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time; [`Error::Refused`] with
-    /// [`ErrorCode::TooLarge`] if a node of an older build cannot fit all topics into one answer.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time; [`Error::Refused`] with
+    /// [`ErrorCode::TooLarge`] if a node that runs an older build cannot fit all topics into one response.
     pub async fn topics(&self) -> Result<Vec<TopicInfo>, Error> {
         let (mut topics, mut after) = (Vec::new(), None);
         let deadline = Instant::now() + self.timeout();
@@ -65,11 +65,11 @@ impl Client {
         }
     }
 
-    /// As many topics as a node sends at once, sorted by name, from the first one behind `after`. If there may be more,
-    /// also the name after which they begin.
+    /// Returns one page of topics, sorted by name, starting with the first name after `after`. If there may be more
+    /// topics, also returns the name to pass as `after` for the next page.
     ///
     /// # Errors
-    /// As [`topics`](Self::topics).
+    /// Same as [`topics`](Self::topics).
     pub async fn topics_after(&self, after: Option<TopicName>) -> Result<(Vec<TopicInfo>, Option<TopicName>), Error> {
         self.topics_page(after, self.timeout()).await
     }
@@ -91,24 +91,24 @@ impl Client {
         Ok((found.topics, next))
     }
 
-    /// One topic, with its partitions and leaders.
+    /// Returns a topic with its partitions and leaders.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] if no topic has that name.
+    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] if the topic does not exist.
     pub async fn topic(&self, name: &TopicName) -> Result<TopicInfo, Error> {
         let call = self.call(format!("look up topic {name}")).about(Place::of_topic(name));
         self.one_topic(call, TopicSelector::Name(name.clone())).await
     }
 
-    /// Creates a topic and waits, within the timeout, until each of its partitions has a leader. If the time is up
-    /// after the topic was created, the topic is returned as it is, with leaders missing.
+    /// Creates a topic and waits, up to the client's timeout, until every partition has a leader. If the timeout
+    /// expires after the topic was created, returns the topic in its current state, with some leaders missing.
     ///
-    /// If the answer is lost, the request is sent again. The refusal *topic exists* then counts as success, if that
-    /// topic has the same configuration.
+    /// If the response is lost, the request is retried. A *topic exists* error on the retry counts as success if the
+    /// existing topic has the same configuration.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::TopicExists`], [`ErrorCode::NotEnoughNodes`] or
-    /// [`ErrorCode::InvalidRequest`]; [`Error::InvalidArgument`] for a configuration beyond its bounds.
+    /// [`ErrorCode::InvalidRequest`]; [`Error::InvalidArgument`] if a setting is out of range.
     pub async fn create_topic(&self, name: &TopicName, config: TopicConfig) -> Result<TopicInfo, Error> {
         config.validate().map_err(|error| Error::InvalidArgument(format!("cannot create topic {name}: {error}")))?;
         let deadline = Instant::now() + self.timeout();
@@ -132,7 +132,7 @@ impl Client {
         Ok(self.wait_for_leaders(topic, deadline).await)
     }
 
-    /// Looks up a topic that exists, until the asked node has heard of it too; `None` if that takes too long.
+    /// Looks up an existing topic, retrying until the queried node has it too. Returns `None` on timeout.
     async fn created_topic(&self, name: &TopicName, deadline: Instant) -> Result<Option<TopicInfo>, Error> {
         loop {
             match self.topic(name).await {
@@ -167,13 +167,13 @@ impl Client {
         topic
     }
 
-    /// Drains a node for maintenance, so that it leads no partitions, or ends that. Returns once the change is
-    /// recorded. Within seconds the node hands its leaderships to replicas that keep up; its own replicas stay. The
-    /// change holds across restarts.
+    /// Drains a node for maintenance so that it leads no partitions, or undrains it. Returns once the change is
+    /// committed. Within seconds, the node transfers its leaderships to replicas that are caught up; its own replicas
+    /// stay in place. The setting persists across restarts.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownNode`]; [`Error::Unreachable`] or [`Error::TimedOut`] if no node
-    /// answers in time: the change may be recorded all the same, and the call may be repeated.
+    /// responds in time. In that case the change may still have been committed, and it is safe to retry.
     pub async fn drain_node(&self, node: NodeId, drained: bool) -> Result<(), Error> {
         let action = if drained { "drain" } else { "undrain" };
         let call = self.call(format!("{action} node {node}"));
@@ -181,15 +181,15 @@ impl Client {
         self.change(call, |api, context| async move { api.drain(context, request).await }).await
     }
 
-    /// Adds the node that waits at this peer address (`quorate-node --standby`); returns its id. Its share of replicas
-    /// and leaderships moves to it later, see [`tasks`](Self::tasks). If the node is in the cluster already, only
-    /// returns its id.
+    /// Adds the standby node (`quorate-node --standby`) at this peer address to the cluster and returns its id. Its
+    /// share of replicas and leaderships is reassigned to it in the background; see [`tasks`](Self::tasks). If the node
+    /// is already in the cluster, only returns its id.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::NodeUnreachable`] if the new node does not answer, and with
-    /// [`ErrorCode::InvalidRequest`] if it belongs to another cluster, does not wait or speaks another version;
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node of the cluster answers in time: the new node may be
-    /// added all the same, and the call may be repeated.
+    /// [`Error::Refused`] with [`ErrorCode::NodeUnreachable`] if the new node does not respond, or with
+    /// [`ErrorCode::InvalidRequest`] if it belongs to another cluster, is not in standby, or uses a different protocol
+    /// version; [`Error::Unreachable`] or [`Error::TimedOut`] if no node of the cluster responds in time. In that case
+    /// the node may still have been added, and it is safe to retry.
     pub async fn add_node(&self, peer_address: &Address) -> Result<NodeId, Error> {
         let call = self.call(format!("add the node at {peer_address}"));
         let request = AddNodeRequest { peer_address: peer_address.clone() };
@@ -200,15 +200,16 @@ impl Client {
         added.await.map_err(|(error, _)| error)
     }
 
-    /// Removes a node from the cluster: it hands over its leaderships, its replicas move to other nodes, and then the
-    /// cluster forgets it, see [`tasks`](Self::tasks). Returns once the change is recorded. The id is never used again.
-    /// `None` cancels a removal that is under way.
+    /// Removes a node from the cluster. The node transfers its leaderships, its replicas are reassigned to other nodes,
+    /// and it is then unregistered; see [`tasks`](Self::tasks). Returns once the change is committed. The node id is
+    /// never reused. `None` cancels a removal in progress.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownNode`], [`ErrorCode::NodeRemoved`], [`ErrorCode::NotEnoughNodes`] if
-    /// the other nodes could not hold all replicas, or [`ErrorCode::InvalidRequest`] if a node that should serve until
-    /// it has left does not answer, or a node given as dead does answer; [`Error::Unreachable`] or [`Error::TimedOut`]
-    /// if no node answers in time: the change may be recorded all the same, and the call may be repeated.
+    /// the remaining nodes could not hold all replicas, or [`ErrorCode::InvalidRequest`] if a node that is to keep
+    /// serving until it leaves does not respond, or a node declared dead does respond; [`Error::Unreachable`] or
+    /// [`Error::TimedOut`] if no node responds in time. In that case the change may still have been committed, and it
+    /// is safe to retry.
     pub async fn remove_node(&self, node: NodeId, departure: Option<Departure>) -> Result<(), Error> {
         let action = if departure.is_some() { "remove" } else { "keep" };
         let call = self.call(format!("{action} node {node}"));
@@ -216,47 +217,49 @@ impl Client {
         self.change(call, |api, context| async move { api.remove_node(context, request).await }).await
     }
 
-    /// Moves replicas until all nodes carry an equal load and partitions span as many racks as possible. Returns once
-    /// the change is recorded; see [`tasks`](Self::tasks). Rebalancing pauses while a node does not answer.
+    /// Reassigns replicas until the load is even across nodes and each partition spans as many racks as possible.
+    /// Returns once the change is committed; see [`tasks`](Self::tasks). Rebalancing pauses while any node is
+    /// unresponsive.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time: the change may be recorded all the
-    /// same.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case the change may still
+    /// have been committed.
     pub async fn rebalance(&self) -> Result<(), Error> {
         let call = self.call("rebalance the cluster");
         self.change(call, |api, context| async move { api.rebalance(context).await }).await
     }
 
-    /// Stops rebalancing and takes back its moves, except those whose new replica already votes. Returns how many moves
-    /// will be taken back. Moves away from leaving nodes go on.
+    /// Stops rebalancing and rolls back its reassignments, except those whose new replica is already a voter. Returns
+    /// the number of reassignments that will be rolled back. Reassignments away from nodes that are being removed
+    /// continue.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time: then some may be taken back.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case some reassignments may
+    /// still be rolled back.
     pub async fn cancel_moves(&self) -> Result<u32, Error> {
         let call = self.call("cancel the reassignments");
         let asked = self.router().call_any_tracked(call, |api, context| async move { api.cancel_moves(context).await });
         asked.await.map_err(|(error, _)| error)
     }
 
-    /// The changes that the cluster makes by itself, as the answering node sees them: replicas that move, nodes that
-    /// leave.
+    /// Returns the cluster's background tasks, as seen by the responding node: replica reassignments and node removals.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn tasks(&self) -> Result<Tasks, Error> {
         let call = self.call("list the background tasks");
         let index = self.router().topology().metadata_index();
         self.router().call_any(call, |api, context| async move { api.tasks(context, index).await }).await
     }
 
-    /// Changes the settings of a topic. Returns once the change is recorded. Added replicas catch up later, see
-    /// [`tasks`](Self::tasks).
+    /// Changes the settings of a topic. Returns once the change is committed. New replicas catch up in the background;
+    /// see [`tasks`](Self::tasks).
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`], [`ErrorCode::NotEnoughNodes`] or
-    /// [`ErrorCode::InvalidRequest`] for settings beyond their bounds or fewer partitions than there are;
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time: the change may be recorded all the
-    /// same, and the call may be repeated.
+    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`], [`ErrorCode::NotEnoughNodes`], or
+    /// [`ErrorCode::InvalidRequest`] if a setting is out of range or the partition count would decrease;
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case the change may still
+    /// have been committed, and it is safe to retry.
     pub async fn alter_topic(&self, name: &TopicName, alteration: &TopicAlteration) -> Result<(), Error> {
         let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration.clone();
         let id = self.topic(name).await?.id;
@@ -270,8 +273,8 @@ impl Client {
         .await
     }
 
-    /// What would remain of each partition of a topic without its missing replicas. This is for unsafe recovery, when a
-    /// majority of a partition's replicas is gone for good.
+    /// Previews an unsafe recovery: returns what would remain of each partition of a topic without its missing
+    /// replicas. Use this when a majority of a partition's replicas is permanently lost.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`], or with [`ErrorCode::Unavailable`] if a live node does not
@@ -282,13 +285,14 @@ impl Client {
         self.router().call_any(call, |api, context| async move { api.outlook(context, topic).await }).await
     }
 
-    /// Recovers a partition from this replica alone: the one that [`outlook`](Self::outlook) lists first. *Records are
-    /// lost*: those that only the missing replicas had, acknowledged or not. Returns once the change is recorded.
+    /// Performs an unsafe recovery of a partition from a single replica: the one that [`outlook`](Self::outlook) lists
+    /// first. *This loses data*: records that only the missing replicas had are lost, even if they were acknowledged.
+    /// Returns once the change is committed.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if a majority of the replicas is available, or if another
-    /// replica is the better survivor by now; [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time:
-    /// the change may be recorded all the same.
+    /// replica has become the better candidate; [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in
+    /// time. In that case the change may still have been committed.
     pub async fn recover_partition(
         &self,
         name: &TopicName,
@@ -303,7 +307,7 @@ impl Client {
         self.change(call, |api, context| async move { api.recover_partition(context, request).await }).await
     }
 
-    /// Makes a change that is safe to repeat. Later requests carry its metadata index, so their answers include it.
+    /// Applies an idempotent change. Later requests carry its metadata index, so their responses reflect it.
     async fn change<F>(&self, call: Call, change: impl Fn(NodeApi, Context) -> F) -> Result<(), Error>
     where
         F: Future<Output = Result<Result<u64, ApiError>, RpcError>>,
@@ -314,10 +318,10 @@ impl Client {
         Ok(())
     }
 
-    /// Deletes a topic and all of its records. A topic of the same name created later is another topic.
+    /// Deletes a topic and all of its records. A topic created later with the same name is a different topic.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] if no topic has that name.
+    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] if the topic does not exist.
     pub async fn delete_topic(&self, name: &TopicName) -> Result<(), Error> {
         let request = DeleteTopicRequest { id: self.topic(name).await?.id, name: name.clone() };
         let call = self.call(format!("delete topic {name}")).about(Place::of_topic(name));
@@ -330,7 +334,7 @@ impl Client {
                 self.router().topology_mut().note_metadata_index(metadata_index);
                 Ok(())
             }
-            // An earlier try may have deleted the topic: that is a success.
+            // An earlier attempt may have deleted the topic: that is a success.
             Err((error, true)) if matches!(error.code(), Some(ErrorCode::UnknownTopic | ErrorCode::TopicDeleted)) => {
                 Ok(())
             }
@@ -338,14 +342,14 @@ impl Client {
         }
     }
 
-    /// Deletes the records of a partition before an offset, and returns its log start: the first offset that is left.
-    /// An offset at or below the log start changes nothing. Returns once the deletion is on stable storage of a majority;
-    /// whole segments leave the disks later, in the background.
+    /// Deletes the records of a partition before an offset, and returns the new log start offset. An offset at or below
+    /// the current log start offset has no effect. Returns once the deletion is durable on a majority of replicas;
+    /// whole segments are removed from disk later, in the background.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::OffsetOutOfRange`] for an offset beyond the end,
-    /// [`ErrorCode::UnknownTopic`] or [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader
-    /// in time. After a timeout the records may be deleted or not; the same call may be repeated.
+    /// [`Error::Refused`] with [`ErrorCode::OffsetOutOfRange`] for an offset past the end, [`ErrorCode::UnknownTopic`]
+    /// or [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader before the timeout. After
+    /// a timeout, the records may or may not have been deleted, and it is safe to retry.
     pub async fn trim(&self, topic: &TopicName, partition: PartitionIndex, before: u64) -> Result<u64, Error> {
         let info = self.topic(topic).await?;
         require_partition(&info, partition)?;
@@ -357,21 +361,22 @@ impl Client {
         Ok(trimmed.await?.log_start_offset)
     }
 
-    /// The first offset of the first batch that the leader received at or after a time, in ms since 1970 by the
-    /// leader's clock. The end offset if there is no such batch. Linearizable, as [`offset`](Self::offset) is.
+    /// Returns the first offset of the first batch that the leader received at or after a time, given in milliseconds
+    /// since the Unix epoch by the leader's clock. Returns the end offset if there is no such batch. Linearizable, like
+    /// [`offset`](Self::offset).
     ///
     /// # Errors
-    /// As [`offset`](Self::offset).
+    /// Same as [`offset`](Self::offset).
     pub async fn offset_at_time(&self, topic: &TopicName, partition: PartitionIndex, ms: i64) -> Result<u64, Error> {
         self.offset(topic, partition, OffsetQuery::AtTime { ms }).await
     }
 
-    /// The first offset of a partition, its end offset, or the offset at a time. The end offset is linearizable: it is
-    /// above every record acknowledged before the call.
+    /// Returns the first offset of a partition, its end offset, or the offset at a given time. The end offset is
+    /// linearizable: it is greater than the offset of every record acknowledged before the call.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] or [`ErrorCode::UnknownPartition`];
-    /// [`Error::TimedOut`] if the partition has no leader in time.
+    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`] or [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if
+    /// the partition has no leader before the timeout.
     pub async fn offset(&self, topic: &TopicName, partition: PartitionIndex, query: OffsetQuery) -> Result<u64, Error> {
         let topic = self.topic(topic).await?;
         require_partition(&topic, partition)?;
@@ -425,7 +430,8 @@ impl Client {
     }
 }
 
-/// The next page of topics. An older node sends all topics at once; those of earlier pages are dropped here.
+/// Returns the next page of topics. An older node sends all topics in one response; those of earlier pages are dropped
+/// here.
 async fn page(
     api: &NodeApi,
     context: Context,

@@ -1,8 +1,8 @@
-//! Changes of a topic's settings.
+//! Changes to a topic's settings.
 
 use std::time::Duration;
 
-/// A change of a topic's settings. Settings that are not given stay as they are.
+/// A change to a topic's settings. Settings that are not specified keep their values.
 ///
 /// ```
 /// let more = quorate::TopicAlteration::default().partitions(12).retention_bytes(None);
@@ -18,26 +18,26 @@ pub struct TopicAlteration {
 }
 
 impl TopicAlteration {
-    /// The new number of partitions, which can only grow. Later records of a key may go to another partition than its
-    /// earlier records.
+    /// Sets the number of partitions, which can only increase. Afterward, a key may map to a different partition than
+    /// before.
     pub fn partitions(mut self, partitions: u32) -> Self {
         self.partitions = Some(partitions);
         self
     }
 
-    /// The new number of replicas of each partition.
+    /// Sets the number of replicas of each partition.
     pub fn replication_factor(mut self, replication_factor: u32) -> Self {
         self.replication_factor = Some(replication_factor);
         self
     }
 
-    /// How long records are kept; `None`: for ever.
+    /// Sets the retention time. `None` means unlimited.
     pub fn retention_time(mut self, time: Option<Duration>) -> Self {
         self.retention_time = Some(time);
         self
     }
 
-    /// The most bytes that a partition keeps; `None`: no limit.
+    /// Sets the number of bytes that each partition retains before older records are deleted. `None` means unlimited.
     pub fn retention_bytes(mut self, bytes: Option<u64>) -> Self {
         self.retention_bytes = Some(bytes);
         self

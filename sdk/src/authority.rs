@@ -1,4 +1,4 @@
-//! Calls about the certificates of the nodes.
+//! Admin operations on node certificates and the built-in certificate authority (CA).
 
 use quorate_cluster_config::NodeId;
 use quorate_protocol::{ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ErrorCode};
@@ -9,11 +9,11 @@ use crate::{client::Client, connection::NodeApi, error::Error};
 const CERTIFICATES_SINCE: u16 = 9;
 
 impl Client {
-    /// The certificate authority that the cluster keeps by itself. It signs the certificates of the nodes.
+    /// Returns the cluster's built-in certificate authority (CA), which signs the node certificates.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the cluster has none, or a node runs an older build;
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn certificate_authority(&self) -> Result<AuthorityInfo, Error> {
         let call = self.call("get the certificate authority");
         let ask = |api: NodeApi, context| async move {
@@ -22,10 +22,10 @@ impl Client {
         self.router().call_any(call, ask).await
     }
 
-    /// The certificate that a node shows to its clients.
+    /// Returns the certificate that a node presents to clients.
     ///
     /// # Errors
-    /// As [`certificate_authority`](Self::certificate_authority), and [`ErrorCode::UnknownNode`].
+    /// Same as [`certificate_authority`](Self::certificate_authority), and [`ErrorCode::UnknownNode`].
     pub async fn certificate(&self, node: NodeId) -> Result<CertificateInfo, Error> {
         let call = self.call(format!("get the certificate of node {node}"));
         let ask = |api: NodeApi, context| async move {
@@ -34,13 +34,13 @@ impl Client {
         self.router().call_node(node, call, ask).await
     }
 
-    /// Replaces or deletes the certificate authority of the cluster. Returns once the change is recorded. The nodes show
-    /// certificates of a new authority within seconds.
+    /// Replaces or deletes the cluster's built-in CA. Returns once the change is committed. Nodes present certificates
+    /// from a new CA within seconds.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the authority is another one by now, or the last change is not
-    /// finished; [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time: the change may be recorded all the
-    /// same, and the call may be repeated.
+    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the CA has changed in the meantime, or the previous
+    /// change is not finished; [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case
+    /// the change may still have been committed, and it is safe to retry.
     pub async fn change_certificate_authority(&self, change: AuthorityChange) -> Result<(), Error> {
         let call = self.call("change the certificate authority");
         let ask = |api: NodeApi, context| async move {
@@ -71,12 +71,12 @@ mod tests {
     use quorate_protocol::QuorateApiResponse;
 
     use super::*;
-    use crate::{connector::Way, test_node};
+    use crate::{connector::Connector, test_node};
 
     #[tokio::test]
     async fn a_node_of_an_older_build_is_not_asked_and_the_error_says_why() {
         let address = test_node::start(7, 8, |_| QuorateApiResponse::Rebalance(Ok(7)));
-        let client = Client::new(vec![address], Duration::from_secs(5), Way::default());
+        let client = Client::new(vec![address], Duration::from_secs(5), Connector::default());
         let refused = client.certificate_authority().await.unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::InvalidRequest));
         assert!(refused.to_string().contains("older build"), "{refused}");

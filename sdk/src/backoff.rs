@@ -1,4 +1,4 @@
-//! How long to wait between tries.
+//! Exponential backoff with jitter.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The longest pause.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// Pauses that double from [`PAUSE_MIN`] to [`PAUSE_MAX`], each between half and the whole of its value, so that
-/// clients that failed together do not return together.
+/// Delays that double from [`PAUSE_MIN`] to [`PAUSE_MAX`]. Each is jittered to between 50% and 100% of its value, so
+/// that clients that failed together do not retry together.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backoff {
     failures: u32,
@@ -22,7 +22,7 @@ impl Backoff {
         pause.mul_f64(rand::random_range(0.5..=1.0))
     }
 
-    /// Something worked: start again from the shortest pause.
+    /// Resets to the shortest delay after a success.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;
     }

@@ -1,4 +1,4 @@
-//! The handle of a cluster.
+//! The client handle, from which producers and consumers are created.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,7 +6,7 @@ use quorate_cluster_config::{Address, CLIENT_PORT_DEFAULT, Name, TopicName};
 
 use crate::{
     builder::{ClientBuilder, TIMEOUT_DEFAULT},
-    connector::{Dialer, Way},
+    connector::{Connector, Dialer},
     consumer::ConsumerBuilder,
     error::Error,
     group::GroupConsumerBuilder,
@@ -14,7 +14,7 @@ use crate::{
     routing::{Call, Router},
 };
 
-/// A client of one cluster. Cheap to clone; clones share connections.
+/// A client for one cluster. Cloning is cheap, and clones share connections.
 #[derive(Clone, Debug)]
 pub struct Client {
     router: Arc<Router>,
@@ -25,80 +25,83 @@ pub struct Client {
 impl Client {
     /// Connects to a cluster through any of the addresses in `servers`, as in `"10.0.0.1:7101,10.0.0.2:7101"`.
     ///
-    /// The text can also hold a login and the fingerprint of the certificate to accept, as in
-    /// `"quorate://anna%2Fci:SECRET@10.0.0.1:7101,10.0.0.2:7101?ca=sha256:…"`. Instead of a fingerprint there can be the path of a PEM
-    /// file, or `system`. A certificate to log in with stands there as well, as in
-    /// `"quorate://10.0.0.1:7101?ca=sha256:…&certificate=FILE&key=FILE"`. Signs with a meaning of their own, such as `/` and `@`, are
-    /// written as in any URL: `%2F`, `%40`.
+    /// The connection string can also contain credentials and the fingerprint of the certificate to trust, as in
+    /// `"quorate://anna%2Fci:SECRET@10.0.0.1:7101,10.0.0.2:7101?ca=sha256:…"`. Instead of a fingerprint, `ca` can be
+    /// the path of a PEM file, or `system`. To authenticate with a client certificate, use
+    /// `"quorate://10.0.0.1:7101?ca=sha256:…&certificate=FILE&key=FILE"`. Reserved characters such as `/` and `@` must
+    /// be percent-encoded, as in any URL: `%2F`, `%40`.
     ///
-    /// [`ClientBuilder`] can be parsed from the same text, and has further settings.
+    /// [`ClientBuilder`] can be parsed from the same string and offers more settings.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if `servers` is not such a text, [`Error::Unreachable`] if no node answers in time, and
-    /// [`Error::Refused`] with [`ErrorCode::NotAuthenticated`](crate::ErrorCode::NotAuthenticated) if the login is refused.
+    /// [`Error::InvalidArgument`] if `servers` is not a valid connection string, [`Error::Unreachable`] if no node
+    /// responds in time, and [`Error::Refused`] with
+    /// [`ErrorCode::NotAuthenticated`](crate::ErrorCode::NotAuthenticated) if authentication fails.
     pub async fn connect(servers: &str) -> Result<Self, Error> {
         servers.parse::<ClientBuilder>()?.connect().await
     }
 
-    /// Configures a client with other settings than the defaults.
+    /// Returns a builder for a client with custom settings.
     #[must_use]
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
     }
 
-    /// A client for which somebody else makes the connections. It connects when it is used. Nodes have such clients for those who come
-    /// by HTTP.
+    /// Creates a client whose connections are opened by a custom dialer. It connects on first use. Nodes use such
+    /// clients to serve HTTP requests.
     #[doc(hidden)]
     #[must_use]
     pub fn dialed(servers: Vec<Address>, dialer: Arc<dyn Dialer>) -> Self {
-        Self::new(servers, TIMEOUT_DEFAULT, Way { dialer: Some(dialer), ..Way::default() })
+        Self::new(servers, TIMEOUT_DEFAULT, Connector { dialer: Some(dialer), ..Connector::default() })
     }
 
-    /// Appends with the same producers as another client from now on. Ids of producers belong to nobody.
+    /// Shares the pool of producer ids for appends with another client. Producer ids are not tied to a user.
     #[doc(hidden)]
     #[must_use]
     pub fn sharing_producers(self, with: &Self) -> Self {
         Self { spare_producers: with.spare_producers.clone(), ..self }
     }
 
-    pub(crate) fn new(mut servers: Vec<Address>, timeout: Duration, way: Way) -> Self {
-        if way.socket.is_some() {
-            // Stands for the only node that there is.
+    pub(crate) fn new(mut servers: Vec<Address>, timeout: Duration, connector: Connector) -> Self {
+        if connector.socket.is_some() {
+            // A placeholder address for the only reachable node.
             servers = vec![Address::loopback(CLIENT_PORT_DEFAULT)];
         }
-        Self { router: Arc::new(Router::new(servers, way)), timeout, spare_producers: Arc::default() }
+        Self { router: Arc::new(Router::new(servers, connector)), timeout, spare_producers: Arc::default() }
     }
 
-    /// The timeout of every call, retries included.
+    /// Returns the timeout of each operation, including retries.
     #[must_use]
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Configures a producer for `topic`.
+    /// Returns a builder for a producer that writes to `topic`.
     pub fn producer(&self, topic: &TopicName) -> ProducerBuilder {
         ProducerBuilder::new(self.clone(), topic.clone())
     }
 
-    /// Appends a few records to `topic` with one call. A [`producer`](Self::producer) is faster for a stream of records.
+    /// Appends a few records to `topic` in a single operation. For a stream of records, a [`producer`](Self::producer)
+    /// is faster.
     ///
     /// # Errors
-    /// Of the returned future: [`Error::InvalidArgument`] or [`Error::Refused`] before anything is sent, for records that
-    /// are none, too many for a batch or of several partitions. [`Error::Refused`] with
-    /// [`ErrorCode::EndOffsetMismatch`](crate::ErrorCode::EndOffsetMismatch) if the partition ends elsewhere, and with
-    /// [`ErrorCode::KeyReused`](crate::ErrorCode::KeyReused) for a known key with other records. [`Error::TimedOut`] or
-    /// [`Error::Unreachable`] if the cluster does not answer in time. Only
-    /// [`has_no_side_effects`](Error::has_no_side_effects) tells that nothing was appended.
+    /// The returned future fails with [`Error::InvalidArgument`] or [`Error::Refused`] before anything is sent if there
+    /// are no records, they do not fit into one batch, or they belong to different partitions. It fails with
+    /// [`Error::Refused`] and [`ErrorCode::EndOffsetMismatch`](crate::ErrorCode::EndOffsetMismatch) if the end offset
+    /// is not the expected one, or [`ErrorCode::KeyReused`](crate::ErrorCode::KeyReused) if the idempotency key was
+    /// already used with different records. It fails with [`Error::TimedOut`] or [`Error::Unreachable`] if the cluster
+    /// does not respond in time. Only [`has_no_side_effects`](Error::has_no_side_effects) guarantees that nothing was
+    /// appended.
     pub fn append(&self, topic: &TopicName) -> Append {
         Append::new(self.clone(), topic.clone())
     }
 
-    /// Configures a consumer of `topic`.
+    /// Returns a builder for a consumer that reads `topic`.
     pub fn consumer(&self, topic: &TopicName) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone(), topic.clone())
     }
 
-    /// Configures a member of a consumer group that shares the partitions of these topics.
+    /// Returns a builder for a consumer group member that subscribes to these topics.
     pub fn group_consumer(&self, group: &Name, topics: impl IntoIterator<Item = TopicName>) -> GroupConsumerBuilder {
         GroupConsumerBuilder::new(self.clone(), group.clone(), topics.into_iter().collect())
     }

@@ -23,31 +23,31 @@ use tarpc::{
 use tokio::time::timeout_at;
 
 use crate::{
-    connector::Way,
+    connector::Connector,
     routing::{Found, Parking},
 };
 
-/// The most requests per connection that wait to be written. They hold batches, so this bounds memory.
+/// The maximum number of requests per connection that wait to be written. They hold batches, so this bounds memory.
 const REQUESTS_PENDING_MAX: usize = 64;
-/// The client waits this much longer than the node, because the node's own error says more than silence.
+/// The client waits this much longer than the node, because the node's error is more informative than a timeout.
 const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// The first version of the client protocol in which nodes keep parked fetches.
 const PARKS_SINCE: u16 = 8;
 
-/// Why one try of a call failed.
+/// The cause of a failed attempt.
 #[derive(Clone, Debug)]
 pub(crate) enum CallFailure {
-    /// The node answered with a refusal.
+    /// The node responded with an error.
     Refused(ApiError),
     /// No connection: the request was certainly not sent.
     Unreachable(String),
-    /// The connection broke or the node stayed silent: whether the request took effect is unknown.
+    /// The connection was lost or the node did not respond: the request may or may not have taken effect.
     Unknown(String),
 }
 
 impl CallFailure {
-    /// Whether the request may have taken effect.
+    /// Returns true if the request may have taken effect.
     pub(crate) fn may_have_effects(&self) -> bool {
         match self {
             Self::Refused(refusal) => !refusal.has_no_side_effects(),
@@ -71,11 +71,11 @@ impl CallFailure {
     }
 }
 
-/// The calls that one node answers.
+/// The RPC client for one node.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeApi {
     calls: QuorateApiClient,
-    /// The protocol version agreed with the node. A call that is newer than this version would end the connection.
+    /// The negotiated protocol version. Sending a request from a newer version would close the connection.
     pub(crate) version: u16,
 }
 
@@ -102,15 +102,15 @@ pub(crate) struct Connection {
 struct Health {
     opened: Instant,
     closed: AtomicBool,
-    /// Milliseconds from `opened` to the last answer.
+    /// Milliseconds from `opened` to the last response.
     last_answer_ms: AtomicU64,
 }
 
 impl Connection {
-    /// Connects and shakes hands.
-    pub(crate) async fn open(address: &Address, way: &Way, deadline: Instant) -> Result<Self, CallFailure> {
+    /// Connects and performs the handshake.
+    pub(crate) async fn open(address: &Address, connector: &Connector, deadline: Instant) -> Result<Self, CallFailure> {
         let now = Instant::now();
-        let (stream, version) = way.connect(address, deadline).await?;
+        let (stream, version) = connector.connect(address, deadline).await?;
 
         let mut config = client::Config::default();
         config.max_in_flight_requests = REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX;
@@ -133,23 +133,23 @@ impl Connection {
         Ok(Self { address: address.clone(), api, health, parking: Arc::default() })
     }
 
-    /// Whether calls on it can still succeed.
+    /// Returns true if calls on it can still succeed.
     pub(crate) fn is_usable(&self) -> bool {
         !self.health.closed.load(Ordering::Acquire)
     }
 
-    /// Waits at the node until the partition has records. One request waits for all such fetches. `None` if a fetch of its
-    /// own must tell what there is.
+    /// Waits at the node until the partition has records. One request covers all parked fetches. Returns `None` if the
+    /// caller must send a regular fetch.
     pub(crate) async fn park(&self, fetch: ParkedFetch) -> Option<Found> {
         if self.api.version < PARKS_SINCE {
             return None;
         }
-        // Without its own parking, this connection can end while the task of the parking still has it.
+        // The copy omits the parking handle, so that the connection can close while the parking task still holds it.
         let connection = || Self { parking: Arc::default(), ..self.clone() };
         self.parking.get_or_init(|| Parking::start(connection())).park(fetch).await
     }
 
-    /// Makes one call. The node gives up at `deadline`; silence past it is [`CallFailure::Unknown`].
+    /// Sends one request. The node times out at `deadline`; no response by then is [`CallFailure::Unknown`].
     pub(crate) async fn call<T, F, Fut>(&self, deadline: Instant, request: F) -> Result<T, CallFailure>
     where
         F: FnOnce(NodeApi, Context) -> Fut,
@@ -158,8 +158,8 @@ impl Connection {
         self.call_in_turn(deadline, deadline, request).await
     }
 
-    /// Makes a call that may be one of many. As long as the node answers others, this one is only not its turn, and goes on until
-    /// `last`: a node takes requests more slowly from a user who is over his quota.
+    /// Sends a request that may be queued behind others. As long as the node responds to other requests, keeps waiting
+    /// until `last`, because a node throttles the requests of a user who is over quota.
     pub(crate) async fn call_in_turn<T, F, Fut>(
         &self,
         deadline: Instant,
@@ -171,7 +171,7 @@ impl Connection {
         Fut: Future<Output = Result<Result<T, ApiError>, RpcError>>,
     {
         let started = Instant::now();
-        let patience = deadline.saturating_duration_since(started);
+        let wait_max = deadline.saturating_duration_since(started);
         let mut context = Context::current();
         context.deadline = last + ANSWER_GRACE;
         let mut asked = pin!(request(self.api.clone(), context));
@@ -182,7 +182,7 @@ impl Connection {
             if answer.is_ok() || until >= last || self.is_silent_since(since) {
                 break answer;
             }
-            (since, until) = (Instant::now(), last.min(until + patience));
+            (since, until) = (Instant::now(), last.min(until + wait_max));
         };
         match answer {
             Ok(Ok(answer)) => {
@@ -191,8 +191,8 @@ impl Connection {
                 answer.map_err(CallFailure::Refused)
             }
             Ok(Err(RpcError::DeadlineExceeded)) | Err(_) => {
-                // A peer behind a cut wire never closes it, and TCP takes long to notice that the wire is back: a new connection
-                // recovers at once.
+                // A peer behind a network failure never closes the connection, and TCP is slow to notice that the
+                // network is back. A new connection recovers immediately.
                 if self.is_silent_since(since) {
                     self.health.closed.store(true, Ordering::Release);
                 }
@@ -202,12 +202,13 @@ impl Connection {
             // The node did not start this request: the connection already has its maximum of requests in progress.
             Ok(Err(RpcError::Server(error))) if error.kind == ErrorKind::WouldBlock => {
                 let message = format!(
-                    "{} is at its limit of {REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX} in-flight requests from this client; try again",
+                    "{} is at its limit of {REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX} in-flight requests from this \
+                     client; try again",
                     self.address
                 );
                 Err(CallFailure::Refused(ApiError::new(ErrorCode::Overloaded, message)))
             }
-            // The answer is larger than a message may be. Only reads have such large answers, so the call changed
+            // The response exceeds the message size limit. Only reads have such large responses, so the request changed
             // nothing.
             Ok(Err(RpcError::Server(error))) if error.kind == ErrorKind::InvalidData => {
                 Err(CallFailure::Refused(ApiError::new(ErrorCode::TooLarge, error.detail)))
@@ -225,7 +226,7 @@ impl Connection {
         }
     }
 
-    /// Whether no call was answered since then.
+    /// Returns true if no response has arrived since then.
     fn is_silent_since(&self, since: Instant) -> bool {
         let last_answer =
             self.health.opened + Duration::from_millis(self.health.last_answer_ms.load(Ordering::Acquire));
@@ -244,10 +245,10 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(5);
 
-    /// A connection to a node that runs at most `requests_max` requests at once and answers each of them with 7.
+    /// Connects to a node that runs at most `requests_max` requests concurrently and responds to each with 7.
     async fn connected(requests_max: usize) -> Connection {
         let address = test_node::start(VERSION_MAX, requests_max, |_| QuorateApiResponse::Rebalance(Ok(7)));
-        Connection::open(&address, &Way::default(), Instant::now() + TIMEOUT).await.unwrap()
+        Connection::open(&address, &Connector::default(), Instant::now() + TIMEOUT).await.unwrap()
     }
 
     async fn ask(connection: &Connection) -> Result<u64, CallFailure> {
@@ -265,20 +266,20 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn who_waits_behind_others_is_not_given_up_as_long_as_those_are_answered() {
-        const PATIENCE: Duration = Duration::from_millis(1_500);
-        // One after the other, as a node answers a user who is over his quota.
+        const WAIT_MAX: Duration = Duration::from_millis(1_500);
+        // Serialized, as when a node throttles a user who is over quota.
         let turn = Arc::new(std::sync::Mutex::new(()));
         let address = test_node::start(VERSION_MAX, 64, move |_| {
             tokio::task::block_in_place(|| {
                 let _turn = turn.lock().unwrap();
-                std::thread::sleep(PATIENCE / 8);
+                std::thread::sleep(WAIT_MAX / 8);
             });
             QuorateApiResponse::Rebalance(Ok(7))
         });
-        let connection = Connection::open(&address, &Way::default(), Instant::now() + TIMEOUT).await.unwrap();
+        let connection = Connection::open(&address, &Connector::default(), Instant::now() + TIMEOUT).await.unwrap();
         let now = Instant::now();
         let calls = (0..12).map(|_| {
-            connection.call_in_turn(now + PATIENCE, now + 10 * TIMEOUT, |api, context| async move {
+            connection.call_in_turn(now + WAIT_MAX, now + 10 * TIMEOUT, |api, context| async move {
                 api.rebalance(context).await
             })
         });
@@ -310,7 +311,7 @@ mod tests {
             QuorateApiRequest::Conditions {} => QuorateApiResponse::Conditions(Ok(vec![loud.clone()])),
             _ => QuorateApiResponse::Rebalance(Ok(7)),
         });
-        let connection = Connection::open(&address, &Way::default(), Instant::now() + TIMEOUT).await.unwrap();
+        let connection = Connection::open(&address, &Connector::default(), Instant::now() + TIMEOUT).await.unwrap();
         let conditions = |api: NodeApi, context| async move { api.conditions(context).await };
         let failure = connection.call(Instant::now() + TIMEOUT, conditions).await.unwrap_err();
         assert_eq!((failure.code(), failure.may_have_effects()), (Some(ErrorCode::TooLarge), false), "{failure:?}");

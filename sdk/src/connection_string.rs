@@ -1,12 +1,12 @@
-//! A cluster, the login and the accepted certificates as one text.
+//! Connection strings: the cluster's addresses, the credentials and the trusted certificates.
 //!
 //! ```text
 //! h1:7101,h2:7101                                          addresses only
-//! quorate://anna%2Fci:SECRET@h1:7101,h2:7101?ca=sha256:…   with a login, and what TLS accepts
-//! quorate://h1:7101?ca=sha256:…&certificate=FILE&key=FILE  with a certificate as the login
-//! unix:/var/lib/quorate/admin.sock                         the socket for administrators in the data directory of a node
+//! quorate://anna%2Fci:SECRET@h1:7101,h2:7101?ca=sha256:…   with credentials and the trusted CA
+//! quorate://h1:7101?ca=sha256:…&certificate=FILE&key=FILE  with a client certificate
+//! unix:/var/lib/quorate/admin.sock                         the admin socket in a node's data directory
 //! ```
-//! Errors never show the text, since it may hold a secret.
+//! Errors never include the string, because it may contain a secret.
 
 use std::path::PathBuf;
 
@@ -18,16 +18,16 @@ use crate::login::Login;
 const SCHEME: &str = "quorate://";
 const SOCKET: &str = "unix:";
 
-/// What a text says about how to reach a cluster.
+/// A parsed connection string.
 #[derive(Debug, Default)]
-pub(crate) struct Target {
+pub(crate) struct ConnectionString {
     pub(crate) servers: Vec<Address>,
     pub(crate) login: Option<Login>,
     pub(crate) tls: Option<Tls>,
     pub(crate) socket: Option<PathBuf>,
 }
 
-impl Target {
+impl ConnectionString {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if let Some(path) = text.strip_prefix(SOCKET) {
             return Ok(Self { socket: Some(path.into()), ..Self::default() });
@@ -61,7 +61,7 @@ fn login(user: &str) -> Result<Login, String> {
     Ok(Login::token(&decoded(name)?, decoded(secret)?))
 }
 
-/// What stands behind the question mark.
+/// The query parameters.
 #[derive(Debug, Default)]
 struct Query {
     tls: Option<Tls>,
@@ -84,7 +84,8 @@ impl Query {
                 Some(("key", file)) => (&mut key, file),
                 _ => {
                     return Err(format!(
-                        "{SCHEME}… accepts only ca, certificate and key as query parameters, as in ?ca=sha256:…&certificate=FILE&key=FILE"
+                        "{SCHEME}… accepts only ca, certificate and key as query parameters, as in \
+                         ?ca=sha256:…&certificate=FILE&key=FILE"
                     ));
                 }
             };
@@ -106,7 +107,9 @@ fn decoded(text: &str) -> Result<String, String> {
     for part in parts {
         let byte = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let byte = byte.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.ok_or(format!("{SCHEME}… has a % that is not followed by two hexadecimal digits: encode a literal % as %25"))?);
+        bytes.push(byte.ok_or(format!(
+            "{SCHEME}… has a % that is not followed by two hexadecimal digits: encode a literal % as %25"
+        ))?);
         bytes.extend_from_slice(&part.as_bytes()[2..]);
     }
     String::from_utf8(bytes).map_err(|_| format!("{SCHEME}… is not valid UTF-8 after percent-decoding"))
@@ -117,32 +120,34 @@ fn decoded(text: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    fn servers(target: &Target) -> Vec<String> {
+    fn servers(target: &ConnectionString) -> Vec<String> {
         target.servers.iter().map(ToString::to_string).collect()
     }
 
     #[tokio::test]
     async fn one_text_holds_all() {
         let pin = format!("sha256:{}", "0f".repeat(32));
-        let target = Target::parse(&format!("quorate://anna%2Fci:s%3Fcr%40t:x@h1:7101,h2:7101?ca={pin}")).unwrap();
+        let target =
+            ConnectionString::parse(&format!("quorate://anna%2Fci:s%3Fcr%40t:x@h1:7101,h2:7101?ca={pin}")).unwrap();
         let credentials = target.login.as_ref().unwrap().credentials().await.unwrap();
         assert_eq!((credentials.name.to_string().as_str(), credentials.secret.expose()), ("anna/ci", "s?cr@t:x"));
         assert_eq!(
             (servers(&target), target.tls),
             (vec!["h1:7101".to_owned(), "h2:7101".to_owned()], pin.parse().ok())
         );
-        let shown = Target::parse("quorate://h1:7101?ca=system&certificate=%2Fetc%2Fanna.pem&key=anna.key").unwrap();
+        let shown =
+            ConnectionString::parse("quorate://h1:7101?ca=system&certificate=%2Fetc%2Fanna.pem&key=anna.key").unwrap();
         let files = shown.login.unwrap().certificate_files();
         assert_eq!((shown.tls, files), (Some(Tls::system()), Some(("/etc/anna.pem".into(), "anna.key".into()))));
-        let plain = Target::parse("quorate://[::1]:7101/").unwrap();
+        let plain = ConnectionString::parse("quorate://[::1]:7101/").unwrap();
         assert_eq!(servers(&plain), ["[::1]:7101"]);
         assert!(plain.login.is_none() && plain.tls.is_none());
     }
 
     #[test]
     fn a_plain_list_and_a_socket_are_understood() {
-        assert_eq!(servers(&Target::parse("a:1, b:2").unwrap()), ["a:1", "b:2"]);
-        let socket = Target::parse("unix:/var/lib/quorate/admin.sock").unwrap();
+        assert_eq!(servers(&ConnectionString::parse("a:1, b:2").unwrap()), ["a:1", "b:2"]);
+        let socket = ConnectionString::parse("unix:/var/lib/quorate/admin.sock").unwrap();
         assert_eq!(socket.socket, Some("/var/lib/quorate/admin.sock".into()));
     }
 
@@ -150,7 +155,7 @@ mod tests {
     fn a_mistake_is_explained_without_the_secret() {
         for (text, part) in [
             ("anna:hush@h1:7101", "require the quorate:// prefix"),
-            ("quorate://anna:hush", "the port is not a number"),
+            ("quorate://anna:hush", "the port must be a number"),
             ("quorate://anna:hush@", "the port is missing"),
             ("quorate://hush@h1:7101", "a user without a secret"),
             ("quorate://anna:hush%2@h1:7101", "two hexadecimal digits"),
@@ -161,7 +166,7 @@ mod tests {
             ("quorate://anna:hush@h1:7101?certificate=a.pem&key=a.key", "only one of them"),
             ("quorate://h1:7101?ca=system&certificate=a.pem", "certificate and key together"),
         ] {
-            let why = Target::parse(text).unwrap_err();
+            let why = ConnectionString::parse(text).unwrap_err();
             assert!(why.contains(part) && !why.contains("hush") && !why.contains('\n'), "{text}: {why}");
         }
     }

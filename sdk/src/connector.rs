@@ -1,5 +1,5 @@
-//! How a client gets to the nodes: with TLS or without, as whom, or by the socket for administrators. A node that asks others for its own
-//! visitors has a way of its own.
+//! Connection setup: TCP, optional TLS and authentication, or the admin socket. A node that sends requests on behalf of
+//! its HTTP clients supplies a custom dialer.
 
 use std::{
     fmt::Debug,
@@ -26,43 +26,44 @@ use crate::{
     login::{Credentials, Login},
 };
 
-/// How long establishing a connection may take, handshake included.
+/// The timeout for establishing a connection, including the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How much longer it may take with TLS or a login: after a change of leader, thousands of clients may come to one node.
+/// The additional time allowed for TLS or authentication: after a leader change, thousands of clients may connect to
+/// one node.
 const SECURITY_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a refused login, before it is tried once more: a node may learn of a new user a moment after the others.
-const NEWS_WAIT: Duration = Duration::from_millis(300);
+/// The delay before a rejected login is retried once: one node may learn of a new user slightly later than the others.
+const LOGIN_RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// A stream to a node, encrypted or not.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
-/// Makes the connections of a client that has no login of its own: the nodes know by the connection who it is.
+/// Opens connections for a client that has no credentials of its own. Nodes identify the user by the connection.
 pub trait Dialer: Debug + Send + Sync {
-    /// A stream to the node with this client address, or why there is none.
+    /// Opens a stream to the node with this client address, or returns an error message.
     fn dial<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, Result<Box<dyn ByteStream>, String>>;
 }
 
-/// What all connections of a client have in common.
+/// The settings shared by all connections of a client.
 #[derive(Debug, Default)]
-pub(crate) struct Way {
-    /// Which certificates are accepted; without it there is no TLS.
+pub(crate) struct Connector {
+    /// The trusted certificates. `None` disables TLS.
     pub(crate) tls: Option<TlsClient>,
     pub(crate) login: Option<Login>,
-    /// The socket of one node, which answers for all addresses.
+    /// The admin socket of one node, which is used for all addresses.
     pub(crate) socket: Option<PathBuf>,
-    /// Makes the streams, if somebody else does.
+    /// A custom dialer that opens the streams.
     pub(crate) dialer: Option<Arc<dyn Dialer>>,
 }
 
 /// A stream on which both sides have agreed on a version.
 type Open = (Box<dyn ByteStream>, u16);
 
-/// Why there is no connection.
+/// The reason a connection could not be established.
 enum Failed {
-    /// The way to the node failed.
-    Way(String),
+    /// The transport failed.
+    Transport(String),
     Handshake(HandshakeError),
 }
 
@@ -72,12 +73,13 @@ impl From<HandshakeError> for Failed {
     }
 }
 
-fn way(error: impl ToString) -> Failed {
-    Failed::Way(error.to_string())
+fn transport_error(error: impl ToString) -> Failed {
+    Failed::Transport(error.to_string())
 }
 
-impl Way {
-    /// TLS and the login after it. A certificate is shown with TLS, and needs no login.
+impl Connector {
+    /// Returns the TLS client and the login to perform after the handshake. A client certificate is presented during
+    /// the handshake and needs no separate login.
     pub(crate) fn secured(tls: Option<Tls>, login: Option<Login>) -> (Option<TlsClient>, Option<Login>) {
         let tls = tls.map(TlsClient::new);
         match (tls, login.as_ref().and_then(Login::certificate_files)) {
@@ -86,37 +88,40 @@ impl Way {
         }
     }
 
-    /// What to say if the node wants a login although the client has shown a certificate.
+    /// Returns the error message for a node that requires a login although the client presented a certificate.
     fn unknown_certificate(&self, error: &HandshakeError) -> Option<String> {
         let shown = self.tls.as_ref()?.shown().filter(|_| matches!(error, HandshakeError::LoginNeeded))?;
         Some(format!(
-            "the certificate in {} is not registered with the cluster: an administrator can register it for a user with `quorate token create USER/NAME \
+            "the certificate in {} is not registered with the cluster: an administrator can register it for a user \
+             with `quorate token create USER/NAME \
              --certificate FILE`",
             shown.display()
         ))
     }
 
-    /// Connects, shakes hands and logs in.
+    /// Connects, performs the handshake and logs in.
     pub(crate) async fn connect(&self, address: &Address, deadline: Instant) -> Result<Open, CallFailure> {
         let now = Instant::now();
         let is_secured = self.tls.is_some() || self.login.is_some() || self.dialer.is_some();
-        let patience = CONNECT_TIMEOUT + if is_secured { SECURITY_TIMEOUT } else { Duration::ZERO };
-        let limit = patience.min(deadline.saturating_duration_since(now));
+        let wait_max = CONNECT_TIMEOUT + if is_secured { SECURITY_TIMEOUT } else { Duration::ZERO };
+        let limit = wait_max.min(deadline.saturating_duration_since(now));
         let connected = timeout_at((now + limit).into(), self.connect_within(address, limit)).await;
-        connected.unwrap_or_else(|_| Err(way(format!("no connection within {limit:.1?}")))).map_err(|failed| {
-            let place = match &self.socket {
-                None => address.to_string(),
-                Some(path) => path.display().to_string(),
-            };
-            match failed {
-                Failed::Way(reason) => CallFailure::Unreachable(format!("{place}: {reason}")),
-                Failed::Handshake(error) if is_final(&error) => {
-                    let why = self.unknown_certificate(&error).unwrap_or_else(|| error.to_string());
-                    CallFailure::Refused(ApiError::new(ErrorCode::NotAuthenticated, format!("{place}: {why}")))
+        connected.unwrap_or_else(|_| Err(transport_error(format!("no connection within {limit:.1?}")))).map_err(
+            |failed| {
+                let place = match &self.socket {
+                    None => address.to_string(),
+                    Some(path) => path.display().to_string(),
+                };
+                match failed {
+                    Failed::Transport(reason) => CallFailure::Unreachable(format!("{place}: {reason}")),
+                    Failed::Handshake(error) if is_final(&error) => {
+                        let why = self.unknown_certificate(&error).unwrap_or_else(|| error.to_string());
+                        CallFailure::Refused(ApiError::new(ErrorCode::NotAuthenticated, format!("{place}: {why}")))
+                    }
+                    Failed::Handshake(error) => CallFailure::Unreachable(format!("{place}: {error}")),
                 }
-                Failed::Handshake(error) => CallFailure::Unreachable(format!("{place}: {error}")),
-            }
-        })
+            },
+        )
     }
 
     async fn connect_within(&self, address: &Address, limit: Duration) -> Result<Open, Failed> {
@@ -124,7 +129,7 @@ impl Way {
             return by_socket(path, limit).await;
         }
         if let Some(dialer) = &self.dialer {
-            let mut stream = dialer.dial(address).await.map_err(way)?;
+            let mut stream = dialer.dial(address).await.map_err(transport_error)?;
             let version = connect_client(&mut stream, limit).await?;
             return Ok((stream, version));
         }
@@ -133,16 +138,16 @@ impl Way {
         let may_be_new = match &first {
             Err(Failed::Handshake(HandshakeError::Login(ScramError::WrongSecret))) => true,
             Err(Failed::Handshake(error)) => self.unknown_certificate(error).is_some(),
-            Ok(_) | Err(Failed::Way(_)) => false,
+            Ok(_) | Err(Failed::Transport(_)) => false,
         };
         if !may_be_new {
             return first;
         }
         let again = async {
-            sleep(NEWS_WAIT).await;
+            sleep(LOGIN_RETRY_DELAY).await;
             self.try_once(address, limit).await
         };
-        // A little earlier than the limit, so that the caller hears why it was refused.
+        // A little earlier than the limit, so that the caller gets the reason for the rejection.
         let left = limit.saturating_sub(began.elapsed()).mul_f32(0.9);
         match timeout(left, again).await {
             Ok(Ok(open)) => Ok(open),
@@ -151,15 +156,15 @@ impl Way {
     }
 
     async fn try_once(&self, address: &Address, limit: Duration) -> Result<Open, Failed> {
-        let tcp = connect_tcp(address, limit.min(CONNECT_TIMEOUT)).await.map_err(way)?;
-        tcp.set_nodelay(true).map_err(way)?;
-        let peer = tcp.peer_addr().map_err(way)?.ip();
+        let tcp = connect_tcp(address, limit.min(CONNECT_TIMEOUT)).await.map_err(transport_error)?;
+        tcp.set_nodelay(true).map_err(transport_error)?;
+        let peer = tcp.peer_addr().map_err(transport_error)?.ip();
         let (mut stream, binding) = self.secure(address, tcp).await?;
         let version = match &self.login {
             None => connect_client(&mut stream, limit).await?,
             Some(_) if !may_log_in(peer, binding.is_some()) => return Err(HandshakeError::TlsNeeded.into()),
             Some(login) => {
-                let Credentials { name, secret } = login.credentials().await.map_err(way)?;
+                let Credentials { name, secret } = login.credentials().await.map_err(transport_error)?;
                 let binding = binding.as_ref().map(|binding| &binding[..]);
                 let name = name.to_string();
                 connect_client_as(&mut stream, (name.as_str(), &secret), binding, limit).await?
@@ -168,7 +173,7 @@ impl Way {
         Ok((stream, version))
     }
 
-    /// Puts TLS on a stream. Returns also what a login is bound to.
+    /// Wraps a stream in TLS. Also returns the channel binding.
     async fn secure(
         &self,
         address: &Address,
@@ -177,29 +182,29 @@ impl Way {
         match &self.tls {
             None => Ok((Box::new(tcp), None)),
             Some(tls) => {
-                let (stream, binding) = tls.connect(address, tcp).await.map_err(way)?;
+                let (stream, binding) = tls.connect(address, tcp).await.map_err(transport_error)?;
                 Ok((Box::new(stream), Some(binding)))
             }
         }
     }
 }
 
-/// Nothing of a login is sent where others could read it.
+/// Returns true if authentication messages cannot be read by others on the network.
 fn may_log_in(peer: IpAddr, is_encrypted: bool) -> bool {
     is_encrypted || peer.to_canonical().is_loopback()
 }
 
 async fn by_socket(path: &Path, limit: Duration) -> Result<Open, Failed> {
-    let mut stream: Box<dyn ByteStream> = Box::new(UnixStream::connect(path).await.map_err(way)?);
+    let mut stream: Box<dyn ByteStream> = Box::new(UnixStream::connect(path).await.map_err(transport_error)?);
     let version = connect_client(&mut stream, limit).await?;
     Ok((stream, version))
 }
 
-/// Whether another try would end alike.
+/// Returns true if a retry would fail in the same way.
 fn is_final(error: &HandshakeError) -> bool {
     match error {
         HandshakeError::LoginNeeded | HandshakeError::TlsNeeded | HandshakeError::NoLogins(_) => true,
-        // The delay after wrong secrets ends by itself, and so may other connections.
+        // The delay after failed logins expires, and other connections may close.
         HandshakeError::Login(why) => {
             !matches!(why, ScramError::TooManyTries(_) | ScramError::QuotaReached(_) | ScramError::Full)
         }
@@ -234,10 +239,10 @@ mod tests {
         let login = Some(Login::password("anna", "hush"));
         for (version, part) in [(8, "does not support authentication"), (VERSION_MAX, "")] {
             let address = test_node::start(version, 8, |_| QuorateApiResponse::Rebalance(Ok(7)));
-            let way = Way { login: login.clone(), ..Way::default() };
+            let connector = Connector { login: login.clone(), ..Connector::default() };
             let soon = Instant::now() + Duration::from_millis(500);
-            let failed = way.connect(&address, soon).await.err().unwrap();
-            // This one never answers the login.
+            let failed = connector.connect(&address, soon).await.err().unwrap();
+            // This one never responds to the login.
             assert_eq!(matches!(failed, CallFailure::Refused(_)), version == 8, "{failed:?}");
             assert!(failed.reason().contains(part), "{failed:?}");
         }

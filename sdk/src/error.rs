@@ -1,4 +1,4 @@
-//! The error of client calls, of consumers and of setting up a producer.
+//! The error type for client operations, consumers and producer setup.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::place::Place;
 
-/// Why a call failed. Its text is one line for a person: what failed, why, and what to do.
+/// An error from a client operation. It displays as a single line that states what failed, why, and what to do next.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// An argument is invalid; nothing was sent.
@@ -16,57 +16,58 @@ pub enum Error {
 
     /// No node could be reached, so nothing was sent.
     #[error(
-        "cannot {action}: no node could be reached within {waited:.1?} (tried {servers}; last: {reason}); check that the cluster is running and that these are its client addresses"
+        "cannot {action}: no node could be reached within {waited:.1?} (tried {servers}; last: {reason}); check that \
+         the cluster is running and that these are its client addresses"
     )]
     Unreachable {
-        /// What was attempted, as in "create topic orders".
+        /// The attempted operation, such as "create topic orders".
         action: String,
-        /// The topic and partition of the call, and the node that was tried last.
+        /// The topic and partition of the request, and the last node tried.
         place: Box<Place>,
         /// The addresses tried, separated by commas.
         servers: String,
-        /// How long the client tried.
+        /// The time spent on all attempts.
         waited: Duration,
-        /// Why the last node could not be reached.
+        /// The reason the last node could not be reached.
         reason: String,
     },
 
-    /// A node refused the call.
+    /// A node rejected the request.
     #[error("cannot {action}: {message}{}", unknown(*outcome_unknown))]
     Refused {
-        /// What was attempted.
+        /// The attempted operation.
         action: String,
-        /// The topic and partition of the call, and the node that refused.
+        /// The topic and partition of the request, and the node that rejected it.
         place: Box<Place>,
-        /// The refusal's code.
+        /// The error code.
         code: ErrorCode,
-        /// The node's reason, in words.
+        /// The node's error message.
         message: String,
-        /// Whether an earlier try of the same call may have taken effect.
+        /// True if an earlier attempt may have taken effect.
         outcome_unknown: bool,
     },
 
-    /// Every try failed with a temporary problem until the timeout.
+    /// Every attempt failed with a transient error until the timeout expired.
     #[error(
         "cannot {action} within {waited:.1?}{}; last error{}: {reason}; {}",
         unknown(*outcome_unknown), asked(place), advice(*code)
     )]
     TimedOut {
-        /// What was attempted.
+        /// The attempted operation.
         action: String,
-        /// The topic and partition of the call, and the node that was asked last.
+        /// The topic and partition of the request, and the last node contacted.
         place: Box<Place>,
-        /// How long the client tried.
+        /// The time spent on all attempts.
         waited: Duration,
-        /// The last problem, in words.
+        /// A description of the last error.
         reason: String,
-        /// The code of the last refusal, if the last problem was one.
+        /// The code of the last error, if a node returned it.
         code: Option<ErrorCode>,
-        /// Whether a try may have taken effect.
+        /// True if an attempt may have taken effect.
         outcome_unknown: bool,
     },
 
-    /// The offset is outside the partition: its record was deleted, or it lies beyond the end.
+    /// The offset is out of range: the record was deleted, or the offset is past the end of the partition.
     #[error(
         "cannot read {place} at offset {offset}: it holds offsets from {log_start_offset} to before \
          {end_offset}{}; seek to an offset in this range, or to the first offset",
@@ -75,26 +76,29 @@ pub enum Error {
     OffsetOutOfRange {
         /// The partition.
         place: Box<Place>,
-        /// The offset asked for.
+        /// The requested offset.
         offset: u64,
         /// The first retained offset at that time.
         log_start_offset: u64,
-        /// The end offset at that time: the first offset that was not committed yet.
+        /// The end offset at that time: the first uncommitted offset.
         end_offset: u64,
     },
 
-    /// A node returned damaged records. The node verified them too, so suspect the network or this machine.
-    #[error("received corrupt data from {place} at offset {offset}: {reason}; read it again, and also try another replica")]
+    /// The records received from a node are corrupt. The node also verified them, so the likely cause is the network or
+    /// this machine.
+    #[error(
+        "received corrupt data from {place} at offset {offset}: {reason}; read it again, and also try another replica"
+    )]
     Corrupt {
         /// The partition.
         place: Box<Place>,
-        /// The offset expected there.
+        /// The offset at which the corruption was found.
         offset: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         reason: String,
     },
 
-    /// A node returned records with a gap between their offsets or out of order: a bug worth reporting.
+    /// A node returned records out of order or with a gap in their offsets. This is a bug; please report it.
     #[error(
         "internal error: {place} returned offsets {first} to {last} where {expected} was expected; report \
          this as a bug with the logs of the partition's leader"
@@ -102,7 +106,7 @@ pub enum Error {
     OffsetsNotDense {
         /// The partition.
         place: Box<Place>,
-        /// The offset that had to come next.
+        /// The expected next offset.
         expected: u64,
         /// The first offset of the batch returned.
         first: u64,
@@ -112,15 +116,19 @@ pub enum Error {
 }
 
 fn unknown(outcome_unknown: bool) -> &'static str {
-    if outcome_unknown { "; the request may or may not have taken effect, so check before you retry" } else { "" }
+    if outcome_unknown {
+        "; the outcome is unknown, so check whether the request took effect before you retry"
+    } else {
+        ""
+    }
 }
 
-/// The node that had the last problem, as text.
+/// Formats the node that returned the last error.
 pub(crate) fn asked(place: &Place) -> String {
     place.node.map_or_else(String::new, |node| format!(" (node {node})"))
 }
 
-/// What to do about a problem that outlasted the timeout.
+/// Returns advice for an error that persisted until the timeout.
 pub(crate) fn advice(code: Option<ErrorCode>) -> &'static str {
     match code {
         Some(ErrorCode::DiskFull) => "free up disk space on the nodes, or reduce topic retention",
@@ -143,7 +151,7 @@ impl Error {
         self
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns true if retrying the same operation may succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -153,7 +161,7 @@ impl Error {
         }
     }
 
-    /// Whether the call certainly changed nothing.
+    /// Returns true if the operation is guaranteed to have had no effect.
     #[must_use]
     pub fn has_no_side_effects(&self) -> bool {
         match self {
@@ -166,7 +174,7 @@ impl Error {
         }
     }
 
-    /// The topic and partition of the call and the node that was asked last, as far as they are known.
+    /// Returns the topic, partition and last contacted node of the failed operation, where known.
     #[must_use]
     pub fn place(&self) -> Option<&Place> {
         match self {
@@ -180,25 +188,25 @@ impl Error {
         }
     }
 
-    /// The topic of the call.
+    /// Returns the topic of the failed operation.
     #[must_use]
     pub fn topic(&self) -> Option<&TopicName> {
         self.place()?.topic.as_ref()
     }
 
-    /// The partition of the call.
+    /// Returns the partition of the failed operation.
     #[must_use]
     pub fn partition(&self) -> Option<PartitionIndex> {
         self.place()?.partition
     }
 
-    /// The node that was asked last.
+    /// Returns the last node contacted.
     #[must_use]
     pub fn node(&self) -> Option<NodeId> {
         self.place()?.node
     }
 
-    /// The code of the refusal, if the cluster refused.
+    /// Returns the error code, if the cluster rejected the request.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -225,7 +233,8 @@ mod tests {
         };
         assert_eq!(
             unreachable.to_string(),
-            "cannot list topics: no node could be reached within 10.0s (tried 127.0.0.1:7101; last: connection refused); \
+            "cannot list topics: no node could be reached within 10.0s (tried 127.0.0.1:7101; last: connection \
+             refused); \
              check that the cluster is running and that these are its client addresses"
         );
         let refused = Error::Refused {
@@ -246,7 +255,8 @@ mod tests {
         };
         assert_eq!(
             timed_out.to_string(),
-            "cannot delete topic orders within 3.0s; the request may or may not have taken effect, so check before you retry; last \
+            "cannot delete topic orders within 3.0s; the outcome is unknown, so check whether the request took \
+             effect before you retry; last \
              problem (node 2): no leader; check which nodes are up with `quorate node list`, or increase the timeout"
         );
     }
@@ -264,7 +274,7 @@ mod tests {
         assert!(refused(ErrorCode::TopicExists).has_no_side_effects());
         assert!(refused(ErrorCode::NotLeader).is_retryable());
         assert_eq!(refused(ErrorCode::NotLeader).code(), Some(ErrorCode::NotLeader));
-        let invalid = Error::InvalidArgument("in_flight must be within 1..=5".into());
+        let invalid = Error::InvalidArgument("in_flight must be between 1 and 5".into());
         assert!(!invalid.is_retryable() && invalid.has_no_side_effects() && invalid.code().is_none());
     }
 }

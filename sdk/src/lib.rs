@@ -1,4 +1,4 @@
-//! The client library of Quorate, a replicated, clustered, append-only log.
+//! The client library for Quorate, a replicated, clustered, append-only log.
 //!
 #![cfg_attr(not(doctest), doc = include_str!("tour.md"))]
 

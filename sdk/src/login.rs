@@ -1,4 +1,4 @@
-//! Who a client logs in as.
+//! Client credentials.
 
 use std::{
     fmt,
@@ -8,18 +8,19 @@ use std::{
 use quorate_cluster_config::LoginName;
 use quorate_protocol::scram::Secret;
 
-/// A user of the cluster and the secret or the certificate that proves it, for [`ClientBuilder::login`](crate::ClientBuilder::login).
+/// The credentials for [`ClientBuilder::login`](crate::ClientBuilder::login): a user name and secret, or a client
+/// certificate.
 ///
-/// The secret is never printed, and only proved: nodes do not learn it.
+/// The secret is never printed or sent to a node; the client only proves that it has it.
 #[derive(Clone)]
 pub struct Login(Source);
 
 #[derive(Clone)]
 enum Source {
-    /// Checked when the client connects, so that making a login cannot fail.
+    /// Validated when the client connects, so that constructing a login cannot fail.
     Given(Result<Credentials, String>),
     File(PathBuf),
-    /// Shown with TLS, before anything else is said.
+    /// Presented in the TLS handshake, before any other message.
     Certificate {
         certificate: PathBuf,
         key: PathBuf,
@@ -50,32 +51,34 @@ impl Credentials {
 }
 
 impl Login {
-    /// A token, such as `anna/ci`, and its secret.
+    /// Logs in with a token, such as `anna/ci`, and its secret.
     #[must_use]
     pub fn token(name: &str, secret: impl Into<String>) -> Self {
         Self(Source::Given(Credentials::new(name, secret)))
     }
 
-    /// A user, such as `anna`, and its password.
+    /// Logs in with a user name, such as `anna`, and a password.
     #[must_use]
     pub fn password(user: &str, password: impl Into<String>) -> Self {
         Self(Source::Given(Credentials::new(user, password)))
     }
 
-    /// A file with one line, `NAME:SECRET`. It is read for each new connection, so that a new secret needs no restart.
+    /// Reads the credentials from a file that contains one line, `NAME:SECRET`. The file is read for each new
+    /// connection, so the secret can be rotated without a restart.
     #[must_use]
     pub fn from_file(path: impl Into<PathBuf>) -> Self {
         Self(Source::File(path.into()))
     }
 
-    /// `NAME:SECRET` as one text, such as `anna/ci:qrt_…`.
+    /// Parses credentials of the form `NAME:SECRET`, such as `anna/ci:qrt_…`.
     #[must_use]
     pub fn from_text(text: &str) -> Self {
         Self(Source::Given(Credentials::parse(text)))
     }
 
-    /// A certificate that the cluster knows, in PEM, and the file with its key. Whom it stands for, the cluster knows. Both files are read for
-    /// each new connection, so that a renewed certificate needs no restart. This login needs [`tls`](crate::ClientBuilder::tls).
+    /// Logs in with a client certificate that is registered with the cluster, given the PEM files of the certificate
+    /// and its private key. The cluster maps the certificate to a user. Both files are read for each new connection, so
+    /// the certificate can be renewed without a restart. Requires [`tls`](crate::ClientBuilder::tls).
     #[must_use]
     pub fn certificate(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         Self(Source::Certificate { certificate: certificate.into(), key: key.into() })
@@ -97,7 +100,7 @@ impl Login {
                 let path = path.clone();
                 tokio::task::spawn_blocking(move || read(&path)).await.map_err(|error| error.to_string())?
             }
-            // With TLS, nobody asks for them.
+            // Reached only without TLS: with TLS, the certificate is presented in the handshake.
             Source::Certificate { .. } => {
                 Err("certificate authentication requires TLS: specify which node certificates to trust".to_owned())
             }
@@ -150,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_is_read_anew_each_time() {
+    async fn a_file_is_reread_each_time() {
         let path = std::env::temp_dir().join(format!("quorate-login-{}", std::process::id()));
         let login = Login::from_file(&path);
         let missing = login.credentials().await.err().unwrap();

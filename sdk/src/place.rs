@@ -1,18 +1,19 @@
-//! The topic, partition and node of an error.
+//! The location of an error: its topic, partition and node.
 
 use std::fmt;
 
 use quorate_cluster_config::{NodeId, PartitionIndex, TopicName};
 
-/// The topic, partition and node of an error, each as far as it is known. Displayed without the node, as in "partition
-/// 3 of topic orders".
+/// The location of an error: the topic, partition and node involved, where known. Returned by
+/// [`Error::place`](crate::Error::place) and [`ProduceError::place`](crate::ProduceError::place). It displays without
+/// the node, as in "partition 3 of topic orders".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// The topic.
     pub topic: Option<TopicName>,
     /// The partition.
     pub partition: Option<PartitionIndex>,
-    /// The node that was asked last.
+    /// The last node contacted.
     pub node: Option<NodeId>,
 }
 

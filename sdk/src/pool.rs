@@ -1,4 +1,4 @@
-//! One connection per node address, made on demand.
+//! The connection pool: one connection per node address, opened on demand.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -8,14 +8,14 @@ use quorate_cluster_config::Address;
 use crate::{
     backoff::Backoff,
     connection::{CallFailure, Connection},
-    connector::Way,
+    connector::Connector,
 };
 
-/// Connections by address. After a failed attempt an address is not tried for a short pause: callers get its last error
-/// at once and can try another node.
+/// Connections by address. After a failed attempt, an address is skipped for a short time: callers get its last error
+/// immediately and can try another node.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    pub(crate) way: Way,
+    pub(crate) connector: Connector,
     slots: Mutex<HashMap<Address, Arc<tokio::sync::Mutex<Slot>>>>,
 }
 
@@ -33,8 +33,8 @@ struct Refusal {
 }
 
 impl Pool {
-    pub(crate) fn new(way: Way) -> Self {
-        Self { way, slots: Mutex::default() }
+    pub(crate) fn new(connector: Connector) -> Self {
+        Self { connector, slots: Mutex::default() }
     }
 
     /// The connection to `address`. Callers that need the same new connection wait for one attempt to make it.
@@ -51,7 +51,7 @@ impl Pool {
         if let Some(refusal) = slot.refusal.as_ref().filter(|refusal| refusal.until > Instant::now()) {
             return Err(refusal.failure.clone());
         }
-        match Connection::open(address, &self.way, deadline).await {
+        match Connection::open(address, &self.connector, deadline).await {
             Ok(connection) => {
                 slot.backoff.reset();
                 slot.refusal = None;

@@ -1,6 +1,7 @@
-//! Calls about users, their passwords, tokens and rights.
+//! Admin operations on users, passwords, tokens and permissions.
 //!
-//! Secrets stay here: nodes get what is made of them, which is enough to check a login and not enough to log in.
+//! Secrets never leave the client. Nodes receive only verifiers, which are sufficient to check a login but not to log
+//! in.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,23 +19,23 @@ use crate::{client::Client, connection::NodeApi, error::Error, routing::Routed};
 
 /// The first version in which users change their own passwords.
 const OWN_PASSWORDS_SINCE: u16 = 10;
-/// The first version whose nodes can speak with TLS to each other, and can be invited.
+/// The first version that supports TLS between nodes and node invitations.
 const PEERS_SINCE: u16 = 10;
 /// The first version in which clients log in with certificates.
 const CERTIFICATES_SINCE: u16 = 11;
-/// The first version in which clients can ask for their own rights.
+/// The first version in which clients can ask for their own permissions.
 const OWN_RIGHTS_SINCE: u16 = 11;
-/// How often a client looks whether something is gone, and how long it pauses in between: a node may hear of it later than others.
+/// The number of checks for a removal, and the pause between them: one node may apply it later than the others.
 const LOOKS_MAX: usize = 20;
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Client {
-    /// All users, by name, with their rights and the names of their passwords and tokens. `anonymous` is everybody who has not logged
-    /// in.
+    /// Lists all users, sorted by name, with their permissions and the names of their passwords and tokens. The user
+    /// `anonymous` represents all unauthenticated clients.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::NotAuthorized`] for others than administrators; [`Error::Unreachable`] or
-    /// [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Refused`] with [`ErrorCode::NotAuthorized`] if the caller is not an administrator;
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn users(&self) -> Result<Vec<UserInfo>, Error> {
         match self.ask_security("list the users", SecurityRequest::Users).await? {
             SecurityResponse::Users(users) => Ok(users),
@@ -42,10 +43,10 @@ impl Client {
         }
     }
 
-    /// Creates a user with a password: this one, or a generated one. Returns it.
+    /// Creates a user with the given password, or a generated one if it is `None`. Returns the password.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant), and if there is a user of this name.
+    /// Same as [`grant`](Self::grant). Also fails if the user already exists.
     pub async fn create_user(&self, user: &Name, grants: &[Grant], password: Option<&Secret>) -> Result<Secret, Error> {
         let (secret, verifiers) = verifiers(password).await?;
         let request =
@@ -54,19 +55,21 @@ impl Client {
         Ok(secret)
     }
 
-    /// Deletes a user with all of its passwords, tokens and rights. Its connections end within moments.
+    /// Deletes a user with all of their passwords, tokens and permissions. The user's connections are closed shortly
+    /// afterward.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn delete_user(&self, user: &Name) -> Result<(), Error> {
         let request = SecurityRequest::DeleteUser { user: user.clone() };
         self.remove_security(format!("delete user {user}"), request, |left| left.name == *user).await
     }
 
-    /// Gives a user a new password: this one, or a generated one. Returns it. Connections with the former one end within moments.
+    /// Sets a user's password to the given one, or a generated one if it is `None`. Returns the password. Connections
+    /// that used the old password are closed shortly afterward.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn set_password(&self, user: &Name, password: Option<&Secret>) -> Result<Secret, Error> {
         let (secret, verifiers) = verifiers(password).await?;
         let login = LoginName::of_password(user.clone());
@@ -75,27 +78,29 @@ impl Client {
         Ok(secret)
     }
 
-    /// Gives the user as whom this client has logged in a new password: this one, or a generated one. Returns it. That takes no right, but
-    /// a login with the password and not with a token. Connections with the former one end within moments, those of this client, too.
+    /// Sets the current user's password to the given one, or a generated one if it is `None`. Returns the password. No
+    /// permission is required, but the client must have logged in with the password, not a token. Connections that used
+    /// the old password, including this client's, are closed shortly afterward.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] for a login with a token or without any; [`Error::Unreachable`] or
-    /// [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the client logged in with a token or is
+    /// unauthenticated; [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn change_own_password(&self, password: Option<&Secret>) -> Result<Secret, Error> {
         let (secret, verifiers) = verifiers(password).await?;
         let changed = self.try_security("change the password", SecurityRequest::SetOwnPassword { verifiers }).await;
         match changed {
-            // Its answer was lost, but an earlier try has made the change: the former password opens nothing any more.
+            // An earlier attempt made the change but its response was lost, so the old password is no longer valid.
             Err((error, true)) if error.code() == Some(ErrorCode::NotAuthenticated) => Ok(secret),
             changed => changed.map(|()| secret).map_err(|(error, _)| error),
         }
     }
 
-    /// Creates a token, with which a program logs in as a user. Returns its secret, which nobody can look up later. Without a
-    /// `lifetime` it opens until it is revoked. With `only`, it gives no more than these of the user's rights.
+    /// Creates a token with which an application logs in as a user. Returns its secret, which cannot be retrieved
+    /// later. Without a `lifetime`, the token is valid until it is revoked. `only` restricts it to a subset of the
+    /// user's permissions.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant), and if the user has a token of this name.
+    /// Same as [`grant`](Self::grant). Also fails if the user already has a token with this name.
     pub async fn create_token(
         &self,
         token: &LoginName,
@@ -109,12 +114,13 @@ impl Client {
         Ok(secret)
     }
 
-    /// Gives a user a certificate to log in with, by its [key](crate::client_key). Without a `lifetime` it opens until it is revoked, whatever
-    /// the certificate says. With `only`, it gives no more than these of the user's rights. The same certificate under the same name gets new
-    /// limits.
+    /// Registers a client certificate for a user, identified by its [key](crate::client_key). Without a `lifetime`, it
+    /// is valid until it is revoked, regardless of the certificate's own expiry date. `only` restricts it to a subset
+    /// of the user's permissions. Registering the same certificate under the same name updates these limits.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant), if the user has something else of this name, or the key belongs to somebody already.
+    /// Same as [`grant`](Self::grant). Also fails if the user has a different credential with this name, or the key is
+    /// already registered.
     pub async fn set_certificate(
         &self,
         login: &LoginName,
@@ -127,10 +133,11 @@ impl Client {
         self.change_security(format!("register the certificate for {login}"), request).await
     }
 
-    /// The keys of all certificates with which clients log in.
+    /// Lists the keys of all registered client certificates.
     ///
     /// # Errors
-    /// As [`users`](Self::users), and [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by a node of an older build.
+    /// Same as [`users`](Self::users), plus [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the node runs an
+    /// older build.
     pub async fn client_keys(&self) -> Result<BTreeMap<LoginName, ClientKey>, Error> {
         const ACTION: &str = "list the client certificates";
         match self.ask_security(ACTION, SecurityRequest::ClientKeys).await? {
@@ -139,10 +146,10 @@ impl Client {
         }
     }
 
-    /// Revokes a password, a token or a certificate. Its connections end within moments.
+    /// Revokes a password, token or certificate. Connections that used it are closed shortly afterward.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn revoke_login(&self, login: &LoginName) -> Result<(), Error> {
         let request = SecurityRequest::RevokeCredential { login: login.clone() };
         let is_left = |left: &UserInfo| {
@@ -151,31 +158,32 @@ impl Client {
         self.remove_security(format!("revoke {login}"), request, is_left).await
     }
 
-    /// Gives a user rights; `anonymous` is everybody who has not logged in.
+    /// Grants permissions to a user. The user `anonymous` represents all unauthenticated clients.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::NotAuthorized`] for others than administrators, and with [`ErrorCode::InvalidRequest`] if
-    /// there is no such user, or if the change would lock out whoever makes it; [`Error::Unreachable`] or [`Error::TimedOut`] if no node
-    /// answers in time: the change may be made all the same, and the call may be repeated.
+    /// [`Error::Refused`] with [`ErrorCode::NotAuthorized`] if the caller is not an administrator, or with
+    /// [`ErrorCode::InvalidRequest`] if the user does not exist or the change would lock out the caller;
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case the change may still
+    /// have been committed, and it is safe to retry.
     pub async fn grant(&self, user: &Name, grants: &[Grant]) -> Result<(), Error> {
         let request = SecurityRequest::Grant { user: user.clone(), grants: grants.to_vec() };
         self.change_security(format!("give {user} rights"), request).await
     }
 
-    /// Takes rights from a user, exactly as they were given.
+    /// Revokes permissions from a user. They must be specified exactly as they were granted.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn revoke_grant(&self, user: &Name, grants: &[Grant]) -> Result<(), Error> {
         let request = SecurityRequest::Revoke { user: user.clone(), grants: grants.to_vec() };
         let is_left = |left: &UserInfo| left.name == *user && grants.iter().any(|grant| left.grants.contains(grant));
         self.remove_security(format!("revoke permissions from {user}"), request, is_left).await
     }
 
-    /// Whether a user, or one of its tokens, has a right.
+    /// Returns true if a user, or one of the user's tokens, has a permission.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn is_granted(&self, user: &Name, token: Option<&Name>, wanted: &Grant) -> Result<bool, Error> {
         let request = SecurityRequest::Check { user: user.clone(), token: token.cloned(), wanted: wanted.clone() };
         match self.ask_security("check the permission", request).await? {
@@ -184,11 +192,11 @@ impl Client {
         }
     }
 
-    /// What this client may do. It takes no right to ask.
+    /// Returns this client's permissions. No permission is required.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by nodes of older builds; [`Error::Unreachable`] or
-    /// [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the node runs an older build; [`Error::Unreachable`] or
+    /// [`Error::TimedOut`] if no node responds in time.
     pub async fn own_rights(&self) -> Result<OwnRights, Error> {
         match self.ask_security("list this client's permissions", SecurityRequest::OwnRights).await? {
             SecurityResponse::OwnRights(rights) => Ok(rights),
@@ -196,10 +204,10 @@ impl Client {
         }
     }
 
-    /// What clients may do that have not logged in, and as whom this one has.
+    /// Returns the security status, including the permissions of unauthenticated clients and this client's identity.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node answers in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn security(&self) -> Result<SecurityInfo, Error> {
         match self.ask_security("get the security status", SecurityRequest::Status).await? {
             SecurityResponse::Status(info) => Ok(info),
@@ -207,28 +215,29 @@ impl Client {
         }
     }
 
-    /// Takes the rights on the cluster from clients that have not logged in: they keep only what `anonymous` was given on topics and groups.
-    /// Refused unless this client is an administrator who could log in again.
+    /// Requires authentication by revoking the cluster permissions of unauthenticated clients. They keep only the topic
+    /// and group permissions granted to `anonymous`. The request is rejected unless this client is an administrator who
+    /// can log in again.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn require_login(&self) -> Result<(), Error> {
         self.change_security("require authentication".to_owned(), SecurityRequest::RequireLogin).await
     }
 
-    /// Makes everybody who reaches the cluster its administrator.
+    /// Stops requiring authentication: every client that can reach the cluster has administrator permissions.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn open_to_everyone(&self) -> Result<(), Error> {
         self.change_security("allow unauthenticated access".to_owned(), SecurityRequest::Open).await
     }
 
-    /// How the nodes speak to each other, and by which keys they know each other.
+    /// Returns the status of mutual TLS between nodes, and the key of each node.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] by a node of an older build; [`Error::Unreachable`] or [`Error::TimedOut`]
-    /// if no node answers in time.
+    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the node runs an older build; [`Error::Unreachable`] or
+    /// [`Error::TimedOut`] if no node responds in time.
     pub async fn peers(&self) -> Result<PeersInfo, Error> {
         const ACTION: &str = "get the status of TLS between nodes";
         match self.ask_security(ACTION, SecurityRequest::Peers).await? {
@@ -237,27 +246,29 @@ impl Client {
         }
     }
 
-    /// Begins to move the connections between the nodes to TLS. Producers and consumers go on meanwhile. Once all nodes reach each other
-    /// so, they speak only with nodes whose keys the cluster knows. [`peers`](Self::peers) tells how far that is.
+    /// Starts switching the connections between nodes to mutual TLS. Producers and consumers are not interrupted. Once
+    /// all nodes can reach each other over TLS, they accept only peers whose keys are registered with the cluster.
+    /// [`peers`](Self::peers) reports the progress.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant), and while a node runs an older build.
+    /// Same as [`grant`](Self::grant). Also fails while any node runs an older build.
     pub async fn secure_peers(&self) -> Result<(), Error> {
         self.change_security("enable mutual TLS between nodes".to_owned(), SecurityRequest::SecurePeers).await
     }
 
-    /// Lets the nodes speak without TLS again. Then whoever reaches a peer port is taken for a node.
+    /// Disables mutual TLS between nodes. Anything that can reach a peer port is then trusted as a node.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn open_peers(&self) -> Result<(), Error> {
         self.change_security("disable mutual TLS between nodes".to_owned(), SecurityRequest::OpenPeers).await
     }
 
-    /// Makes an invitation, with which one new node may join the cluster within an hour. Returns it; nobody can look it up later.
+    /// Creates an invitation that allows one new node to join the cluster within an hour. Returns the invitation, which
+    /// cannot be retrieved later.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant).
+    /// Same as [`grant`](Self::grant).
     pub async fn invite_node(&self) -> Result<Secret, Error> {
         let invitation = Secret::generate();
         let request = SecurityRequest::InviteNode { verifier: invitation_verifier(&invitation) };
@@ -274,8 +285,8 @@ impl Client {
         self.try_security(&action, request).await.map_err(|(error, _)| error)
     }
 
-    /// Removes something that a user may have. If the answer to a try was lost, the next one finds nothing to remove, which is a success
-    /// as well.
+    /// Removes a user, credential or permission. If the response to an attempt was lost, the retry finds nothing to
+    /// remove, which also counts as success.
     async fn remove_security(
         &self,
         action: String,
@@ -305,7 +316,7 @@ impl Client {
         false
     }
 
-    /// Makes a change. An error comes with whether an earlier try may have made it.
+    /// Makes a change. An error comes with whether an earlier attempt may have made it.
     async fn try_security(&self, action: &str, request: SecurityRequest) -> Routed<()> {
         let ask = |api: NodeApi, context| ask(api, context, request.clone());
         match self.router().call_any_tracked(self.call(action), ask).await? {
@@ -318,7 +329,7 @@ impl Client {
     }
 }
 
-/// Asks a node, unless its build does not know the request: it would end the connection.
+/// Sends the request unless the node's build does not support it, in which case it would close the connection.
 async fn ask(
     api: NodeApi,
     context: Context,
@@ -327,7 +338,9 @@ async fn ask(
     let (since, subject) = match request {
         SecurityRequest::Quotas | SecurityRequest::SetQuota { .. } => (QUOTAS_SINCE, "does not support quotas"),
         SecurityRequest::AnonymousClients => (QUOTAS_SINCE, "does not track unauthenticated clients"),
-        SecurityRequest::SetOwnPassword { .. } => (OWN_PASSWORDS_SINCE, "allows only administrators to change passwords"),
+        SecurityRequest::SetOwnPassword { .. } => {
+            (OWN_PASSWORDS_SINCE, "allows only administrators to change passwords")
+        }
         SecurityRequest::Peers | SecurityRequest::SecurePeers | SecurityRequest::OpenPeers => {
             (PEERS_SINCE, "does not support TLS between nodes")
         }
@@ -345,7 +358,7 @@ async fn ask(
     api.security(context, request).await
 }
 
-/// What nodes keep of this secret, or of a new one.
+/// Computes the verifiers of this secret, or of a generated one.
 async fn verifiers(chosen: Option<&Secret>) -> Result<(Secret, Vec<Verifier>), Error> {
     let (secret, iterations) = match chosen {
         Some(secret) => (secret.clone(), ITERATIONS_CHOSEN),
@@ -377,13 +390,13 @@ mod tests {
     use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
     use super::*;
-    use crate::{connector::Way, test_node};
+    use crate::{connector::Connector, test_node};
 
     fn name(text: &str) -> Name {
         Name::parse(text).unwrap()
     }
 
-    /// A client of a node that gives these answers to changes, in turn, and has only the user anna.
+    /// A client of a node that returns these responses to changes, in turn, and has only the user anna.
     fn client(answers: &[ErrorCode]) -> Client {
         let answers: Vec<_> = answers.to_vec();
         let answers = Arc::new(Mutex::new(answers.into_iter()));
@@ -395,7 +408,7 @@ mod tests {
                 _ => Err(ApiError::new(answers.lock().unwrap().next().unwrap(), "no")),
             })
         });
-        Client::new(vec![address], Duration::from_secs(5), Way::default())
+        Client::new(vec![address], Duration::from_secs(5), Connector::default())
     }
 
     #[tokio::test]

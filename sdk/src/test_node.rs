@@ -1,4 +1,4 @@
-//! A fake node for unit tests. The test chooses its answers and its protocol version.
+//! A fake node for unit tests. The test chooses its responses and its protocol version.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::net::Ipv4Addr;
@@ -15,7 +15,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// Starts a node that runs at most `requests_max` requests of a connection at once; returns its address.
+/// Starts a node that runs at most `requests_max` requests of a connection concurrently; returns its address.
 pub(crate) fn start(
     version: u16,
     requests_max: usize,
@@ -35,7 +35,7 @@ pub(crate) fn start(
             let answer = answer.clone();
             tokio::spawn(requests.for_each(move |request| {
                 let answer = answer.clone();
-                // An answer leaves while others are worked on.
+                // A response leaves while others are worked on.
                 tokio::spawn(request.unwrap().execute(serve(move |_, request| async move { Ok(answer(request)) })));
                 ready(())
             }));
@@ -44,7 +44,7 @@ pub(crate) fn start(
     address
 }
 
-/// The node's side of the handshake, without the optional checksum.
+/// Performs the node's side of the handshake, without the optional checksum.
 async fn shake_hands(stream: &mut TcpStream, version: u16) {
     let mut hello = [0; 16];
     stream.read_exact(&mut hello).await.unwrap();

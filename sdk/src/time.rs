@@ -1,4 +1,4 @@
-//! Bounds on durations from callers, and the time of day.
+//! Duration limits and wall-clock time.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,7 +10,7 @@ pub(crate) fn bounded(wait: Duration) -> Duration {
     wait.min(WAIT_MAX)
 }
 
-/// Milliseconds since 1970 by this machine's clock; negative before it.
+/// Milliseconds since the Unix epoch by this machine's clock; negative before it.
 pub(crate) fn unix_time_ms() -> i64 {
     match SystemTime::now().duration_since(UNIX_EPOCH) {
         Ok(since) => i64::try_from(since.as_millis()).unwrap_or(i64::MAX),

@@ -1,7 +1,7 @@
-//! What the client knows of the cluster: the addresses of nodes and the leaders of partitions.
+//! The client's metadata cache: node addresses and partition leaders.
 //!
-//! Answers of several nodes arrive in any order, and some are old. So the newest leader epoch decides about a leader,
-//! and the newest metadata index about the list of nodes. The order of merging does not matter.
+//! Responses from different nodes arrive in any order, and some are stale. The highest leader epoch determines a
+//! partition's leader, and the highest metadata index determines the list of nodes, so the merge order does not matter.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -32,7 +32,7 @@ pub(crate) struct Topology {
 pub(crate) struct Located {
     pub(crate) node: NodeId,
     pub(crate) address: Address,
-    /// Whether it leads, as far as known.
+    /// True if it leads, as far as known.
     pub(crate) leads: bool,
 }
 
@@ -47,13 +47,13 @@ struct Replicas {
 struct LeaderHint {
     leader: Option<NodeId>,
     epoch: u64,
-    /// The leader named by a node that refused because it does not lead. It carries no epoch, so it is tried first, but
-    /// only until a newer `epoch` is known.
+    /// The leader named by a node that rejected because it does not lead. It carries no epoch, so it is tried first,
+    /// but only until a newer `epoch` is known.
     suggested: Option<NodeId>,
 }
 
 impl Topology {
-    /// The newest metadata index seen in any answer.
+    /// The newest metadata index seen in any response.
     pub(crate) fn metadata_index(&self) -> u64 {
         self.metadata_index
     }
@@ -86,7 +86,7 @@ impl Topology {
         }
     }
 
-    /// Learns from an answer about a topic just created.
+    /// Learns from a response about a topic just created.
     pub(crate) fn merge_topic(&mut self, topic: &TopicInfo) {
         self.merge_topic_as_of(topic, topic.created_at);
     }

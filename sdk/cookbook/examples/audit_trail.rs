@@ -1,5 +1,5 @@
 //! `audit_trail` writes some entries and verifies them. `audit_trail append TEXT` only writes an entry, and
-//! `audit_trail verify [OFFSET HASH]` only verifies: with a hash, against that one.
+//! `audit_trail verify [OFFSET HASH]` only verifies the trail, optionally against a saved hash.
 
 use quorate::{Client, TopicName};
 use quorate_cookbook::{

@@ -1,4 +1,4 @@
-//! Copies a topic to another one, twice: the second time there is nothing left to copy.
+//! Copies one topic to another, twice. The second run finds nothing left to copy.
 
 use quorate::{Record, TopicName};
 use quorate_cookbook::{Error, bridge::Bridge, create_topic, setup, unix_time_ms};

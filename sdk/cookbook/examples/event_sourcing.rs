@@ -1,4 +1,4 @@
-//! Two tellers work on the same accounts at the same time, and no account is overdrawn.
+//! Two tellers update the same accounts concurrently without overdrawing any of them.
 
 use quorate::TopicName;
 use quorate_cookbook::{Error, create_topic, event_sourcing::Accounts, setup};

@@ -1,4 +1,4 @@
-//! Two subscribers over WebSocket get what is written while they listen.
+//! Two WebSocket subscribers receive the records that are written while they are connected.
 
 use futures::StreamExt;
 use quorate::{Record, TopicName};

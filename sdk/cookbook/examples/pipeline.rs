@@ -1,4 +1,4 @@
-//! Counts records by key in an SQLite database, which also stores the offsets to continue from: `pipeline [FILE]`.
+//! Counts records by key in an SQLite database, which also stores the offsets to resume from: `pipeline [FILE]`.
 
 use std::{path::PathBuf, time::Duration};
 

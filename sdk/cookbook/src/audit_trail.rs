@@ -1,8 +1,9 @@
-//! Audit trail: entries that nobody can change, leave out or reorder unnoticed.
+//! Audit trail: a tamper-evident log, in which changed, removed or reordered entries are detected.
 //!
-//! Each entry carries the SHA-256 of the previous entry's hash, its own offset and its text. Keep the last hash
-//! elsewhere (print it, mail it, sign it), and you can later show that everything up to it is unchanged ([`Known`]).
-//! The log already keeps acknowledged entries; the chain shows tampering by somebody with access to the disks.
+//! Each entry carries the SHA-256 of the previous entry's hash, its own offset and its text. Save the last hash
+//! elsewhere (print it, mail it, sign it), and you can later prove that everything up to it is unchanged ([`Known`]).
+//! The log already makes acknowledged entries durable; the hash chain reveals tampering by anyone with access to the
+//! disks.
 
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ const PARTITION: u32 = 0;
 const TRIES_MAX: usize = 100;
 const READ_WAIT: Duration = Duration::from_secs(10);
 
-/// A SHA-256.
+/// A SHA-256 hash.
 pub type Hash = [u8; 32];
 
-/// A hash that was kept elsewhere.
+/// A hash that was saved outside the trail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
     /// The entry's offset.
@@ -31,7 +32,7 @@ pub struct Known {
     pub hash: Hash,
 }
 
-/// What a verification has found.
+/// The result of a verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verified {
     /// The chain is intact.
@@ -41,16 +42,16 @@ pub enum Verified {
         /// The hash of the last entry; zeros if there is none.
         last: Hash,
     },
-    /// The first entry that does not fit the entries before it.
+    /// The chain is broken: an entry does not match the entries before it.
     Broken {
-        /// Its offset.
+        /// The offset of the first such entry.
         offset: u64,
     },
-    /// The chain is intact, but does not contain the known hash: the trail was cut or rebuilt.
+    /// The chain is intact, but does not contain the known hash: the trail was truncated or rebuilt.
     Replaced,
 }
 
-/// The hash of an entry that follows the entry with hash `before`.
+/// Computes the hash of an entry that follows the entry with hash `before`.
 #[must_use]
 pub fn chain(before: &Hash, offset: u64, entry: &[u8]) -> Hash {
     Sha256::new().chain_update(before).chain_update(offset.to_be_bytes()).chain_update(entry).finalize().into()
@@ -59,7 +60,7 @@ pub fn chain(before: &Hash, offset: u64, entry: &[u8]) -> Hash {
 /// Appends an entry; returns its offset and its hash.
 ///
 /// # Errors
-/// If the trail cannot be read or written, or is broken at its end.
+/// Fails if the trail cannot be read or written, or its last entry is invalid.
 pub async fn append(client: &Client, topic: &TopicName, entry: &str) -> Result<(u64, Hash), Error> {
     let producer = client.producer(topic).build().await?;
     for _ in 0..TRIES_MAX {
@@ -69,8 +70,8 @@ pub async fn append(client: &Client, topic: &TopicName, entry: &str) -> Result<(
         record.headers.push(Header { key: CHAIN.to_owned(), value: Some(hash.to_vec().into()) });
         match producer.send_batch_at(PARTITION, end, &[record]).await {
             Ok(at) => return Ok((at.offset, hash)),
-            // Another writer has appended meanwhile: the chain goes on behind its entry. Or our own earlier try has,
-            // and its answer was lost.
+            // Either another writer appended first, so the chain continues after its entry, or an earlier attempt of
+            // ours succeeded and its response was lost.
             Err(error) if error.code() == Some(ErrorCode::EndOffsetMismatch) => {
                 if !error.has_no_side_effects() && last_hash(client, topic, end + 1).await? == hash {
                     return Ok((end, hash));
@@ -98,7 +99,7 @@ fn hash_of(record: &Record) -> Option<Hash> {
 /// Reads the whole trail, follows the chain, and checks that it contains the known hash.
 ///
 /// # Errors
-/// If the trail cannot be read.
+/// Fails if the trail cannot be read.
 pub async fn verify(client: &Client, topic: &TopicName, known: Option<Known>) -> Result<Verified, Error> {
     let consumer = client.consumer(topic).partitions(vec![PARTITION]).until(Position::Last);
     let mut entries = consumer.build().await?;
@@ -118,10 +119,10 @@ pub async fn verify(client: &Client, topic: &TopicName, known: Option<Known>) ->
     Ok(Verified::Intact { entries: count, last })
 }
 
-/// Parses a hash that [`hex`] has written.
+/// Parses a hash in the format of [`hex`].
 ///
 /// # Errors
-/// If the text is no hash.
+/// Fails if the text is not a valid hash.
 pub fn unhex(text: &str) -> Result<Hash, Error> {
     let digits = |at: usize| text.get(2 * at..2 * at + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok());
     let bytes: Option<Vec<u8>> = (0..32).map(digits).collect();
@@ -129,7 +130,7 @@ pub fn unhex(text: &str) -> Result<Hash, Error> {
     hash.ok_or_else(|| format!("{text} is not a valid hash: expected 64 hexadecimal digits").into())
 }
 
-/// The hash in hexadecimal digits.
+/// Formats a hash as hexadecimal digits.
 #[must_use]
 pub fn hex(hash: &Hash) -> String {
     hash.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -1,8 +1,9 @@
-//! A bridge between two topics, exactly once: between clusters, or to reshape what another team writes.
+//! Bridge: copies one topic to another exactly once, for example between clusters or to transform another team's
+//! records.
 //!
-//! Each record is copied to the partition of the same number, with its source offset in a header. A new bridge reads
-//! the last record of the destination to learn how far its predecessor has come. It appends only if the destination
-//! still ends there, so two bridges at the same time copy nothing twice.
+//! Each record is copied to the partition with the same number, with its source offset in a header. On startup, a
+//! bridge reads the last record of the destination to find where the previous run stopped. It appends only if the
+//! destination's end offset is unchanged, so two concurrent bridges never copy a record twice.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::Error;
 /// The header that holds the offset in the source, eight bytes, big-endian.
 pub const SOURCE_OFFSET: &str = "source-offset";
 const READ_WAIT: Duration = Duration::from_secs(10);
-/// The most records in a batch, and the most bytes of their keys and values. A larger record goes alone.
+/// The maximum number of records in a batch, and the maximum size of their keys and values. A larger record is sent
+/// alone.
 const BATCH_RECORDS: usize = 1_000;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -22,20 +24,21 @@ const BATCH_BYTES: usize = 1 << 20;
 pub struct Bridge {
     /// The cluster and topic to read.
     pub source: (Client, TopicName),
-    /// The cluster and topic to write. The topic needs as many partitions, and no other writers.
+    /// The cluster and topic to write. The topic must have as many partitions as the source, and no other writers.
     pub destination: (Client, TopicName),
 }
 
 impl Bridge {
-    /// Copies the records of one partition that are not copied yet; returns how many.
+    /// Copies the remaining records of one partition and returns their number.
     ///
     /// # Errors
-    /// If one of the topics cannot be read or written. Records copied until then stay, and are not copied again.
+    /// Fails if either topic cannot be read or written. Records that were already copied are kept and are not copied
+    /// again.
     pub async fn copy(&self, partition: PartitionIndex) -> Result<u64, Error> {
         let (to, to_topic) = &self.destination;
         let producer = to.producer(to_topic).build().await?;
         let mut copied = 0;
-        'anew: loop {
+        'restart: loop {
             let mut end = to.offset(to_topic, partition, OffsetQuery::Last).await?;
             let next = self.next_source_offset(partition, end).await?;
             let (from, from_topic) = &self.source;
@@ -58,8 +61,8 @@ impl Bridge {
                             end += records.len() as u64;
                             copied += records.len() as u64;
                         }
-                        // Another bridge was quicker: look again where the destination ends.
-                        Err(error) if error.code() == Some(ErrorCode::EndOffsetMismatch) => continue 'anew,
+                        // Another bridge appended first: reread the destination's end offset.
+                        Err(error) if error.code() == Some(ErrorCode::EndOffsetMismatch) => continue 'restart,
                         Err(error) => return Err(error.into()),
                     }
                 }
@@ -74,8 +77,9 @@ impl Bridge {
         let (to, topic) = &self.destination;
         let consumer = to.consumer(topic).partitions(vec![partition]).from(Position::Offset(last));
         let polled = consumer.build().await?.poll(READ_WAIT).await?;
-        let record = polled.iter().find(|record| record.offset == last).ok_or("the last copied record could not be read")?;
-        // The last one is ours: another bridge may have marked the source's records, too.
+        let record =
+            polled.iter().find(|record| record.offset == last).ok_or("the last copied record could not be read")?;
+        // Use the last header: another bridge may have added one to the source's records.
         let header = record.record.headers.iter().rfind(|header| header.key == SOURCE_OFFSET);
         let offset = header.and_then(|header| header.value.as_deref()?.try_into().ok().map(u64::from_be_bytes));
         let offset = offset.ok_or_else(|| format!("the record at offset {last} was not written by a bridge"))?;

@@ -1,8 +1,8 @@
-//! Event sourcing: accounts whose balances follow from their events.
+//! Event sourcing: account balances derived from a log of events.
 //!
-//! A writer reads all events of the partition and decides. It appends the resulting event only if the partition still
-//! ends where it has read to. Of two writers at the same time one succeeds; the other reads the new event and decides
-//! again. There is no lock and no database, and the history explains every balance.
+//! A writer reads all events in the partition and makes a decision. It appends the resulting event only if the
+//! partition's end offset has not changed since. If two writers race, one succeeds; the other reads the new event and
+//! decides again. No lock or database is needed, and the history explains every balance.
 
 use std::{
     collections::BTreeMap,
@@ -15,32 +15,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, unix_time_ms};
 
-/// How long the rest of the events may take to read.
+/// The timeout for reading the remaining events.
 const READ_WAIT: Duration = Duration::from_secs(10);
-/// How often a decision is repeated because other writers were quicker.
+/// The maximum number of attempts when other writers conflict.
 const TRIES_MAX: usize = 100;
 
-/// What has happened.
+/// An account event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// Money came.
+    /// A deposit.
     Deposited {
-        /// To this account.
+        /// The credited account.
         account: String,
-        /// In cents.
+        /// The amount in cents.
         cents: u64,
     },
-    /// Money went.
+    /// A withdrawal.
     Withdrawn {
-        /// From this account.
+        /// The debited account.
         account: String,
-        /// In cents.
+        /// The amount in cents.
         cents: u64,
     },
 }
 
-/// An event as it is stored. If the answer to an append was lost, the id shows whether the event is in the log.
+/// An event as it is stored. If the response to an append was lost, the id shows whether the event is in the log.
 #[derive(Debug, Serialize, Deserialize)]
 struct Entry {
     id: String,
@@ -48,18 +48,18 @@ struct Entry {
     event: Event,
 }
 
-/// Why a deposit or a withdrawal failed.
+/// The reason a deposit or withdrawal failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// The account has less.
+    /// The account has insufficient funds.
     #[error("account {account} has only {cents} cents")]
     Overdrawn {
         /// The account.
         account: String,
-        /// What it has.
+        /// The balance in cents.
         cents: u64,
     },
-    /// Other writers were always quicker.
+    /// Every attempt conflicted with another writer.
     #[error("gave up after {TRIES_MAX} attempts: each one conflicted with another writer")]
     Busy,
     /// The log could not be read or written.
@@ -67,7 +67,7 @@ pub enum Refused {
     Log(#[from] Error),
 }
 
-/// The accounts of one partition, as far as their events are read.
+/// The accounts of one partition, as of the last event read.
 #[derive(Debug)]
 pub struct Accounts {
     consumer: Consumer,
@@ -82,7 +82,7 @@ impl Accounts {
     /// Rebuilds the accounts from their events.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// Fails if the events cannot be read.
     pub async fn open(client: &Client, topic: &TopicName, partition: PartitionIndex) -> Result<Self, Error> {
         let consumer = client.consumer(topic).partitions(vec![partition]).from(Position::First).build().await?;
         let producer = client.producer(topic).build().await?;
@@ -91,13 +91,13 @@ impl Accounts {
         Ok(accounts)
     }
 
-    /// What an account has, in cents.
+    /// Returns an account's balance in cents.
     #[must_use]
     pub fn balance(&self, account: &str) -> u64 {
         self.balances.get(account).copied().unwrap_or(0)
     }
 
-    /// Withdraws, if there is enough.
+    /// Withdraws money if the balance is sufficient.
     ///
     /// # Errors
     /// See [`Refused`].
@@ -109,7 +109,7 @@ impl Accounts {
         .await
     }
 
-    /// Deposits.
+    /// Deposits money.
     ///
     /// # Errors
     /// See [`Refused`].
@@ -123,7 +123,7 @@ impl Accounts {
         self.awaited = Some(id.clone());
         for _ in 0..TRIES_MAX {
             let end = self.catch_up().await?;
-            // An earlier try, whose answer was lost, has appended the event.
+            // An earlier attempt, whose response was lost, has appended the event.
             if self.awaited.is_none() {
                 return Ok(());
             }
@@ -154,7 +154,9 @@ impl Accounts {
                     Err(error) => {
                         // Go back, so that no record is skipped.
                         self.consumer.seek(self.partition, Position::Offset(record.offset)).await?;
-                        return Err(format!("the record at offset {} is not a valid event: {error}", record.offset).into());
+                        return Err(
+                            format!("the record at offset {} is not a valid event: {error}", record.offset).into()
+                        );
                     }
                 }
             }

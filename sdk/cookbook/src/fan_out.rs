@@ -1,8 +1,8 @@
 //! Fan-out to live subscribers: one consumer, any number of WebSockets.
 //!
-//! Each subscriber gets the records that come after it has connected, as JSON. A subscriber that is too slow is told
-//! how many records it has missed and disconnected, so it neither delays others nor fills the memory. It knows the
-//! offsets it got, and may read the topic itself from there on.
+//! Each subscriber receives, as JSON, the records that are appended after it connects. A subscriber that is too slow is
+//! notified of the number of records it missed and is disconnected, so it cannot delay others or exhaust memory. It can
+//! then read the topic directly, starting after the last offset it received.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -21,19 +21,19 @@ use tokio_tungstenite::tungstenite::{
 
 use crate::Error;
 
-/// How many messages a subscriber may be behind.
+/// The maximum number of messages by which a subscriber may lag.
 const BEHIND_MAX: usize = 1_024;
-/// How long a handshake may take, and sending one message.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout for the handshake and for sending one message.
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after an error of `accept`, or of reading.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Subscribers at a time.
+/// The maximum number of concurrent subscribers.
 const SUBSCRIBERS_MAX: usize = 1_000;
 
 /// A running server; dropping this stops it.
 #[derive(Debug)]
 pub struct FanOut {
-    /// Where it listens.
+    /// The listen address.
     pub address: SocketAddr,
     tasks: [JoinHandle<()>; 2],
 }
@@ -47,7 +47,7 @@ impl Drop for FanOut {
 /// Serves the records of a topic to all subscribers that connect.
 ///
 /// # Errors
-/// If the topic cannot be read or the address cannot be listened on.
+/// Fails if the topic cannot be read or the address cannot be bound.
 pub async fn serve(client: &Client, topic: &TopicName, listen: SocketAddr) -> Result<FanOut, Error> {
     let mut records = client.consumer(topic).from(Position::Last).build().await?;
     let listener = TcpListener::bind(listen).await?;
@@ -57,7 +57,7 @@ pub async fn serve(client: &Client, topic: &TopicName, listen: SocketAddr) -> Re
     let reading = tokio::spawn(async move {
         while let Some(record) = records.next().await {
             match record {
-                // Without subscribers nobody receives it.
+                // Sending fails if there are no subscribers.
                 Ok(record) => drop(sender.send(message(&record).into())),
                 // A temporary problem, such as a lost leader.
                 Err(error) if error.is_retryable() => tokio::time::sleep(PAUSE).await,
@@ -85,12 +85,12 @@ pub async fn serve(client: &Client, topic: &TopicName, listen: SocketAddr) -> Re
 }
 
 async fn subscriber(stream: TcpStream, mut messages: broadcast::Receiver<Arc<str>>) {
-    let Ok(Ok(mut socket)) = timeout(PATIENCE, tokio_tungstenite::accept_async(stream)).await else { return };
+    let Ok(Ok(mut socket)) = timeout(IO_TIMEOUT, tokio_tungstenite::accept_async(stream)).await else { return };
     loop {
         tokio::select! {
             message = messages.recv() => match message {
                 Ok(text) => {
-                    let sent = timeout(PATIENCE, socket.send(Message::text(text.to_string()))).await;
+                    let sent = timeout(IO_TIMEOUT, socket.send(Message::text(text.to_string()))).await;
                     if !matches!(sent, Ok(Ok(()))) {
                         return;
                     }
@@ -98,12 +98,12 @@ async fn subscriber(stream: TcpStream, mut messages: broadcast::Receiver<Arc<str
                 Err(RecvError::Lagged(missed)) => {
                     let reason = format!("too slow: {missed} records were missed").into();
                     let closing = socket.close(Some(CloseFrame { code: CloseCode::Again, reason }));
-                    drop(timeout(PATIENCE, closing).await);
+                    drop(timeout(IO_TIMEOUT, closing).await);
                     return;
                 }
                 Err(RecvError::Closed) => return,
             },
-            // A subscriber has nothing to say, but it may disconnect.
+            // Subscribers send no data, but reading detects a disconnect.
             said = socket.next() => if !matches!(said, Some(Ok(_))) { return },
         }
     }

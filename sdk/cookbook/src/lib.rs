@@ -1,14 +1,14 @@
-//! Solutions to common jobs, each in one file, ready to copy.
+//! Recipes for common tasks, each in one file and ready to copy.
 //!
-//! | job | file | run it |
+//! | task | module | command |
 //! |---|---|---|
 //! | event sourcing: an aggregate rebuilt by replay, with optimistic concurrency | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
-//! | audit trail: append-only, with a hash chain that shows tampering | [`audit_trail`] | `… --example audit_trail` |
+//! | audit trail: append-only, with a tamper-evident hash chain | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | fan-out to live subscribers over WebSocket | [`fan_out`] | `… --example fan_out` |
 //! | a bridge between two topics, exactly once | [`bridge`] | `… --example bridge` |
 //!
-//! The examples use the cluster that `QUORATE_SERVER` names, or start one inside their own process.
+//! The examples use the cluster in `QUORATE_SERVER`, or start an in-process cluster if it is not set.
 
 pub mod audit_trail;
 pub mod bridge;
@@ -23,20 +23,20 @@ pub use setup::{Setup, create_topic, setup, unix_time_ms};
 #[doc(hidden)]
 pub use tour::{addresses, tour};
 
-/// The programs in the README are compiled.
+/// Compiles the code examples in the README.
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]
 pub struct Readme;
 
-/// The programs in `docs/sdk.md` are compiled.
+/// Compiles the code examples in `docs/sdk.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/sdk.md")]
 pub struct SdkPage;
 
-/// The programs in the tour of the SDK are run, each with a cluster of its own: the SDK itself cannot start one.
+/// Runs the code examples in the SDK tour, each with its own cluster, which the SDK crate cannot start.
 #[cfg(doctest)]
 #[doc = include_str!("../../src/tour.md")]
 pub struct Tour;
 
-/// What can go wrong in an example.
+/// The error type of the examples.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;

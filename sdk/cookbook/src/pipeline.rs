@@ -1,7 +1,8 @@
-//! A replayable pipeline into a database, exactly once: the offsets are stored in the same transaction as the results.
+//! Pipeline: replayable, exactly-once processing into a database. The offsets are stored in the same transaction as the
+//! results.
 //!
-//! If the process dies, the results and the offsets in the database still fit together. To compute everything again,
-//! delete the database: the records are still there.
+//! If the process crashes, the results and offsets in the database remain consistent. To recompute everything, delete
+//! the database: the records are still in the log.
 
 use std::{path::Path, time::Duration};
 
@@ -18,10 +19,10 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// Continues at the offsets in the database.
+    /// Opens the database and resumes from the offsets stored in it.
     ///
     /// # Errors
-    /// If the database or the topic cannot be opened.
+    /// Fails if the database or the topic cannot be opened.
     pub async fn open(client: &Client, topic: &TopicName, path: &Path) -> Result<Self, Error> {
         let database = Connection::open(path)?;
         database.execute_batch(
@@ -40,24 +41,25 @@ impl Pipeline {
         Ok(Self { consumer, database })
     }
 
-    /// Counts the next records that come within `wait`; returns how many there were.
+    /// Processes the next records that arrive within `wait`, and returns their number.
     ///
     /// # Errors
-    /// If the topic cannot be read or the database cannot be written. Then none of these records were counted; a
-    /// pipeline that is opened again counts them.
+    /// Fails if the topic cannot be read or the database cannot be written. In that case none of these records were
+    /// counted; reopen the pipeline to process them.
     pub async fn step(&mut self, wait: Duration) -> Result<usize, Error> {
         let records = self.consumer.poll(wait).await?;
         let Some((first, last)) = records.first().zip(records.last()) else { return Ok(0) };
         let partition = last.id();
-        // SQLite waits for the disk; a service would give it a thread of its own.
+        // SQLite blocks on disk I/O; a real service would run it on a dedicated thread.
         let transaction = self.database.transaction_with_behavior(TransactionBehavior::Immediate)?;
         if let Some(next) = stored_offset(&transaction, partition)?
             && next != first.offset
         {
             let found = first.offset;
-            return Err(
-                format!("partition {partition} resumes at offset {next}, not {found}: is another pipeline running?").into()
-            );
+            return Err(format!(
+                "partition {partition} resumes at offset {next}, not {found}: is another pipeline running?"
+            )
+            .into());
         }
         for record in &records {
             transaction.execute(
@@ -73,10 +75,10 @@ impl Pipeline {
         Ok(records.len())
     }
 
-    /// How many records a key has had.
+    /// Returns the number of records counted for a key.
     ///
     /// # Errors
-    /// If the database cannot be read.
+    /// Fails if the database cannot be read.
     pub fn count(&self, key: &str) -> Result<u64, Error> {
         let query = "SELECT records FROM counts WHERE key = ?1";
         let count: Option<i64> = self.database.query_row(query, params![key], |row| row.get(0)).optional()?;

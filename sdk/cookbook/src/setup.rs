@@ -1,4 +1,4 @@
-//! A cluster for the examples.
+//! Cluster setup for the examples.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,14 +12,14 @@ use crate::Error;
 pub struct Setup {
     /// The client.
     pub client: Client,
-    /// The cluster, unless `QUORATE_SERVER` names another one. It ends when this is dropped.
+    /// The in-process cluster, unless `QUORATE_SERVER` is set. Dropping it shuts it down.
     pub cluster: Option<Cluster>,
 }
 
-/// Connects to the cluster that `QUORATE_SERVER` names, or to three nodes of our own.
+/// Connects to the cluster in `QUORATE_SERVER`, or starts a three-node cluster in this process.
 ///
 /// # Errors
-/// If the cluster cannot be reached or started.
+/// Fails if the cluster cannot be reached or started.
 pub async fn setup() -> Result<Setup, Error> {
     if let Ok(servers) = std::env::var("QUORATE_SERVER") {
         return Ok(Setup { client: Client::connect(&servers).await?, cluster: None });
@@ -28,10 +28,10 @@ pub async fn setup() -> Result<Setup, Error> {
     Ok(Setup { client: cluster.client().await?, cluster: Some(cluster) })
 }
 
-/// The topic of that name; it is created if there is none.
+/// Returns the topic with this name, creating it if it does not exist.
 ///
 /// # Errors
-/// As [`Client::create_topic`], except that the topic may exist.
+/// Same as [`Client::create_topic`], except that an existing topic is not an error.
 pub async fn create_topic(client: &Client, name: &TopicName, partitions: u32) -> Result<TopicInfo, quorate::Error> {
     // The examples rebuild state from all records: none may be deleted.
     let config = TopicConfig { partitions, retention_time: None, retention_bytes: None, ..TopicConfig::default() };
@@ -41,7 +41,7 @@ pub async fn create_topic(client: &Client, name: &TopicName, partitions: u32) ->
     }
 }
 
-/// Milliseconds since 1970 by this machine's clock.
+/// Returns the local time in milliseconds since the Unix epoch.
 #[must_use]
 pub fn unix_time_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

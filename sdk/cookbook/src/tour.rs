@@ -1,14 +1,14 @@
-//! Runs the programs in the tour of the SDK.
+//! The harness for the code examples in the SDK tour.
 
 use quorate::{Client, Record, TopicName};
 use quorate_testing::Cluster;
 
 use crate::{Error, create_topic, unix_time_ms};
 
-/// Runs a part of the tour with a cluster of its own, in which `orders` has three partitions and some records.
+/// Runs one example of the tour against its own cluster, in which `orders` has three partitions and some records.
 ///
 /// # Errors
-/// The error of the part, or of its set-up.
+/// Any error from the example or its setup.
 pub fn tour(part: impl AsyncFnOnce(Client, TopicName) -> Result<(), Error>) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
@@ -25,10 +25,10 @@ pub fn tour(part: impl AsyncFnOnce(Client, TopicName) -> Result<(), Error>) -> R
     })
 }
 
-/// The addresses of all nodes of a client's cluster.
+/// Returns the addresses of all nodes in a client's cluster.
 ///
 /// # Errors
-/// If the cluster does not answer.
+/// Fails if the cluster does not respond.
 pub async fn addresses(client: &Client) -> Result<String, Error> {
     let nodes = client.cluster_info().await?.nodes;
     Ok(nodes.iter().map(|node| node.client_address.to_string()).collect::<Vec<_>>().join(","))

@@ -1,4 +1,4 @@
-//! Each example runs by itself, as the README says, and prints the right result.
+//! Checks that each example runs standalone, as the README describes, and prints the expected result.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -18,7 +18,7 @@ fn printed(name: &str) -> String {
 fn event_sourcing_pays_once() {
     let printed = printed("event_sourcing");
     assert_eq!(printed.matches(": paid").count() + printed.matches(":  paid").count(), 1, "{printed}");
-    assert!(printed.contains("account alice has 4000 cents only"), "{printed}");
+    assert!(printed.contains("account alice has only 4000 cents"), "{printed}");
     assert!(printed.ends_with("alice has 4000 cents, by replay\n"), "{printed}");
 }
 
@@ -32,7 +32,7 @@ fn the_audit_trail_is_intact() {
 #[test]
 fn the_pipeline_counts() {
     let printed = printed("pipeline");
-    assert!(printed.starts_with("300 records taken in"), "{printed}");
+    assert!(printed.starts_with("300 records processed"), "{printed}");
     assert!(printed.ends_with("home: 100\nsearch: 100\ncart: 100\n"), "{printed}");
 }
 
@@ -49,5 +49,5 @@ fn the_bridge_copies_everything_once() {
         let lines = printed.lines().filter_map(|line| line.strip_prefix(round)?.strip_prefix(": ")?.split(' ').next());
         lines.map(|count| count.parse::<u64>().unwrap()).sum()
     };
-    assert_eq!((copied("at first"), copied("again")), (100, 0), "{printed}");
+    assert_eq!((copied("first run"), copied("second run")), (100, 0), "{printed}");
 }

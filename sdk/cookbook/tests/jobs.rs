@@ -1,4 +1,4 @@
-//! Each job is done, also while nodes are killed and the program is restarted.
+//! Tests of each recipe, including with node failures and application restarts.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -96,7 +96,7 @@ async fn a_trail_is_intact_until_somebody_writes_what_does_not_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pipeline_counts_each_record_once_however_often_it_is_started_anew() {
+async fn a_pipeline_counts_each_record_once_however_often_it_is_restarted() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let client = cluster.client().await.unwrap();
     let views = topic("page-views");

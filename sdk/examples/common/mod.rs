@@ -1,10 +1,10 @@
-//! What the examples share: the command line and the topic.
+//! Helpers shared by the examples: argument parsing and topic creation.
 
 use std::{env, error::Error};
 
 use quorate::{Client, ErrorCode, TopicConfig, TopicInfo, TopicName};
 
-/// Connects to `--server HOST:PORT[,HOST:PORT…]`, else to `$QUORATE_SERVER`, else to `127.0.0.1:7101`.
+/// Connects to `--server HOST:PORT[,HOST:PORT…]`, falling back to `$QUORATE_SERVER` and then `127.0.0.1:7101`.
 pub(crate) async fn connect() -> Result<Client, Box<dyn Error>> {
     let mut arguments = env::args().skip(1);
     let mut servers = env::var("QUORATE_SERVER").unwrap_or_else(|_| "127.0.0.1:7101".into());
@@ -18,7 +18,7 @@ pub(crate) async fn connect() -> Result<Client, Box<dyn Error>> {
     Ok(Client::connect(&servers).await?)
 }
 
-/// The topic of this name, created with as many replicas as there are nodes, up to three, if it does not exist.
+/// Returns the topic with this name. If it does not exist, creates it with one replica per node, up to three.
 #[allow(dead_code, reason = "each example uses what it needs")]
 pub(crate) async fn topic(client: &Client, name: &str, partitions: u32) -> Result<TopicInfo, Box<dyn Error>> {
     let name: TopicName = name.parse()?;

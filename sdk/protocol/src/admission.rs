@@ -1,13 +1,15 @@
-//! How a node and the cluster that it enters prove to each other that they belong together.
+//! Mutual authentication between a joining node and the cluster.
 //!
-//! * The nodes that form a closed cluster know the same secret, and each shows an HMAC with it.
-//! * A node that comes later has an invitation, of which the cluster keeps only hashes. Both sides prove as in SCRAM (RFC 5802, section
-//!   3), with one message each: an invitation has too many random bits to be guessed, so it needs neither salt nor iterations.
+//! * The nodes that form a new cluster that requires authentication share a secret, and each sends an HMAC keyed with
+//!   it.
+//! * A node that joins later has an invitation, of which the cluster stores only hashes. Both sides authenticate as in
+//!   SCRAM (RFC 5802, section 3), with one message each. An invitation has too much entropy to be guessed, so it needs
+//!   no salt or iterations.
 //!
-//! Each proof is made of bytes that belong to one TLS connection alone (RFC 9266), so that nobody in between can pass it on, and of a
-//! label for its direction, so that nobody can send it back.
+//! Each proof covers the TLS channel binding (RFC 9266), which prevents relay attacks, and a label for its direction,
+//! which prevents reflection attacks.
 //!
-//! Not here: input and output, and who is let in.
+//! I/O and the admission decision are left to the caller.
 
 use quorate_cluster_config::InvitationVerifier;
 use ring::{digest, hmac};
@@ -15,15 +17,15 @@ use subtle::ConstantTimeEq;
 
 use crate::scram::Secret;
 
-/// What one side sends to the other.
+/// The proof that one side sends to the other.
 pub type Proof = [u8; 32];
 
 /// The side of a connection that gives a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// It has connected.
+    /// The side that opened the connection.
     Caller,
-    /// It listens.
+    /// The side that accepted the connection.
     Listener,
 }
 
@@ -49,7 +51,7 @@ fn is_same(one: &[u8; 32], other: &[u8; 32]) -> bool {
     one.ct_eq(other).into()
 }
 
-/// Shows that one side of a connection knows the secret of a new cluster.
+/// Proves that one side of a connection has the secret of a new cluster.
 #[must_use]
 pub fn prove_cluster_secret(secret: &Secret, by: Side, binding: &[u8; 32]) -> Proof {
     let label = match by {
@@ -59,7 +61,7 @@ pub fn prove_cluster_secret(secret: &Secret, by: Side, binding: &[u8; 32]) -> Pr
     mac(secret.expose().as_bytes(), label, binding)
 }
 
-/// Whether the other side of a connection knows the secret.
+/// Returns true if the other side of a connection knows the secret.
 #[must_use]
 pub fn knows_cluster_secret(secret: &Secret, by: Side, binding: &[u8; 32], proof: &Proof) -> bool {
     is_same(&prove_cluster_secret(secret, by, binding), proof)
@@ -69,7 +71,7 @@ fn node_key(invitation: &Secret) -> [u8; 32] {
     mac(invitation.expose().as_bytes(), "quorate invitation, node key", &[])
 }
 
-/// What the cluster keeps of an invitation.
+/// Computes the verifier that the cluster stores for an invitation.
 #[must_use]
 pub fn invitation_verifier(invitation: &Secret) -> InvitationVerifier {
     InvitationVerifier {
@@ -86,13 +88,14 @@ fn answer(cluster_key: &[u8; 32], binding: &[u8; 32]) -> Proof {
     mac(cluster_key, "quorate invitation, cluster", binding)
 }
 
-/// Shows that a new node has an invitation. Only who knows its verifier can make anything of the proof.
+/// Proves that a new node has an invitation. The proof is useless without the invitation's verifier.
 #[must_use]
 pub fn prove_invitation(invitation: &Secret, binding: &[u8; 32]) -> Proof {
     xor(&node_key(invitation), &mask(&invitation_verifier(invitation).stored_key, binding))
 }
 
-/// Checks the proof of a new node. If it has this invitation, returns the proof that the cluster has made it.
+/// Checks the proof of a new node. If it is valid for this invitation, returns the cluster's proof that it issued the
+/// invitation.
 #[must_use]
 pub fn check_invitation(verifier: &InvitationVerifier, binding: &[u8; 32], proof: &Proof) -> Option<Proof> {
     let node_key = xor(proof, &mask(&verifier.stored_key, binding));
@@ -100,7 +103,7 @@ pub fn check_invitation(verifier: &InvitationVerifier, binding: &[u8; 32], proof
     is_same(&stored_key, &verifier.stored_key).then(|| answer(&verifier.cluster_key, binding))
 }
 
-/// Whether the cluster at the other end of a connection has made an invitation.
+/// Returns true if the cluster at the other end of a connection issued the invitation.
 #[must_use]
 pub fn has_made_invitation(invitation: &Secret, binding: &[u8; 32], proof: &Proof) -> bool {
     is_same(&answer(&invitation_verifier(invitation).cluster_key, binding), proof)

@@ -1,38 +1,38 @@
-//! Clients that have not logged in, as nodes have seen them.
+//! Unauthenticated clients observed by the nodes.
 
 use std::{fmt, net::IpAddr};
 
 use quorate_cluster_config::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Which protocol a client speaks.
+/// The protocol that a client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ClientProtocol {
-    /// Ours, in this version.
+    /// The native protocol, with its version.
     Quorate(u16),
-    /// Kafka's.
+    /// The Kafka protocol.
     Kafka,
 }
 
-/// The clients at one address that speak the same and have not logged in.
+/// The unauthenticated clients that share an IP address and protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AnonymousClient {
-    /// The address that they come from.
+    /// The source address.
     pub address: IpAddr,
-    /// What they speak.
+    /// The protocol that they use.
     pub protocol: ClientProtocol,
-    /// Whether they use TLS.
+    /// True if they use TLS.
     pub is_encrypted: bool,
-    /// When one of them was connected last, milliseconds since 1970.
+    /// The last time one of them was connected, in milliseconds since the Unix epoch.
     pub last_seen_ms: i64,
 }
 
-/// The clients that have not logged in.
+/// The unauthenticated clients that have connected to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnonymousClients {
-    /// Those that the nodes remember, the latest first. Each node remembers a hundred since its start.
+    /// The clients, most recent first. Each node keeps up to 100 entries since its last start.
     pub clients: Vec<AnonymousClient>,
-    /// The nodes that did not say whom they have seen: they are down, or run an older build.
+    /// The nodes that did not report their clients, because they are down or run an older build.
     pub silent: Vec<NodeId>,
 }
 

@@ -1,56 +1,56 @@
-//! The certificates of the nodes, and the authority that a cluster keeps to sign them.
+//! Node certificates, and the built-in certificate authority (CA) that signs them.
 
 use quorate_cluster_config::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::Fingerprint;
 
-/// The certificate authority that a cluster keeps by itself.
+/// The cluster's built-in certificate authority (CA).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthorityInfo {
-    /// Its certificate, PEM.
+    /// The CA certificate in PEM format.
     pub certificate: String,
     /// The fingerprint of that certificate.
     pub fingerprint: Fingerprint,
-    /// The end of its validity, milliseconds since 1970.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub valid_until_ms: i64,
-    /// The authority before it, as long as clients that trust only that one are served, too.
+    /// The previous CA, as long as clients that trust only that CA are still served.
     pub former: Option<Fingerprint>,
 }
 
-/// The certificate that a node shows to its clients.
+/// The certificate that a node presents to clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateInfo {
     /// The node.
     pub node: NodeId,
-    /// Who signed it.
+    /// The issuer.
     pub issuer: String,
     /// The names and addresses for which it is valid.
     pub names: Vec<String>,
-    /// The end of its validity, milliseconds since 1970.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub valid_until_ms: i64,
     /// Its fingerprint.
     pub fingerprint: Fingerprint,
-    /// Whether it comes from the files that the settings `tls.cert` and `tls.key` name.
+    /// True if the certificate was loaded from the files in the `tls.cert` and `tls.key` settings.
     pub from_files: bool,
 }
 
-/// A change of the authority that a cluster keeps. It names the present one, so that a repeated request changes nothing more.
+/// A change to the cluster's built-in CA. It identifies the current CA, which makes the request idempotent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthorityChange {
-    /// Makes a new one. Clients that trust only the present one are still served.
+    /// Creates a new CA. Clients that trust only the current CA are still served.
     Replace {
-        /// The present one; `None` if it was forgotten.
+        /// The current CA, or `None` if it was deleted.
         present: Option<Fingerprint>,
     },
-    /// Serves only clients that trust the present one.
+    /// Stops serving clients that trust only the previous CA.
     ForgetFormer {
-        /// The present one.
+        /// The current CA.
         present: Fingerprint,
     },
-    /// Deletes it with its key.
+    /// Deletes the CA and its private key.
     Forget {
-        /// The present one.
+        /// The current CA.
         present: Fingerprint,
     },
 }

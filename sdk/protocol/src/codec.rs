@@ -23,10 +23,10 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     Ok(options().serialize(value)?)
 }
 
-/// The size of a value as [`encode`] encodes it, bytes.
+/// Returns the encoded size of a value in bytes.
 ///
 /// # Errors
-/// As [`encode`].
+/// Same as [`encode`].
 pub fn encoded_size<T: Serialize>(value: &T) -> Result<u64, CodecError> {
     Ok(options().serialized_size(value)?)
 }

@@ -3,15 +3,17 @@
 use quorate_cluster_config::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// A problem or notice that a node reports about itself, beyond what [`ClusterInfo`](crate::ClusterInfo) tells.
+/// A problem or notice that a node reports about itself, in addition to the information in
+/// [`ClusterInfo`](crate::ClusterInfo).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Condition {
     /// The node that reports it.
     pub node: NodeId,
-    /// The kind, for programs: lower-case words joined by `_`, as in `disk_full`. Later builds have more kinds.
+    /// A machine-readable kind in snake case, such as `disk_full`. Later builds may add kinds.
     pub kind: String,
-    /// Whether the cluster is unhealthy because of it: clients cannot write or read as they should, or soon will not.
+    /// True if the condition makes the cluster unhealthy: clients cannot read or write normally, or soon will be unable
+    /// to.
     pub unhealthy: bool,
-    /// One line for a person: what, why, what to do.
+    /// A one-line, human-readable message that states what happened, why, and what to do next.
     pub message: String,
 }

@@ -1,16 +1,16 @@
-//! Consumer groups: the requests of members and the answers of coordinators.
+//! Consumer group requests and coordinator responses.
 //!
 //! Each consumer group belongs to one partition of an internal topic ([`TopicName::consumer_groups`]). The leader of
-//! that partition coordinates the group. Modelled on KIP-848: the coordinator assigns partitions, members only send
-//! heartbeats.
+//! that partition coordinates the group. The design follows KIP-848: the coordinator assigns partitions, and members
+//! only send heartbeats.
 
 use std::{fmt, time::Duration};
 
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicId, TopicName, limits::COORDINATOR_GROUPS};
 use serde::{Deserialize, Serialize};
 
-/// The partition of [`TopicName::consumer_groups`] to which a consumer group belongs, for ever: FNV-1a (64 bits) of its
-/// name, both halves xored, modulo [`COORDINATOR_GROUPS`].
+/// Returns the partition of [`TopicName::consumer_groups`] that a consumer group belongs to. The mapping never changes:
+/// it is the 64-bit FNV-1a hash of the name, with both halves XORed, modulo [`COORDINATOR_GROUPS`].
 #[must_use]
 pub fn coordinator_of(group: &Name) -> PartitionIndex {
     let hash = group
@@ -35,18 +35,19 @@ impl fmt::Display for MemberId {
 pub struct MemberSettings {
     /// The name of a static member. A new member with this name replaces the previous one and gets its partitions.
     pub instance: Option<Name>,
-    /// The program's name for people, at most `CLIENT_NAME_BYTES_MAX` bytes.
+    /// A human-readable application name, at most `CLIENT_NAME_BYTES_MAX` bytes.
     pub client: String,
-    /// The topics to read, 1 to `SUBSCRIPTIONS_MAX`. Topics that do not exist yet are assigned once they do.
+    /// The subscribed topics, between 1 and `SUBSCRIPTIONS_MAX`. Topics that do not exist yet are assigned once they
+    /// are created.
     pub topics: Vec<TopicName>,
-    /// After this long without a heartbeat the coordinator removes the member; within `SESSION_TIMEOUT_BOUNDS`.
+    /// The time without a heartbeat after which the coordinator removes the member; within `SESSION_TIMEOUT_BOUNDS`.
     pub session_timeout: Duration,
-    /// How long the member may take to give up revoked partitions before the coordinator removes it; within
+    /// The time that the member has to release revoked partitions before the coordinator removes it; within
     /// `REBALANCE_TIMEOUT_BOUNDS`.
     pub rebalance_timeout: Duration,
 }
 
-/// A heartbeat of a member. The answer is the member's assignment.
+/// A heartbeat of a member. The response is the member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// The group.
@@ -57,13 +58,13 @@ pub struct Heartbeat {
     pub epoch: u64,
     /// To join: the member's settings.
     pub join: Option<MemberSettings>,
-    /// The previous id of a member that joins anew. The member replaces only that id, and no other program that uses
-    /// its instance name by now.
+    /// The previous id of a rejoining member. The member replaces only that id, not another process that has since
+    /// taken its instance name.
     pub was: Option<MemberId>,
     /// The partitions that it reads or has not finished with, at most `PARTITIONS_PER_GROUP_MAX`.
     pub owned: Vec<PartitionId>,
-    /// How long the coordinator may hold the answer while `epoch` is still current; at most a third of the session
-    /// timeout.
+    /// The time that the coordinator may delay the response while `epoch` is still current; at most a third of the
+    /// session timeout.
     pub max_wait: Duration,
 }
 
@@ -78,7 +79,7 @@ pub struct AssignedTopic {
     pub partitions: Vec<PartitionIndex>,
 }
 
-/// The partitions that a member is to read. It gives up all others, and confirms that with its next heartbeat.
+/// The partitions assigned to a member. It releases all others and confirms that in its next heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     /// Greater than the epoch of any earlier assignment in this consumer group.
@@ -87,17 +88,17 @@ pub struct Assignment {
     pub topics: Vec<AssignedTopic>,
 }
 
-/// Who commits offsets.
+/// The origin of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Committer {
-    /// A member, for partitions assigned to it at this epoch or before. Offsets never go back.
+    /// A member, for partitions assigned to it in this epoch or earlier. Offsets never decrease.
     Member {
         /// The member.
         member: MemberId,
         /// The epoch of its assignment.
         epoch: u64,
     },
-    /// A tool, while the consumer group has no members. Offsets may go back.
+    /// An admin tool, while the group has no members. Offsets may decrease.
     Outside,
 }
 
@@ -117,27 +118,27 @@ pub enum GroupRequest {
     Commit {
         /// The group.
         group: Name,
-        /// Who commits.
+        /// The origin of the commit.
         committer: Committer,
         /// At most `OFFSETS_PER_COMMIT_MAX`, no partition twice. `None` removes the committed offset, which only
         /// [`Committer::Outside`] may do.
         offsets: Vec<(PartitionId, Option<u64>)>,
     },
-    /// Asks for committed offsets. Linearizable.
+    /// Fetches committed offsets. Linearizable.
     Committed {
         /// The group.
         group: Name,
         /// Of which partitions, at most `OFFSETS_PER_GROUP_MAX`; `None` for all.
         partitions: Option<Vec<PartitionId>>,
     },
-    /// Asks for a group as a whole.
+    /// Describes a group.
     Describe {
         /// The group.
         group: Name,
     },
-    /// Asks for all groups of this coordinator.
+    /// Lists all groups of this coordinator.
     List,
-    /// Deletes a consumer group without members, and its committed offsets.
+    /// Deletes a consumer group and its committed offsets. The group must have no members.
     Delete {
         /// The group.
         group: Name,
@@ -165,7 +166,7 @@ impl GroupRequest {
 pub struct CoordinatorRequest {
     /// The partition of [`TopicName::consumer_groups`].
     pub coordinator: PartitionId,
-    /// What is asked.
+    /// The request.
     pub request: GroupRequest,
 }
 
@@ -174,34 +175,34 @@ pub struct CoordinatorRequest {
 pub struct CommittedOffset {
     /// The offset of the next record to read.
     pub offset: u64,
-    /// When it was committed, milliseconds since 1970 by the coordinator's clock.
+    /// The commit time, in milliseconds since the Unix epoch by the coordinator's clock.
     pub committed_at_ms: i64,
 }
 
-/// The answer of a coordinator. Each variant names the requests that it answers.
+/// A coordinator's response. Each variant lists the requests that it responds to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupResponse {
-    /// To a heartbeat.
+    /// The response to a heartbeat.
     Assignment(Assignment),
-    /// To a leave or a delete.
+    /// The response to a leave or a delete.
     Done,
-    /// To a commit, and to a request for committed offsets: the offsets committed now, by partition, where there are
-    /// any.
+    /// The response to a commit, and to a request for committed offsets: the offsets committed now, by partition, where
+    /// there are any.
     Committed(Vec<(PartitionId, CommittedOffset)>),
-    /// To a describe.
+    /// The response to a describe.
     Group(GroupInfo),
-    /// To a list, by name.
+    /// The response to a list, by name.
     Groups(Vec<GroupSummary>),
 }
 
-/// What a group is doing.
+/// The state of a consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupState {
-    /// It has no members; its committed offsets stay.
+    /// The group has no members. Its committed offsets are retained.
     Empty,
-    /// Partitions are moving from one member to another.
+    /// Partitions are being reassigned between members.
     Rebalancing,
-    /// All members have the partitions assigned to them.
+    /// All members own their assigned partitions.
     Stable,
 }
 
@@ -215,23 +216,23 @@ impl fmt::Display for GroupState {
     }
 }
 
-/// A group in short.
+/// A summary of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSummary {
     /// Its name.
     pub name: Name,
-    /// What it is doing.
+    /// The group's state.
     pub state: GroupState,
-    /// How many members it has.
+    /// The number of members.
     pub member_count: u32,
     /// The number of partitions with a committed offset.
     pub committed_partition_count: u32,
 }
 
-/// A member of a group.
+/// A member of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberInfo {
-    /// The member.
+    /// The member id.
     pub id: MemberId,
     /// The settings that it joined with.
     pub settings: MemberSettings,
@@ -239,16 +240,16 @@ pub struct MemberInfo {
     pub epoch: u64,
     /// The partitions assigned to it.
     pub assigned: Vec<PartitionId>,
-    /// The partitions that it is to give up and still has.
+    /// The partitions that are being revoked and that it has not released yet.
     pub revoking: Vec<PartitionId>,
 }
 
-/// A group.
+/// A description of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     /// Its name.
     pub name: Name,
-    /// What it is doing.
+    /// The group's state.
     pub state: GroupState,
     /// The epoch of its last assignment.
     pub epoch: u64,

@@ -1,7 +1,7 @@
-//! Connects to a name that may have several addresses, of which some may not answer (RFC 8305, "Happy Eyeballs").
+//! Connects to a host name with several addresses, some of which may be unreachable (RFC 8305, "Happy Eyeballs").
 //!
-//! The addresses are tried one after the other, IPv6 and IPv4 in turn. The next try does not wait until the previous
-//! one has failed: else an address that drops all packets would hide the healthy ones behind it.
+//! The addresses are tried in sequence, alternating between IPv6 and IPv4. An attempt does not wait for the previous
+//! one to fail; otherwise an address that drops all packets would hide the healthy ones after it.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -12,16 +12,16 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-/// How long an address is tried alone before the next one is tried as well.
+/// The delay before the next address is tried in parallel.
 const HEAD_START_MAX: Duration = Duration::from_millis(250);
-/// With many addresses the head start is shorter, so that the last one is tried in time. This minimum bounds how many
-/// are tried at once.
+/// With many addresses, the delay is shorter so that the last one is tried in time. This minimum bounds the number of
+/// parallel attempts.
 const HEAD_START_MIN: Duration = Duration::from_millis(10);
 
-/// Connects to the first address of a host that answers, within `limit`, the resolution of its name included.
+/// Connects to the first address of a host that responds. `limit` includes name resolution.
 ///
 /// # Errors
-/// When its name cannot be resolved, all of its addresses refuse, or the time is up.
+/// Fails if the name cannot be resolved, all addresses refuse the connection, or the timeout expires.
 pub async fn connect_tcp(address: &Address, limit: Duration) -> io::Result<TcpStream> {
     let resolved = async { Ok(lookup_host((address.host(), address.port())).await?.collect()) };
     connect_first(resolved, TcpStream::connect, limit).await
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(interleaved(Vec::new()), []);
     }
 
-    /// Connects with simulated answers. Returns the outcome, and when each address was tried.
+    /// Connects with simulated responses. Returns the outcome, and when each address was tried.
     async fn tried(
         text: &str,
         limit: Duration,

@@ -1,4 +1,4 @@
-//! Errors as they travel to the client.
+//! Error codes, and errors as they are sent to clients.
 
 use std::fmt;
 
@@ -7,102 +7,102 @@ use serde::{Deserialize, Serialize};
 
 use crate::handshake::LOGINS_SINCE;
 
-/// Why a node refused a request.
+/// The reason a node rejected a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ErrorCode {
-    /// No topic of that name or id exists.
+    /// No topic with that name or id exists.
     UnknownTopic,
-    /// The topic had existed and was deleted; a topic of the same name is another topic.
+    /// The topic was deleted. A new topic with the same name is a different topic.
     TopicDeleted,
-    /// A topic of that name exists.
+    /// A topic with that name already exists.
     TopicExists,
-    /// The topic has no partition of that index.
+    /// The topic has no partition with that index.
     UnknownPartition,
-    /// The node does not lead the partition; a hint may name the node that does.
+    /// The node is not the partition's leader. The error may include a leader hint.
     NotLeader,
-    /// The partition, or the metadata, has no leader, or no majority answers.
+    /// The partition or the metadata group has no leader, or no majority of its replicas responds.
     Unavailable,
-    /// The node is at one of its limits; try again later.
+    /// The node has reached one of its limits; try again later.
     Overloaded,
-    /// The node's disk is nearly full; nothing was written. The node takes writes again once there is more space.
+    /// The node's disk is nearly full; nothing was written. The node accepts writes again once space is available.
     DiskFull,
-    /// The deadline passed; whether the request took effect is unknown.
+    /// The deadline expired; the request may or may not have taken effect.
     Timeout,
-    /// The request is malformed or beyond a limit.
+    /// The request is malformed or exceeds a limit.
     InvalidRequest,
     /// The record batch is malformed or its checksum does not match.
     CorruptBatch,
     /// The batch or a record in it is larger than allowed.
     TooLarge,
-    /// No node of that id is registered.
+    /// No node with that id is registered.
     UnknownNode,
     /// The node was removed from the cluster.
     NodeRemoved,
-    /// The node at that address does not answer.
+    /// The node at that address does not respond.
     NodeUnreachable,
     /// There are too few nodes for the replication factor.
     NotEnoughNodes,
-    /// The producer's sequence does not continue what the partition holds.
+    /// The producer's sequence number is not the one that the partition expects next.
     OutOfOrderSequence,
     /// A newer instance of the producer has taken over.
     ProducerFenced,
-    /// The partition does not know this producer, and its sequence is not 0.
+    /// The partition has no state for this producer, and the sequence number is not 0.
     UnknownProducer,
-    /// The partition remembers no more producers, and all that it knows have written within the last half hour.
+    /// The partition's producer table is full, and every producer in it has written within the last 30 minutes.
     TooManyProducers,
     /// The partition's end offset is not the expected one.
     EndOffsetMismatch,
-    /// The offset lies outside of the partition.
+    /// The offset is outside the partition's range.
     OffsetOutOfRange,
     /// A storage failure stopped the replica.
     Storage,
     /// The node is stopping or not yet part of a cluster.
     NotReady,
-    /// There is no such consumer group.
+    /// The consumer group does not exist.
     UnknownGroup,
-    /// The consumer group has no such member (any more): the member must join anew.
+    /// The member is not, or is no longer, in the consumer group and must rejoin.
     UnknownMember,
-    /// The partition is not assigned to the member any more.
+    /// The partition is no longer assigned to the member.
     MemberFenced,
-    /// The consumer group has members.
+    /// The consumer group still has members.
     GroupNotEmpty,
-    /// One of the cluster's limits is reached.
+    /// A cluster limit has been reached.
     LimitReached,
-    /// The client has to log in first. Since version 9.
+    /// Authentication is required. Since protocol version 9.
     NotAuthenticated,
-    /// The user lacks a right, which the message names. Since version 9.
+    /// The user lacks a permission, which the message names. Since protocol version 9.
     NotAuthorized,
-    /// The partition remembers the idempotency key with other records. Since version 11.
+    /// The idempotency key was already used with different records in this partition. Since protocol version 11.
     KeyReused,
-    /// A node still runs a build that does not understand what is asked for. Since version 11.
+    /// A node still runs a build that does not support the request. Since protocol version 11.
     NotUpgraded,
 }
 
-/// A refusal: code, one line for a person, and what a client needs to route around it.
+/// An error response: a code, a one-line message, and routing information for the client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiError {
-    /// What kind of refusal.
+    /// The error code.
     pub code: ErrorCode,
-    /// One line: what, why, what to do.
+    /// A one-line, human-readable message that states what happened, why, and what to do next.
     pub message: String,
     /// For [`ErrorCode::NotLeader`]: the node that leads, as far as this one knows.
     pub leader: Option<NodeId>,
 }
 
 impl ApiError {
-    /// A refusal without a leader hint.
+    /// A rejection without a leader hint.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), leader: None }
     }
 
-    /// The refusal of a node that does not lead.
+    /// The rejection of a node that does not lead.
     #[must_use]
     pub fn not_leader(message: impl Into<String>, leader: Option<NodeId>) -> Self {
         Self { code: ErrorCode::NotLeader, message: message.into(), leader }
     }
 
-    /// The refusal for a client of this protocol version: older ones could not read the newest codes.
+    /// Adapts the error for a client of this protocol version, because older clients cannot decode the newest codes.
     #[must_use]
     pub fn for_version(self, version: u16) -> Self {
         match self.code {
@@ -113,7 +113,7 @@ impl ApiError {
         }
     }
 
-    /// Whether the same request may succeed later or on another node.
+    /// Returns true if the same request may succeed later or on another node.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         matches!(
@@ -128,7 +128,7 @@ impl ApiError {
         )
     }
 
-    /// Whether the request certainly changed nothing.
+    /// Returns true if the request certainly changed nothing.
     #[must_use]
     pub fn has_no_side_effects(&self) -> bool {
         !matches!(self.code, ErrorCode::Timeout | ErrorCode::Unavailable | ErrorCode::Storage)

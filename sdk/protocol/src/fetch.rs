@@ -1,4 +1,4 @@
-//! Reading record batches and asking for offsets.
+//! Fetch and offset requests.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::Payload;
 
-/// Which replica may answer a fetch.
+/// The replicas that may serve a fetch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ServeFrom {
-    /// The leader only: the answer reaches to the newest committed record.
+    /// Only the leader. The response can include the newest committed record.
     #[default]
     Leader,
-    /// Any replica, up to the offset that it knows to be committed, which may be behind the leader's high watermark.
-    /// Asked for a later offset, a follower waits or answers empty, and never says that the offset is out of range.
+    /// Any replica, up to its own commit offset, which may lag behind the leader's high watermark. For a later offset,
+    /// a follower waits or returns an empty response; it never reports that offset as out of range.
     AnyReplica,
 }
 
@@ -25,15 +25,15 @@ pub struct FetchRequest {
     pub topic: TopicId,
     /// The partition.
     pub partition: PartitionIndex,
-    /// The first record wanted. If it lies inside a batch, the whole batch is returned.
+    /// The first offset to read. If it is in the middle of a batch, the whole batch is returned.
     pub offset: u64,
-    /// The most bytes to return, 1 to `FETCH_BYTES_MAX`; the first batch is returned even if it is larger.
+    /// The maximum number of bytes to return, 1 to `FETCH_BYTES_MAX`; the first batch is returned even if it is larger.
     pub max_bytes: u32,
     /// Wait until this many bytes can be returned, at most `max_wait`.
     pub min_bytes: u32,
-    /// How long to wait for `min_bytes`, at most `FETCH_WAIT_MAX`.
+    /// The maximum time to wait for `min_bytes`, at most `FETCH_WAIT_MAX`.
     pub max_wait: Duration,
-    /// Which replica may answer.
+    /// The replicas that may serve a fetch.
     pub serve_from: ServeFrom,
 }
 
@@ -42,20 +42,19 @@ pub struct FetchRequest {
 pub struct FetchResponse {
     /// The concatenated batches; empty when nothing was there in time.
     pub batches: Payload,
-    /// The first offset not yet committed, as of this answer and as far as the answering replica knows.
+    /// The first offset not yet committed, as of this response and as far as the responding replica knows.
     pub high_watermark: u64,
     /// The first offset that is retained.
     pub log_start_offset: u64,
 }
 
-/// The most fetches that wait at a node for one connection without a request of their own.
+/// The maximum number of parked fetches per connection.
 pub const PARKED_FETCHES_MAX: usize = 16_384;
 
-/// A fetch that waits at the node without a request of its own, until the high watermark of its partition is not
-/// `offset` any more.
+/// A fetch that waits at the node, without its own request, until the partition's high watermark differs from `offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParkedFetch {
-    /// The client's number for this fetch. The answer repeats it.
+    /// The client's number for this fetch. The response repeats it.
     pub number: u64,
     /// The topic's id.
     pub topic: TopicId,
@@ -63,26 +62,26 @@ pub struct ParkedFetch {
     pub partition: PartitionIndex,
     /// The first record wanted.
     pub offset: u64,
-    /// The most bytes to return, at least 1. The first batch is returned even if it is larger, as long as the whole
-    /// answer has room for it.
+    /// The maximum number of bytes to return, at least 1. The first batch is returned even if it is larger, as long as
+    /// the whole response has space for it.
     pub max_bytes: u32,
-    /// Which replica may answer.
+    /// The replicas that may serve a fetch.
     pub serve_from: ServeFrom,
 }
 
-/// Parks fetches at a node, and waits until one of all that are parked can be answered.
+/// Parks fetches at a node and waits until any parked fetch can be completed.
 ///
-/// A node keeps the parked fetches of a connection until it has answered them, so each is sent only once. A client has
-/// one such request waiting. A further one brings more fetches and takes over the wait: the node answers the earlier
-/// request at once.
+/// A node keeps a connection's parked fetches until it completes them, so each is sent only once. A client has one such
+/// request outstanding. A further request adds fetches and takes over the wait: the node responds to the earlier
+/// request immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchAnyRequest {
-    /// Whether the node forgets all fetches that the connection has parked before. This also removes those that the
+    /// True if the node forgets all fetches that the connection has parked before. This also removes those that the
     /// client no longer needs.
     pub restart: bool,
     /// The fetches to park: with the ones that are parked already, at most [`PARKED_FETCHES_MAX`].
     pub fetches: Vec<ParkedFetch>,
-    /// How long to wait, at most `FETCH_WAIT_MAX`.
+    /// The maximum time to wait, at most `FETCH_WAIT_MAX`.
     pub max_wait: Duration,
 }
 
@@ -91,17 +90,17 @@ pub struct FetchAnyRequest {
 pub struct FetchAnyResponse {
     /// The fetches, in the order of their batches; none if nothing happened in time.
     pub answers: Vec<ParkedAnswer>,
-    /// The concatenated batches of all answers.
+    /// The concatenated batches of all responses.
     pub batches: Payload,
 }
 
-/// How a parked fetch has ended.
+/// The result of a parked fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParkedAnswer {
     /// The client's number of the fetch.
     pub number: u64,
-    /// The bytes of its batches. 0: a [`FetchRequest`] will tell what there is, such as old records, many records, or
-    /// another leader.
+    /// The size of its batches in bytes. 0 means that the client must send a [`FetchRequest`], for example because the
+    /// records are old, there are many of them, or the leader has changed.
     pub size: u32,
     /// The first offset not yet committed, if there are batches.
     pub high_watermark: u64,
@@ -115,17 +114,18 @@ impl FetchAnyResponse {
     }
 }
 
-/// Which offset of the partition is asked for.
+/// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetQuery {
     /// The first retained offset.
     First,
-    /// The end offset: the first offset not yet committed. Linearizable: above every acknowledged record.
+    /// The end offset: the first uncommitted offset. Linearizable: greater than the offset of every acknowledged
+    /// record.
     Last,
-    /// The first offset of the first retained batch that the leader received at or after this time, in ms since 1970 by
-    /// the leader's clock. The end offset if there is no such batch. Linearizable.
+    /// The first offset of the first retained batch that the leader received at or after this time, by the leader's
+    /// clock, or the end offset if there is no such batch. Linearizable.
     AtTime {
-        /// Milliseconds since 1970-01-01T00:00:00Z; before it where negative.
+        /// Milliseconds since the Unix epoch; negative for earlier times.
         ms: i64,
     },
 }
@@ -137,7 +137,7 @@ pub struct OffsetsRequest {
     pub topic: TopicId,
     /// The partition.
     pub partition: PartitionIndex,
-    /// Which offset.
+    /// The offset to look up.
     pub query: OffsetQuery,
 }
 

@@ -1,13 +1,14 @@
-//! The version handshake of a client connection, before tarpc's first byte.
+//! The version handshake of a client connection, which precedes all tarpc messages.
 //!
 //! ```text
 //! client → node   "QRTC"  version_min u16  version_max u16  login u32     CRC-32C u32      (16 bytes, big-endian)
 //! node → client   "QRTN"  version u16      status u16       reserved u32  CRC-32C u32      (16 bytes, big-endian)
 //! ```
-//! The node chooses the greatest version both know; the statuses are those of [`Verdict`]. Builds up to version 6 send 0 for the
-//! checksum of the first twelve bytes.
+//! The node chooses the highest version that both sides support. [`Verdict`] lists the statuses. The checksum covers
+//! the first twelve bytes; builds up to version 6 send 0 instead.
 //!
-//! With 1 as `login`, the client wants to log in: once it is accepted, a login follows (`login.rs`). Others send 0.
+//! A client that wants to authenticate sets `login` to 1, and the login exchange (`login.rs`) follows once it is
+//! accepted. Other clients send 0.
 
 use std::{io, time::Duration};
 
@@ -18,12 +19,12 @@ use crate::scram::ScramError;
 
 /// The oldest client protocol version that a node of this build speaks.
 pub const VERSION_MIN: u16 = 7;
-/// The newest client protocol version this build speaks. 6 added consumer groups; 7 checksums of messages; 8 topics by page,
-/// the conditions of nodes and parked fetches; 9 logins, users and certificates; 10 quotas, how nodes speak to each other, invitations
-/// of nodes, and passwords that users change themselves; 11 certificates of
-/// clients, idempotency keys, and what a client may do.
+/// The newest client protocol version that this build supports. Version 6 added consumer groups; 7, message checksums;
+/// 8, paged topic lists, node conditions and parked fetches; 9, authentication, users and certificates; 10, quotas, TLS
+/// between nodes, node invitations and self-service password changes; 11, client certificates, idempotency keys and
+/// listing a client's own permissions.
 pub const VERSION_MAX: u16 = 11;
-/// The first version in which clients can log in. Older ones are anonymous, and have no errors for what they may not do.
+/// The first version with authentication. Older clients are anonymous and have no error codes for missing permissions.
 pub const LOGINS_SINCE: u16 = 9;
 /// The first version with quotas.
 pub const QUOTAS_SINCE: u16 = 10;
@@ -36,22 +37,22 @@ const SIZE: usize = 16;
 const CHECKSUM_AT: usize = 12;
 const NO_COMMON_VERSION: u16 = 1;
 
-/// Why a connection was not established.
+/// The reason a connection was not established.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The stream failed or ended.
     #[error("the connection closed during the handshake: {0}")]
     Io(#[from] io::Error),
-    /// The other side did not answer in time.
+    /// The remote end did not respond in time.
     #[error("no handshake within {0:.1?}; is this the client port of a Quorate node?")]
     Timeout(Duration),
-    /// Something else listens or connects there.
+    /// The remote end uses a different protocol.
     #[error("the remote end does not speak Quorate's client protocol; is this the client port (7101 by default)?")]
     NotQuorate,
     /// The two sides have no common version.
     #[error("no common protocol version: ours {VERSION_MIN} to {VERSION_MAX}, theirs {theirs}; upgrade the older side")]
     Version {
-        /// The other side's versions, in words.
+        /// The other side's versions as text.
         theirs: String,
     },
     /// The node is at its limit.
@@ -59,12 +60,14 @@ pub enum HandshakeError {
     TooManyConnections,
     /// Clients must log in.
     #[error(
-        "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save credentials with `quorate context add`"
+        "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save credentials with `quorate \
+         context add`"
     )]
     LoginNeeded,
-    /// The login would be open to everybody on the way.
+    /// Authentication requires TLS, because the exchange would be exposed on the network.
     #[error(
-        "authentication requires TLS unless the client is on the same machine: specify which certificates to trust, as in \
+        "authentication requires TLS unless the client is on the same machine: specify which certificates to \
+         trust, as in \
          quorate://USER:SECRET@HOST:PORT?ca=sha256:…"
     )]
     TlsNeeded,
@@ -77,28 +80,28 @@ pub enum HandshakeError {
     /// The login failed.
     #[error("cannot log in: {0}")]
     Login(#[from] ScramError),
-    /// Clients without a login have all the connections that they may have.
+    /// Unauthenticated clients have reached their connection quota.
     #[error(
         "unauthenticated clients have reached their connection quota on this node; close some connections, or log in"
     )]
     QuotaReached,
 }
 
-/// What a node says to the hello of a client.
+/// A node's response to a client's hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The client may go on, with its login if it wants one. Status 0.
+    /// The client may proceed, and log in if it asked to. Status 0.
     Accepted,
     /// The node is at its limit of connections. Status 2.
     Full,
-    /// Clients must log in. Status 3; those that are too old for it are told that there is no common version.
+    /// Authentication is required. Status 3; clients that are too old for it get a version mismatch instead.
     LoginNeeded,
     /// A login must come through TLS. Status 4.
     TlsNeeded,
     /// The node cannot check a login yet. Status 5.
     NotReady,
-    /// Clients without a login have all the connections that they may have. Status 6; those of older builds hear that the node is at
-    /// its limit.
+    /// Unauthenticated clients have reached their connection quota. Status 6; older clients get the connection limit
+    /// status instead.
     QuotaReached,
 }
 
@@ -129,12 +132,12 @@ impl Verdict {
     }
 }
 
-/// What a client said first.
+/// The first message from a client.
 #[derive(Clone, Copy, Debug)]
 pub struct Hello {
     version_min: u16,
     version_max: u16,
-    /// Whether the client wants to log in.
+    /// True if the client wants to log in.
     pub wants_login: bool,
 }
 
@@ -198,8 +201,8 @@ where
     }
 }
 
-/// The node's side, for nodes that know no users: reads the offer, answers, and returns the chosen version. With `room` false the
-/// client is told that the node is at its limit.
+/// Performs the node's side of the handshake without authentication, and returns the chosen version. If `room` is
+/// false, rejects the client because the node is at its connection limit.
 ///
 /// # Errors
 /// See [`HandshakeError`]; `deadline` bounds the whole exchange.
@@ -214,10 +217,10 @@ where
     within(deadline, exchange).await
 }
 
-/// The node's side: reads what a client says first. The caller sets the deadline.
+/// Reads a client's hello on the node's side. The caller sets the deadline.
 ///
 /// # Errors
-/// When the stream fails, or something else comes.
+/// Fails if the stream fails or the message is not a hello.
 pub async fn hear_hello<S>(stream: &mut S) -> Result<Hello, HandshakeError>
 where
     S: AsyncRead + Unpin,
@@ -235,10 +238,10 @@ where
     })
 }
 
-/// The node's side: tells the client how it goes on, and returns the chosen version.
+/// Sends the node's verdict to the client, and returns the chosen version.
 ///
 /// # Errors
-/// When the client was not accepted, there is no common version, or the stream fails.
+/// Fails if the client was not accepted, there is no common version, or the stream fails.
 pub async fn answer_hello<S>(stream: &mut S, hello: Hello, verdict: Verdict) -> Result<u16, HandshakeError>
 where
     S: AsyncWrite + Unpin,
@@ -318,7 +321,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_is_too_old_to_log_in_reports_a_version_problem() {
         let (mut client, mut node) = tokio::io::duplex(64);
-        // What the released build 8424bcc sends, and how it understands the answer.
+        // The hello that the released build 8424bcc sends, and how it parses the response.
         let mut hello = *b"QRTC\0\x07\0\x07\0\0\0\0\0\0\0\0";
         seal(&mut hello);
         client.write_all(&hello).await.ok();
@@ -369,8 +372,8 @@ mod tests {
     #[tokio::test]
     async fn another_protocol_is_recognised() {
         let (mut client, mut node) = tokio::io::duplex(64);
-        let stranger = async { client.write_all(b"GET / HTTP/1.1\r\n\r\n").await };
-        let (refused, _) = tokio::join!(accept_client(&mut node, true, DEADLINE), stranger);
+        let http_client = async { client.write_all(b"GET / HTTP/1.1\r\n\r\n").await };
+        let (refused, _) = tokio::join!(accept_client(&mut node, true, DEADLINE), http_client);
         assert!(matches!(refused, Err(HandshakeError::NotQuorate)));
     }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with a cluster.
+//! Cluster health problems.
 
 use std::fmt;
 
@@ -6,39 +6,39 @@ use quorate_cluster_config::{Address, NodeId};
 
 use crate::topology::{ClusterInfo, NodeState};
 
-/// Something that keeps a cluster from being healthy. Displayed as in "node 2 at 10.0.0.2:7101 is down".
+/// A problem that makes a cluster unhealthy. It displays as in "node 2 at 10.0.0.2:7101 is down".
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
-    /// The metadata group has no leader: nothing can be created, moved or removed.
+    /// The metadata group has no leader, so nothing can be created, reassigned or removed.
     NoMetadataLeader,
-    /// A node does not answer.
+    /// A node does not respond.
     NodeDown {
         /// The node.
         node: NodeId,
-        /// Where clients reached it.
+        /// The node's client address.
         client_address: Address,
     },
-    /// Partitions take no records.
+    /// Some partitions have no leader and cannot accept records.
     Leaderless {
-        /// How many.
+        /// The number of affected partitions.
         partitions: u32,
     },
-    /// Partitions have a replica that is down, missing or behind.
+    /// Some partitions have a replica that is down, missing or lagging.
     UnderReplicated {
-        /// How many.
+        /// The number of affected partitions.
         partitions: u32,
     },
-    /// Replicas of a node were refused, have stopped or are damaged.
+    /// Some replicas on a node failed to start, have stopped or are corrupt.
     FailedReplicas {
         /// The node.
         node: NodeId,
-        /// How many.
+        /// The number of affected replicas.
         replicas: u32,
     },
 }
 
 impl ClusterInfo {
-    /// Everything that is wrong, worst first; nothing if the cluster is healthy.
+    /// Returns all problems, most severe first. The list is empty if the cluster is healthy.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();

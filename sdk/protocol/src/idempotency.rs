@@ -1,19 +1,19 @@
-//! How a batch carries an idempotency key.
+//! The encoding of an idempotency key in a batch.
 //!
-//! A batch has no field for a key. The key's hash takes the place of the producer's id, in a range of ids that the cluster never gives
-//! out, and the hash of the records takes that of the epoch and the first sequence:
+//! A batch has no field for the key. The key's hash replaces the producer id, in a range of ids that the cluster never
+//! allocates, and the hash of the records replaces the epoch and the first sequence:
 //!
 //! ```text
 //! producer id   bytes 0 to 7 of SHA-256(key), bit 62 set and bit 63 cleared
 //! epoch         bytes 0 and 1 of SHA-256(records), the highest bit cleared
-//! sequence      bytes 2 to 5 of it, the two highest bits cleared, so that the last record's sequence does not wrap around
+//! sequence      bytes 2 to 5 of it, the two highest bits cleared, so that the last record's sequence cannot wrap
 //!
 //! records       their number u32; each: key, value, number of headers u32, name and value of each header
 //! text          its size u32 (all ones: there is none), and its bytes
 //! ```
-//! Big-endian. Timestamps do not count, because a program that repeats an append may set them anew.
+//! Integers are big-endian. Timestamps are excluded, because an application may set new ones when it retries.
 //!
-//! Whoever repeats an append must compute the same, with a later build, too. So this never changes.
+//! A retry must compute the same values, even with a later build, so this encoding must never change.
 
 use quorate_record::{ProducerStamp, Record};
 use ring::digest::{Context, SHA256, digest};
@@ -21,7 +21,7 @@ use ring::digest::{Context, SHA256, digest};
 /// The first producer id that stands for a key. The cluster counts the ids that it gives out from 0 on.
 const KEYS_FROM: i64 = 1 << 62;
 
-/// Whether this id of a producer stands for an idempotency key.
+/// Returns true if this id of a producer stands for an idempotency key.
 #[must_use]
 pub fn is_key(producer_id: i64) -> bool {
     producer_id >= KEYS_FROM

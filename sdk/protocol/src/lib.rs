@@ -1,7 +1,7 @@
 //! The protocol between clients and nodes: the tarpc service, its wire types, the error codes, the version handshake,
-//! logins, the transport, the one codec module, and connecting to a name with several addresses.
+//! authentication, TLS, the transport, the codec, and connecting to a host with several addresses.
 //!
-//! Not here: retries, routing (the SDK) and the answers themselves (the node).
+//! Retries and routing are in the SDK; request handling is in the node.
 
 pub mod admission;
 mod anonymous;

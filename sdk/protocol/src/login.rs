@@ -1,5 +1,5 @@
-//! A login on a new connection, between the hello (`handshake.rs`) and tarpc's first byte: the four messages of SCRAM-SHA-256
-//! (`scram/`), each after its size.
+//! Authentication on a new connection, between the hello (`handshake.rs`) and the first tarpc message: the four
+//! messages of SCRAM-SHA-256 (`scram/`), each prefixed with its length.
 //!
 //! ```text
 //! message bytes u16, at most 4,096 (big-endian)   the message
@@ -19,8 +19,8 @@ use crate::{
 /// The hash function of these logins.
 pub const LOGIN_HASH: ScramHash = ScramHash::Sha256;
 
-/// The client's side, with a login: offers our versions, logs in, and returns the version that the node chose. `binding` is the
-/// exporter value of the TLS connection. Without TLS, the caller makes sure that nobody is in between.
+/// Performs the client's side of the handshake, logs in, and returns the version that the node chose. `binding` is the
+/// exporter value of the TLS connection. Without TLS, the caller must rule out a man in the middle.
 ///
 /// # Errors
 /// See [`HandshakeError`]; `deadline` bounds the whole exchange.
@@ -41,7 +41,7 @@ where
         }
         send_login_message(stream, &login.first()).await?;
         let challenge = receive_login_message(stream).await?;
-        // Computes for milliseconds.
+        // This takes milliseconds of CPU time.
         let proven = tokio::task::spawn_blocking(move || login.prove(&challenge)).await;
         let (proof, expected) = proven.map_err(io::Error::other)??;
         send_login_message(stream, &proof).await?;
@@ -54,7 +54,7 @@ where
 /// Sends one message of a login. The caller sets the deadline.
 ///
 /// # Errors
-/// When the stream fails.
+/// Fails if the stream fails.
 pub async fn send_login_message<S>(stream: &mut S, message: &str) -> io::Result<()>
 where
     S: AsyncWrite + Unpin,
@@ -67,7 +67,7 @@ where
 /// Receives one message of a login. The caller sets the deadline.
 ///
 /// # Errors
-/// When the stream fails, or announces a message that is too long.
+/// Fails if the stream fails, or announces a message that is too long.
 pub async fn receive_login_message<S>(stream: &mut S) -> io::Result<Vec<u8>>
 where
     S: AsyncRead + Unpin,

@@ -3,16 +3,16 @@
 use quorate_cluster_config::{Address, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// How a node leaves the cluster.
+/// The way in which a node leaves the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Departure {
-    /// It serves until all its replicas are on other nodes.
+    /// The node keeps serving until all its replicas have been reassigned.
     Serving,
-    /// It is gone for good. Its replicas are rebuilt from the other replicas.
+    /// The node is permanently lost. Its replicas are rebuilt from the remaining replicas.
     Dead,
 }
 
-/// Adds the node that waits at this peer address to the cluster.
+/// Adds the standby node at this peer address to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddNodeRequest {
     /// The address.
@@ -24,6 +24,6 @@ pub struct AddNodeRequest {
 pub struct RemoveNodeRequest {
     /// The node.
     pub node: NodeId,
-    /// How it leaves; `None` cancels the removal.
+    /// The way in which it leaves; `None` cancels the removal.
     pub departure: Option<Departure>,
 }

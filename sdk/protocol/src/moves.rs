@@ -1,24 +1,24 @@
-//! Moves of replicas from one node to another.
+//! Replica reassignments and node removals in progress.
 
 use quorate_cluster_config::{NodeId, PartitionIndex, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::Departure;
 
-/// How far a move has come.
+/// The phase of a replica reassignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum MoveState {
-    /// The new replica is about to receive the log.
+    /// The new replica is being added and is about to receive the log.
     Adding,
-    /// The new replica catches up.
+    /// The new replica is catching up.
     CatchingUp,
-    /// The new replica is about to vote, and the old one to leave.
+    /// The new replica is being promoted to voter, and the old one is about to be removed.
     Switching,
-    /// The move was cancelled: the new replica is about to leave.
+    /// The reassignment was canceled, and the new replica is being removed.
     TakingBack,
 }
 
-/// A move under way.
+/// A replica reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveInfo {
     /// The topic.
@@ -27,38 +27,38 @@ pub struct MoveInfo {
     pub name: TopicName,
     /// The partition.
     pub partition: PartitionIndex,
-    /// How far it has come.
+    /// The current phase.
     pub state: MoveState,
-    /// The node that gets a replica.
+    /// The node that receives a new replica.
     pub to: Option<NodeId>,
     /// The node whose replica is removed.
     pub from: Option<NodeId>,
-    /// The bytes that the new replica has on its disk so far, as last heard.
+    /// The size of the new replica on disk in bytes, as last reported.
     pub bytes_done: u64,
-    /// The bytes that the partition's largest replica has.
+    /// The size of the partition's largest replica in bytes.
     pub bytes_total: u64,
 }
 
-/// A node that is to leave the cluster.
+/// A node that is being removed from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeavingInfo {
     /// The node.
     pub node: NodeId,
-    /// How it leaves.
+    /// The way in which it leaves.
     pub departure: Departure,
-    /// The replicas that are still to be moved away from it.
+    /// The number of its replicas that remain to be reassigned.
     pub replicas: u32,
 }
 
-/// The changes that the cluster makes by itself.
+/// The cluster's background tasks: replica reassignments and node removals.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TasksResponse {
-    /// The moves under way, by topic id and partition.
+    /// The reassignments in progress, sorted by topic id and partition.
     pub moves: Vec<MoveInfo>,
-    /// The nodes that are to leave.
+    /// The nodes that are being removed.
     pub leaving: Vec<LeavingInfo>,
-    /// Whether the cluster is rebalancing replicas.
+    /// True if the cluster is rebalancing replicas.
     pub evening: bool,
-    /// The nodes whose answer the rebalancing waits for.
+    /// The unresponsive nodes that rebalancing is waiting for.
     pub awaited: Vec<NodeId>,
 }

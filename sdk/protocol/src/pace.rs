@@ -1,57 +1,56 @@
-//! How long one side of a stream waits for the other. Time is an argument: nothing waits here.
+//! A minimum transfer rate for the remote end of a stream. The caller passes the time in; nothing blocks here.
 
 use std::time::Duration;
 
 use quorate_cluster_config::limits::{CLIENT_BYTES_PER_SECOND_MIN, CLIENT_STALLED_MAX};
 use tokio::time::Instant;
 
-/// How long one side of a stream waits for the other. While the other side is to take or send something, its time runs out.
-/// What it does earns time back, but never more than it began with: however fast it was, it may not stand still for
-/// longer.
+/// A time budget for the remote end of a stream. The budget drains while the remote end is expected to read or write.
+/// Transferred bytes refill it, but never beyond its initial size, so earlier speed does not allow a longer stall.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    patience: Duration,
-    /// The bytes that earn a second. Without it, a single byte earns all of the time.
+    timeout: Duration,
+    /// The number of bytes that adds one second to the budget. With `None`, a single byte refills it completely.
     bytes_per_second: Option<u32>,
-    /// The end of its time, as long as it is waited for.
+    /// The deadline, while the remote end is being waited for.
     until: Option<Instant>,
 }
 
 impl Pace {
-    pub(crate) fn new(patience: Duration, bytes_per_second: Option<u32>) -> Self {
-        Self { patience, bytes_per_second, until: None }
+    pub(crate) fn new(timeout: Duration, bytes_per_second: Option<u32>) -> Self {
+        Self { timeout, bytes_per_second, until: None }
     }
 
-    /// Gives up who does nothing for so long.
+    /// Times out only after this long without any progress.
     #[must_use]
-    pub fn any(patience: Duration) -> Self {
-        Self::new(patience, None)
+    pub fn any(timeout: Duration) -> Self {
+        Self::new(timeout, None)
     }
 
-    /// What a node expects of its clients: at least [`CLIENT_BYTES_PER_SECOND_MIN`] on average, and no
-    /// standstill of [`CLIENT_STALLED_MAX`].
+    /// The pace that a node requires of clients: at least [`CLIENT_BYTES_PER_SECOND_MIN`] on average, and no stall as
+    /// long as [`CLIENT_STALLED_MAX`].
     #[must_use]
     pub fn of_clients() -> Self {
         Self::new(CLIENT_STALLED_MAX, Some(CLIENT_BYTES_PER_SECOND_MIN))
     }
 
-    /// The other side is waited for. Returns when it is to be given up, unless it does something until then.
+    /// Starts or continues waiting. Returns the deadline by which the remote end must make progress.
     pub fn wait(&mut self, now: impl FnOnce() -> Instant) -> Instant {
-        *self.until.get_or_insert_with(|| now() + self.patience)
+        *self.until.get_or_insert_with(|| now() + self.timeout)
     }
 
-    /// The other side has taken or sent so many bytes.
+    /// Records that the remote end has read or written this many bytes.
     pub fn moved(&mut self, bytes: usize, now: impl FnOnce() -> Instant) {
         let Some(until) = &mut self.until else { return };
         let now = now();
-        let most = now + self.patience;
+        let most = now + self.timeout;
         *until = match self.bytes_per_second {
             Some(rate) => most.min((*until).max(now) + Duration::from_secs_f64(bytes as f64 / f64::from(rate))),
             None => most,
         };
     }
 
-    /// The other side has done all that it had to do.
+    /// Stops waiting, because the remote end has nothing left to transfer.
     pub fn rest(&mut self) {
         self.until = None;
     }
@@ -63,7 +62,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// How long a client lasts that moves so many bytes at the end of each interval; an hour if it is never given up.
+    /// Returns the time until a client that transfers `bytes` at the end of each interval times out, or an hour if it
+    /// never does.
     fn lasts(mut pace: Pace, interval: Duration, bytes: usize) -> Duration {
         let began = Instant::now();
         let mut now = began;
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_saved_up_and_who_has_rested_begins_anew() {
+    fn the_budget_is_capped_and_resets_after_a_rest() {
         let now = Instant::now();
         let mut pace = Pace::of_clients();
         assert_eq!(pace.wait(|| now), now + CLIENT_STALLED_MAX);

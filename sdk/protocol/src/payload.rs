@@ -1,4 +1,4 @@
-//! Byte strings that travel beside the message they belong to, neither encoded nor copied.
+//! Payloads: byte strings that are sent after their message, without being encoded or copied.
 
 use std::mem;
 
@@ -25,7 +25,7 @@ impl Payload {
         self.0.iter().map(Bytes::len).sum()
     }
 
-    /// Whether it has no bytes.
+    /// Returns true if it has no bytes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(Bytes::is_empty)
@@ -84,7 +84,8 @@ pub trait Carrier {
     /// Takes the byte string out, leaving none behind.
     fn take(&mut self) -> Payload;
 
-    /// Whether the encoded message is safe to decode: tarpc panics on a deadline that lies too far in the future.
+    /// Returns true if the encoded message is safe to decode: tarpc panics on a deadline that lies too far in the
+    /// future.
     fn is_plausible(_encoded: &[u8]) -> bool {
         true
     }
@@ -92,7 +93,7 @@ pub trait Carrier {
     /// Puts it back where [`Carrier::take`] took it from. False if this message owns none.
     fn put(&mut self, payload: Bytes) -> bool;
 
-    /// Replaces an answer that does not fit into a message by an error. False if this message cannot carry an error.
+    /// Replaces an oversized response with an error. Returns false if this message cannot carry an error.
     fn refuse(&mut self, _why: &str) -> bool {
         false
     }
@@ -132,13 +133,14 @@ impl Carrier for QuorateApiResponse {
     }
 
     fn refuse(&mut self, why: &str) -> bool {
-        // The calls of version 7: its clients understand only the error inside an answer. Newer clients also understand
-        // an error of the transport.
+        // The calls of version 7: its clients understand only the error inside a response. Newer clients also
+        // understand an error of the transport.
         macro_rules! refuse {
             ($($call:ident)*) => {
                 match self {
                     Self::Topics(answer) => {
-                        let why = format!("{why}, such as a single topic, or use a newer client, which lists topics in pages");
+                        let why = format!("{why}, such as a single topic, or use a newer client, which lists topics \
+                            in pages");
                         *answer = Err(ApiError::new(ErrorCode::TooLarge, why));
                     }
                     $(Self::$call(answer) => *answer = Err(ApiError::new(ErrorCode::TooLarge, why)),)*

@@ -1,4 +1,4 @@
-//! Appending a record batch.
+//! Produce requests.
 
 use std::time::Duration;
 
@@ -17,24 +17,23 @@ pub struct ProduceRequest {
     pub batch: Bytes,
     /// If given, the append happens only if this is the partition's end offset at that point of the log.
     pub expected_end_offset: Option<u64>,
-    /// How long the node may take to answer. Past it the outcome is unknown.
+    /// The time that the node has to respond. After that, the outcome is unknown.
     pub timeout: Duration,
 }
 
-/// The batch is on stable storage of a majority.
+/// The batch is durable on a majority of replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProduceResponse {
     /// The offset of the batch's first record.
     pub base_offset: u64,
     /// The leader's term when the batch was appended.
     pub leader_epoch: u64,
-    /// Whether the batch had been appended before, by an earlier try of the same request.
+    /// True if the batch had been appended before, by an earlier attempt of the same request.
     pub duplicate: bool,
 }
 
-/// Tells the partition's leader that a producer has finished with the partition. All its batches there were answered,
-/// so no copy is on its way any more, and it sends no more batches. The leader may then forget the producer. This
-/// request may get lost.
+/// Notifies the leader that a producer is done with the partition: all its batches have received responses, so no copy
+/// is in flight, and it will send no more. The leader may then drop the producer's state. Delivery is best effort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseRequest {
     /// The topic's id.

@@ -1,6 +1,6 @@
-//! Users, their passwords, tokens and rights; and how the nodes speak to each other.
+//! Requests for users, credentials, permissions, quotas and TLS between nodes.
 //!
-//! Secrets are never sent: the client makes verifiers of them.
+//! Secrets are never sent: the client derives verifiers from them.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AnonymousClients, Fingerprint};
 
-/// A request about users and rights. Further ones come at the end.
+/// A security request. New variants must be added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecurityRequest {
     /// Lists all users.
@@ -20,12 +20,12 @@ pub enum SecurityRequest {
     CreateUser {
         /// Its name.
         user: Name,
-        /// Its rights.
+        /// The user's permissions.
         grants: Vec<Grant>,
         /// The verifiers of its password, one for each hash function.
         password: Option<Vec<Verifier>>,
     },
-    /// Deletes a user with its passwords, tokens and rights. Its connections end.
+    /// Deletes a user with their passwords, tokens and permissions, and closes their connections.
     DeleteUser {
         /// The user.
         user: Name,
@@ -36,135 +36,136 @@ pub enum SecurityRequest {
         login: LoginName,
         /// The verifiers, one for each hash function.
         verifiers: Vec<Verifier>,
-        /// For how long it opens anything; `None` for ever.
+        /// The validity period; `None` means no expiry.
         lifetime: Option<Duration>,
-        /// What it may be used for, at most; `None` for all that the user may do.
+        /// The permissions that the credential is restricted to; `None` means all of the user's permissions.
         only: Option<Vec<Grant>>,
-        /// Whether it may replace one of this name.
+        /// True if it may replace one of this name.
         replace: bool,
     },
-    /// Revokes a password or a token. Its connections end.
+    /// Revokes a password or token, and closes the connections that used it.
     RevokeCredential {
         /// The password or token.
         login: LoginName,
     },
-    /// Gives a user rights.
+    /// Grants permissions to a user.
     Grant {
-        /// The user; `anonymous` is everybody who has not logged in.
+        /// The user; `anonymous` represents all unauthenticated clients.
         user: Name,
-        /// The rights.
+        /// The permissions.
         grants: Vec<Grant>,
     },
-    /// Takes rights from a user, exactly as they were given.
+    /// Revokes permissions from a user. They must be specified exactly as they were granted.
     Revoke {
         /// The user.
         user: Name,
-        /// The rights.
+        /// The permissions.
         grants: Vec<Grant>,
     },
-    /// Asks whether a user has a right.
+    /// Asks whether a user has a permission.
     Check {
         /// The user.
         user: Name,
-        /// One of its tokens, which may be limited to fewer rights.
+        /// One of its tokens, which may be limited to fewer permissions.
         token: Option<Name>,
-        /// The right.
+        /// The permission.
         wanted: Grant,
     },
-    /// Asks who can do what without a login.
+    /// Returns the security status.
     Status,
-    /// Takes the rights on the cluster from clients that have not logged in.
+    /// Revokes the cluster permissions of unauthenticated clients.
     RequireLogin,
-    /// Makes everybody who reaches the cluster its administrator.
+    /// Stops requiring authentication: every client that can reach the cluster has administrator permissions.
     Open,
     /// Since version 10: lists all quotas.
     Quotas,
-    /// Since version 10: sets some numbers of a quota, or removes them.
+    /// Since version 10: sets or removes limits of a quota.
     SetQuota {
-        /// Whose quota it is.
+        /// The subject of the quota.
         of: QuotaOf,
-        /// The numbers; `None` removes one.
+        /// The limits; `None` removes one.
         numbers: Vec<(QuotaKind, Option<u64>)>,
     },
-    /// Since version 10: lists who comes without a login.
+    /// Since version 10: lists unauthenticated clients.
     AnonymousClients,
-    /// Replaces the password with which the client has logged in. Its connections end. Since version 10.
+    /// Since version 10: replaces the password that the client logged in with, and closes the connections that used it.
     SetOwnPassword {
         /// The verifiers of the new one, one for each hash function.
         verifiers: Vec<Verifier>,
     },
-    /// Since version 10: asks how the nodes speak to each other.
+    /// Since version 10: returns the status of TLS between nodes.
     Peers,
-    /// Since version 10: moves the connections between the nodes to TLS. Once that is done, nodes speak only with those whose
-    /// keys the cluster knows.
+    /// Since version 10: switches the connections between nodes to mutual TLS. Afterward, nodes accept only peers with
+    /// registered keys.
     SecurePeers,
-    /// Since version 10: lets the nodes speak without TLS, and with whoever comes.
+    /// Since version 10: disables mutual TLS between nodes, so that any peer is accepted.
     OpenPeers,
-    /// Since version 10: lets one new node in that has an invitation.
+    /// Since version 10: admits one new node that has the invitation.
     InviteNode {
-        /// What the cluster keeps of the invitation.
+        /// The verifier of the invitation.
         verifier: InvitationVerifier,
     },
-    /// Since version 11: gives a user a certificate to log in with. The same one under the same name gets new limits.
+    /// Since version 11: registers a client certificate for a user. Registering it again under the same name updates
+    /// its limits.
     SetCertificate {
         /// The user and the name of the certificate.
         login: LoginName,
         /// Its key.
         key: ClientKey,
-        /// For how long it opens anything; `None` for ever.
+        /// The validity period; `None` means no expiry.
         lifetime: Option<Duration>,
-        /// What it may be used for, at most; `None` for all that the user may do.
+        /// The permissions that the credential is restricted to; `None` means all of the user's permissions.
         only: Option<Vec<Grant>>,
     },
     /// Since version 11: lists the keys of all certificates.
     ClientKeys,
-    /// Since version 11: asks what the client may do.
+    /// Since version 11: returns the client's own permissions.
     OwnRights,
 }
 
-/// An answer. Each variant names the requests that it answers.
+/// A security response. Each variant lists the requests that it responds to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecurityResponse {
-    /// To all changes.
+    /// The response to all changes.
     Changed {
         /// The metadata index of the change.
         metadata_index: u64,
     },
-    /// To [`SecurityRequest::Users`]: by name.
+    /// The response to [`SecurityRequest::Users`]: by name.
     Users(Vec<UserInfo>),
-    /// To [`SecurityRequest::Check`].
+    /// The response to [`SecurityRequest::Check`].
     Allowed(bool),
-    /// To [`SecurityRequest::Status`].
+    /// The response to [`SecurityRequest::Status`].
     Status(SecurityInfo),
-    /// To [`SecurityRequest::Quotas`]: the default one first, then by user.
+    /// The response to [`SecurityRequest::Quotas`]: the default one first, then by user.
     Quotas(Vec<(QuotaOf, Quota)>),
-    /// To [`SecurityRequest::AnonymousClients`].
+    /// The response to [`SecurityRequest::AnonymousClients`].
     AnonymousClients(AnonymousClients),
-    /// To [`SecurityRequest::Peers`].
+    /// The response to [`SecurityRequest::Peers`].
     Peers(PeersInfo),
-    /// To [`SecurityRequest::ClientKeys`].
+    /// The response to [`SecurityRequest::ClientKeys`].
     ClientKeys(BTreeMap<LoginName, ClientKey>),
-    /// To [`SecurityRequest::OwnRights`].
+    /// The response to [`SecurityRequest::OwnRights`].
     OwnRights(OwnRights),
 }
 
-/// What a client may do.
+/// The permissions of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnRights {
-    /// The rights of its user, and those of everybody.
+    /// The permissions of the client's user, plus those granted to everyone.
     pub grants: Vec<Grant>,
-    /// What its token is for, at most; `None` for all that the user may do.
+    /// The permissions that the client's token is restricted to; `None` means all of the user's permissions.
     pub only: Option<Vec<Grant>>,
 }
 
 impl OwnRights {
-    /// Whether this right is among them, or follows from one of them.
+    /// Returns true if the client has this permission, directly or implied by another one.
     #[must_use]
     pub fn hold(&self, wanted: &Grant) -> bool {
         self.hold_any(|grant| grant.holds(wanted))
     }
 
-    /// Whether there is such a right, which the token may be used for.
+    /// Returns true if the client has a permission that matches the predicate and that its token allows.
     #[must_use]
     pub fn hold_any(&self, is_such: impl Fn(&Grant) -> bool) -> bool {
         self.grants.iter().any(&is_such) && self.only.as_ref().is_none_or(|only| only.iter().any(&is_such))
@@ -174,62 +175,63 @@ impl OwnRights {
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserInfo {
-    /// Its name; `anonymous` is everybody who has not logged in.
+    /// The user name; `anonymous` represents all unauthenticated clients.
     pub name: Name,
-    /// Its rights.
+    /// The user's permissions.
     pub grants: Vec<Grant>,
-    /// Its passwords, tokens and certificates, by name.
+    /// The user's passwords, tokens and certificates, sorted by name.
     pub credentials: Vec<CredentialInfo>,
 }
 
 /// A password, a token or a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialInfo {
-    /// Its name; `password` is the one of a login without a name of its own.
+    /// The credential's name. A login that gives only a user name uses the credential named `password`.
     pub name: Name,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_at_ms: i64,
-    /// From when on it opens nothing any more; `None` for never.
+    /// The expiry time, in milliseconds since the Unix epoch; `None` means no expiry.
     pub expires_at_ms: Option<i64>,
-    /// What it may be used for, at most; `None` for all that the user may do.
+    /// The permissions that the credential is restricted to; `None` means all of the user's permissions.
     pub only: Option<Vec<Grant>>,
 }
 
-/// Who can do what without a login.
+/// The security status of the cluster and of the requesting client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityInfo {
-    /// The rights of clients that have not logged in.
+    /// The permissions of unauthenticated clients.
     pub anonymous: Vec<Grant>,
-    /// Whether these hold everything: whoever reaches the cluster is its administrator.
+    /// True if unauthenticated clients have all permissions, so that anyone who can reach the cluster is an
+    /// administrator.
     pub is_open: bool,
     /// The number of users.
     pub user_count: u32,
     /// The users that are administrators and have a password or token that does not expire.
     pub administrators: Vec<Name>,
-    /// As whom the client that asks has logged in.
+    /// The identity of the requesting client, if it has logged in.
     pub logged_in_as: Option<LoginName>,
-    /// Whether its connection is encrypted.
+    /// True if the requesting client's connection is encrypted.
     pub is_encrypted: bool,
 }
 
-/// How the nodes speak to each other.
+/// The status of mutual TLS between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeersInfo {
-    /// What is protected.
+    /// The current state.
     pub state: PeersState,
-    /// While the cluster moves: what it waits for, in words.
+    /// Descriptions of what the switch to TLS is waiting for, while it is in progress.
     pub waits_for: Vec<String>,
-    /// The SHA-256 of each node's public key, as far as the nodes have registered them.
+    /// The SHA-256 of the public key of each node that has registered one.
     pub keys: BTreeMap<NodeId, Fingerprint>,
 }
 
-/// What is protected of what the nodes say to each other.
+/// The protection of traffic between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeersState {
-    /// Nothing: whoever reaches a peer port is taken for a node.
+    /// No protection: anything that can reach a peer port is trusted as a node.
     Open,
-    /// The connections move to TLS.
+    /// The connections are being switched to TLS.
     Moving,
-    /// Everything: nodes speak with TLS only, and only with nodes whose keys the cluster knows.
+    /// Mutual TLS: nodes use only TLS, and accept only peers whose keys are registered with the cluster.
     Sealed,
 }

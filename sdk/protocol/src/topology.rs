@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Departure, MetadataRecoveryInfo, RecoveryInfo};
 
-/// The cluster as the answering node sees it.
+/// The state of the cluster, as seen by the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
-    /// The cluster's identity.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// The answering node.
+    /// The responding node.
     pub answered_by: NodeId,
     /// The node that leads the metadata group, if known.
     pub metadata_leader: Option<NodeId>,
@@ -26,22 +26,22 @@ pub struct ClusterInfo {
     pub topic_count: u32,
     /// Number of partitions of all topics.
     pub partition_count: u32,
-    /// Partitions without a known leader.
+    /// The number of partitions without a known leader.
     pub leaderless_partition_count: u32,
-    /// Partitions of which a replica is down, missing or behind.
+    /// The number of partitions with a replica that is down, missing or lagging.
     pub under_replicated_partition_count: u32,
-    /// The level of the metadata: what all nodes understand.
+    /// The metadata level: the feature level that all nodes support.
     pub metadata_level: u32,
-    /// Recoveries of the metadata from one replica alone, oldest first.
+    /// The unsafe recoveries of the metadata, oldest first.
     pub metadata_recoveries: Vec<MetadataRecoveryInfo>,
 }
 
-/// Whether a node answers.
+/// The liveness of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeState {
-    /// It answered the asking node within the last seconds.
+    /// The node has responded within the last few seconds.
     Up,
-    /// It did not.
+    /// The node has not responded within the last few seconds.
     Down,
 }
 
@@ -50,30 +50,30 @@ pub enum NodeState {
 pub struct NodeInfo {
     /// Its id.
     pub id: NodeId,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub client_address: Address,
-    /// Where its peers reach it.
+    /// The address that other nodes connect to.
     pub peer_address: Address,
-    /// Whether it answers the answering node.
+    /// The node's liveness, as seen by the responding node.
     pub state: NodeState,
-    /// Its failure domain, if it has been given one.
+    /// The node's rack (failure domain), if configured.
     pub rack: Option<Name>,
-    /// Whether it is drained for maintenance, and so leads no partitions.
+    /// True if the node is drained for maintenance and therefore leads no partitions.
     pub drained: bool,
-    /// How it is about to leave the cluster, if it is.
+    /// The way in which the node is leaving the cluster, if it is being removed.
     pub leaving: Option<Departure>,
-    /// Whether its replica of the metadata votes.
+    /// True if the node is a voter in the metadata group.
     pub metadata_voter: bool,
-    /// Partition replicas placed on it.
+    /// The number of partition replicas assigned to the node.
     pub replica_count: u32,
-    /// Partitions it leads, as far as known.
+    /// The number of partitions that the node is known to lead.
     pub leader_count: u32,
-    /// Replicas on it that were refused at start (damage or doubt), were stopped by a storage failure, or run with a
-    /// damaged log.
+    /// The number of its replicas that were not started because they are or may be corrupt, were stopped by a storage
+    /// failure, or are running with a corrupt log.
     pub failed_replica_count: u32,
 }
 
-/// Which topics to return.
+/// The topics to return.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicSelector {
     /// Every topic.
@@ -87,7 +87,7 @@ pub enum TopicSelector {
 /// Asks for topics with their partitions and leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicsRequest {
-    /// Which topics.
+    /// The topics to return.
     pub selector: TopicSelector,
     /// The client's newest metadata index: the node waits (up to 2 s) until it has applied it.
     pub min_metadata_index: u64,
@@ -96,7 +96,7 @@ pub struct TopicsRequest {
 /// The topics found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicsResponse {
-    /// The metadata index this answer reflects.
+    /// The metadata index this response reflects.
     pub metadata_index: u64,
     /// All registered nodes.
     pub nodes: Vec<NodeInfo>,
@@ -104,12 +104,12 @@ pub struct TopicsResponse {
     pub topics: Vec<TopicInfo>,
 }
 
-/// Asks for one page of the topics, by name, because all topics may not fit into one answer.
+/// Asks for one page of the topics, by name, because all topics may not fit into one response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicsPageRequest {
     /// The last topic of the page before; `None` for the first page.
     pub after: Option<TopicName>,
-    /// As of [`TopicsRequest`].
+    /// See [`TopicsRequest`].
     pub min_metadata_index: u64,
 }
 
@@ -122,7 +122,7 @@ pub struct TopicsPage {
     pub next: Option<TopicName>,
 }
 
-/// Asks how many partitions a topic has. The answer waits until the number differs from `known`, so that many clients
+/// Asks how many partitions a topic has. The response waits until the number differs from `known`, so that many clients
 /// can wait for new partitions at little cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionCountRequest {
@@ -130,14 +130,14 @@ pub struct PartitionCountRequest {
     pub topic: TopicId,
     /// The number that the client knows.
     pub known: u32,
-    /// How long the answer may wait, at most `FETCH_WAIT_MAX`.
+    /// The maximum time to wait, at most `FETCH_WAIT_MAX`.
     pub max_wait: Duration,
 }
 
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicInfo {
-    /// Its id, never used again.
+    /// The topic id, which is never reused.
     pub id: TopicId,
     /// Its name.
     pub name: TopicName,
@@ -147,7 +147,7 @@ pub struct TopicInfo {
     pub created_at: u64,
     /// Its partitions, by index.
     pub partitions: Vec<PartitionInfo>,
-    /// Recoveries of its partitions from one replica alone, oldest first.
+    /// The unsafe recoveries of its partitions, oldest first.
     pub recoveries: Vec<RecoveryInfo>,
 }
 
@@ -158,18 +158,19 @@ pub struct PartitionInfo {
     pub index: PartitionIndex,
     /// The node that leads it, if known.
     pub leader: Option<NodeId>,
-    /// The term of that leader; 0 if none was ever known. Hints with a greater epoch are newer.
+    /// The leader's Raft term, or 0 if no leader was ever known. A hint with a higher epoch is newer.
     pub leader_epoch: u64,
-    /// The first offset not yet committed, as last heard of the leader.
+    /// The first uncommitted offset, as last reported by the leader.
     pub high_watermark: u64,
     /// Its replicas; the first is the preferred leader.
     pub replicas: Vec<ReplicaInfo>,
 }
 
 impl PartitionInfo {
-    /// Whether a majority of the voters runs. Without one, a leader still serves readers, but commits nothing.
+    /// Returns true if a majority of the voters is running. Without a majority, a leader still serves reads but cannot
+    /// commit.
     ///
-    /// The voters are the first `voter_count` replicas: one that a move is adding comes last.
+    /// The voters are the first `voter_count` replicas; a replica that a reassignment is adding comes last.
     #[must_use]
     pub fn has_majority(&self, voter_count: usize, is_up: impl Fn(NodeId) -> bool) -> bool {
         let voters = self.replicas.iter().take(voter_count);
@@ -177,40 +178,41 @@ impl PartitionInfo {
     }
 }
 
-/// What a replica does, as last heard.
+/// The last reported role of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplicaRole {
-    /// It leads.
+    /// The leader.
     Leader,
-    /// It follows and votes.
+    /// A voting follower.
     Follower,
-    /// It receives the log but has no vote.
+    /// A non-voting replica that receives the log.
     Learner,
-    /// It stands for election.
+    /// A candidate in a leader election.
     Candidate,
-    /// Its node does not answer, or does not have it yet.
+    /// The replica's node does not respond, or has not created the replica yet.
     Unknown,
-    /// Its node refused to start it, or a storage failure stopped it; `detail` says why.
+    /// The replica's node refused to start it, or a storage failure stopped it; `detail` gives the reason.
     Failed,
 }
 
 /// A replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaInfo {
-    /// Its id, never used again.
+    /// The replica id, which is never reused.
     pub id: ReplicaId,
-    /// The node it is placed on.
+    /// The node that hosts the replica.
     pub node: NodeId,
-    /// What it does.
+    /// The replica's role.
     pub role: ReplicaRole,
     /// The first offset that its log retains.
     pub log_start_offset: u64,
     /// The end of its log on stable storage, as an offset.
     pub log_end_offset: u64,
-    /// The bytes of its log on disk. While a replica catches up, they grow towards those of the other replicas.
+    /// The size of its log on disk, in bytes. While a replica catches up, this approaches the size of the other
+    /// replicas.
     pub log_bytes: u64,
-    /// For [`ReplicaRole::Failed`], why it failed. For other roles, which part of its log is damaged, if any: such a
-    /// replica keeps running, but does not stand for election, and serves nothing across the damage.
+    /// For [`ReplicaRole::Failed`], the cause of the failure. For other roles, the corrupt part of its log, if any.
+    /// Such a replica keeps running, but does not stand for election or serve reads across the corrupt range.
     pub detail: Option<String>,
 }
 
@@ -234,18 +236,18 @@ pub struct AlterTopicRequest {
     pub partitions: Option<u32>,
     /// The new number of replicas of each partition.
     pub replication_factor: Option<u32>,
-    /// How long records are kept; `Some(None)`: for ever.
+    /// The retention time; `Some(None)` means unlimited.
     pub retention_time: Option<Option<Duration>>,
-    /// The most bytes that a partition keeps; `Some(None)`: no limit.
+    /// The number of bytes that each partition retains before older records are deleted; `Some(None)` means unlimited.
     pub retention_bytes: Option<Option<u64>>,
 }
 
-/// Drains a node, so that it leads no partitions, or ends that.
+/// Drains a node so that it leads no partitions, or undrains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrainRequest {
     /// The node.
     pub node: NodeId,
-    /// Whether to drain it.
+    /// True to drain the node, false to undrain it.
     pub drained: bool,
 }
 

@@ -1,24 +1,24 @@
-//! Carries tarpc's messages, encoded with bincode, and beside each the byte string it owns, its payload.
+//! The framed transport for tarpc: each frame has a bincode-encoded message, followed by its payload.
 //!
 //! ```text
 //!  0  message bytes u32    4  payload bytes u32    8  CRC-32C of the message    12  CRC-32C of the payload
 //! 16  CRC-32C of all before    20  the message   then the payload                                  (little-endian)
 //! ```
-//! TCP's checksums miss one in some millions of damaged segments. A wrong checksum ends the connection, because the
-//! next message cannot be found any more.
+//! TCP's checksum misses one in several million corrupt segments. A checksum mismatch closes the connection, because
+//! the start of the next frame can no longer be found.
 //!
-//! A payload is written without a copy, and read into memory of exactly its size. So bincode does not see it, and
-//! keeping a payload keeps nothing else in memory. Only the part that was read ahead, at most 8 KiB, is copied.
+//! A payload is written without copying and read into a buffer of exactly its size. It bypasses bincode, and holding on
+//! to it keeps no other memory alive. Only the part that was read ahead, at most 8 KiB, is copied.
 //!
-//! An answer that does not fit into a message is replaced by an error, so that other requests can go on using the
-//! connection.
+//! A response that exceeds the message size limit is replaced with an error, so that the connection remains usable for
+//! other requests.
 //!
-//! Small messages wait for the end of the turn, when every task that was ready has run. So requests and answers that
-//! are ready together share one write. If nothing else is ready, they leave at once.
+//! Small messages are held until every ready task has run, so that requests and responses that are ready together share
+//! one write. If no other task is ready, they are sent immediately.
 //!
-//! A connection that takes no byte for ten seconds is given up: answers that wait for a stalled reader count in the
-//! node's memory budget, and other requests wait for room in it. So a node also gives up clients that are too slow
-//! ([`MessageTransport::for_clients`]).
+//! A connection that accepts no bytes for ten seconds is closed, because responses queued for a stalled reader count
+//! against the node's memory budget and block other requests. For the same reason, a node also disconnects clients that
+//! are too slow ([`MessageTransport::for_clients`]).
 
 mod inbound;
 mod timer;
@@ -41,7 +41,7 @@ use quorate_cluster_config::limits::CLIENT_STALLED_MAX;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use self::{inbound::Arriving, yield_point::Turn};
+use self::{inbound::InboundMessage, yield_point::YieldPoint};
 pub use self::{
     inbound::{ArrivalMemory, MemoryClaim},
     timer::Timer,
@@ -51,7 +51,7 @@ use crate::{Carrier, Pace, Payload, decode, encode};
 const PREFIX: usize = 20;
 /// The position of the prefix's own checksum: nothing must wait for a message of a wrong size.
 const CHECKSUM_AT: usize = 16;
-/// Bytes read at once while a message, or the beginning of a payload, is read.
+/// The size of each read while a message, or the beginning of a payload, is read.
 const READ_AHEAD: usize = 8 << 10;
 /// With more unwritten bytes than this, no further message is taken, and a write does not wait for one.
 const UNWRITTEN_MAX: usize = 64 << 10;
@@ -64,15 +64,15 @@ const SLICES_MAX: usize = 256;
 pub struct MessageTransport<S, Item, SinkItem> {
     stream: S,
     frame_bytes_max: usize,
-    /// What was read ahead.
+    /// The read-ahead buffer.
     buffer: BytesMut,
     incoming: Option<Incoming<Item>>,
-    arriving: Arriving,
-    /// What is to be written, with its size.
+    arriving: InboundMessage,
+    /// The write queue and its size.
     outgoing: VecDeque<Bytes>,
     unwritten: usize,
-    turn: Turn,
-    /// Runs while the other side has to take something.
+    turn: YieldPoint,
+    /// Runs while the remote end has data left to read.
     taking: Timer,
     sends: PhantomData<fn(SinkItem)>,
 }
@@ -88,27 +88,27 @@ struct Incoming<Item> {
 }
 
 impl<S, Item, SinkItem> MessageTransport<S, Item, SinkItem> {
-    /// Refuses messages that take more than `frame_bytes_max` bytes with their payload, in both directions.
+    /// Rejects messages that take more than `frame_bytes_max` bytes with their payload, in both directions.
     pub fn new(stream: S, frame_bytes_max: usize) -> Self {
         Self {
             stream,
             frame_bytes_max,
             buffer: BytesMut::new(),
             incoming: None,
-            arriving: Arriving::new(None),
+            arriving: InboundMessage::new(None),
             outgoing: VecDeque::new(),
             unwritten: 0,
-            turn: Turn::default(),
+            turn: YieldPoint::default(),
             taking: Timer::new(Pace::any(CLIENT_STALLED_MAX)),
             sends: PhantomData,
         }
     }
 
-    /// For the clients of a node. Memory for their long messages is claimed before they are read, and clients that send
-    /// those, or take their answers, more slowly than [`Pace::of_clients`] allows are given up.
+    /// Configures the transport for a node's clients. Memory for large messages is reserved before they are read, and
+    /// clients that send them, or read their responses, more slowly than [`Pace::of_clients`] allows are disconnected.
     #[must_use]
     pub fn for_clients(self, memory: Arc<dyn ArrivalMemory>) -> Self {
-        Self { arriving: Arriving::new(Some(memory)), taking: Timer::new(Pace::of_clients()), ..self }
+        Self { arriving: InboundMessage::new(Some(memory)), taking: Timer::new(Pace::of_clients()), ..self }
     }
 }
 
@@ -120,13 +120,13 @@ fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("malformed message: {what}"))
 }
 
-/// Reads into a buffer, at most `bytes_max` bytes. Nothing is lost between two polls: each asks the stream anew.
+/// Reads at most `bytes_max` bytes into a buffer. Cancel-safe: each poll starts a new read.
 fn poll_read<S: AsyncRead + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,
     buffer: &mut BytesMut,
     bytes_max: usize,
-    arriving: &mut Arriving,
+    arriving: &mut InboundMessage,
 ) -> Poll<io::Result<usize>> {
     let mut room = buffer.limit(bytes_max);
     match pin!(stream.read_buf(&mut room)).poll(context) {
@@ -270,7 +270,7 @@ where
                 if !part.is_empty() {
                     break;
                 }
-                // Frees the memory of this part at once, however long the others take.
+                // Frees the memory of this part immediately, however long the others take.
                 self.outgoing.pop_front();
             }
         }
@@ -327,7 +327,7 @@ where
             ready!(this.turn.poll_end(context));
         }
         ready!(this.poll_write(context, 0))?;
-        // A stream that encrypts has a buffer of its own, which the other side has to take as well.
+        // An encrypting stream has its own buffer, which the remote end must also drain.
         match Pin::new(&mut this.stream).poll_flush(context) {
             Poll::Ready(flushed) => {
                 this.taking.rest();

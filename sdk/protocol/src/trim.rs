@@ -1,4 +1,4 @@
-//! Deleting the oldest records of a partition.
+//! Trim requests, which delete the oldest records of a partition.
 
 use quorate_cluster_config::{PartitionIndex, TopicId};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub struct TrimRequest {
     pub before: u64,
 }
 
-/// The trim is on stable storage of a majority. Whole segments leave the disk later, in the background.
+/// The trim is durable on a majority of replicas. Whole segments are removed from disk later, in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrimResponse {
     /// The first offset that is retained from now on.

@@ -1,5 +1,5 @@
-//! Answers that grow with the cluster, at the documented maximum: each fits into a message. The list of all topics does
-//! not, and comes in pages.
+//! Checks that responses that grow with the cluster fit into one message at the documented limits. The full topic list
+//! does not, so it is paged.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

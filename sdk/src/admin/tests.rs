@@ -6,7 +6,7 @@ use quorate_cluster_config::{TopicId, limits};
 use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
 use super::*;
-use crate::{connector::Way, test_node};
+use crate::{connector::Connector, test_node};
 
 const TOPICS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
@@ -22,7 +22,7 @@ fn named(names: &[&str]) -> TopicsResponse {
     TopicsResponse { metadata_index: 7, nodes: Vec::new(), topics: names.iter().map(topic).collect() }
 }
 
-/// The answers of a node that sends two topics per page, or all topics if it is asked for all.
+/// Responds like a node that sends two topics per page, or all topics to an unpaged request.
 fn answer(request: QuorateApiRequest) -> QuorateApiResponse {
     match request {
         QuorateApiRequest::TopicsPage { request } => {
@@ -45,7 +45,7 @@ async fn asked(version: u16) -> (Vec<String>, Vec<&'static str>) {
         noted.lock().unwrap().push(if matches!(request, QuorateApiRequest::Topics { .. }) { "all" } else { "page" });
         answer(request)
     });
-    let client = Client::new(vec![address], Duration::from_secs(5), Way::default());
+    let client = Client::new(vec![address], Duration::from_secs(5), Connector::default());
     let names = client.topics().await.unwrap().iter().map(|topic| topic.name.to_string()).collect();
     let calls = calls.lock().unwrap().clone();
     (names, calls)

@@ -1,4 +1,4 @@
-//! Settings of a consumer.
+//! Consumer configuration.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{admin::require_partition, client::Client, error::Error};
 
-/// How many partitions are asked for their offsets at once.
+/// The maximum number of concurrent offset lookups.
 pub(crate) const OFFSETS_IN_FLIGHT_MAX: usize = 64;
 
-/// Settings of a [`Consumer`].
+/// A builder for a [`Consumer`].
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until `build` is called"]
 pub struct ConsumerBuilder {
@@ -47,66 +47,70 @@ impl ConsumerBuilder {
         Self { client, topic, partitions: None, from: Position::First, until: None, fetch: FetchSettings::default() }
     }
 
-    /// The partitions to read, and no others. Default: all partitions of the topic. New partitions are then added
-    /// within seconds and read from their first record, unless the consumer has an [end position](Self::until).
+    /// Restricts the consumer to these partitions. By default, it reads all partitions of the topic. In that case, new
+    /// partitions are picked up within seconds and read from their first record, unless the consumer has an [end
+    /// position](Self::until).
     pub fn partitions(mut self, partitions: Vec<PartitionIndex>) -> Self {
         self.partitions = Some(partitions);
         self
     }
 
-    /// Where to read each partition from. Default: the first retained record.
+    /// Sets the start position in each partition. Default: the first retained record.
     pub fn from(mut self, position: Position) -> Self {
         self.from = position;
         self
     }
 
-    /// Where to stop. [`build`](Self::build) looks up the offset of this position. Records from there on are not
-    /// returned, and the stream ends. [`Position::Last`] replays the records there are now. Default: never.
+    /// Sets the end position, which [`build`](Self::build) resolves to an offset. Records at or after that offset are
+    /// not returned, and the stream ends there. [`Position::Last`] replays the records that currently exist. Default:
+    /// no end.
     pub fn until(mut self, position: Position) -> Self {
         self.until = Some(position);
         self
     }
 
-    /// The most bytes a fetch returns, 1 to `FETCH_BYTES_MAX`; default 1 MiB. Up to two fetches per partition are held
-    /// in memory. A larger batch is returned whole.
+    /// Sets the maximum size of a fetch, between 1 and `FETCH_BYTES_MAX` bytes. Default: 1 MiB. Up to two fetches per
+    /// partition are buffered in memory. A batch that exceeds the limit is still returned whole.
     pub fn fetch_bytes(mut self, bytes: usize) -> Self {
         self.fetch.bytes = bytes;
         self
     }
 
-    /// How long a node may hold a fetch from one partition until there are records, at most 30 s. Default 500 ms. Records
-    /// that arrive meanwhile are returned at once. Partitions that are read to their end wait together, and longer.
+    /// Sets the maximum time that a single-partition fetch waits at the node for records, at most 30 s. Default: 500
+    /// ms. Records that arrive during the wait are returned immediately. Partitions that are read to the end share one
+    /// longer wait.
     pub fn max_wait(mut self, max_wait: Duration) -> Self {
         self.fetch.max_wait = max_wait;
         self
     }
 
-    /// Which replicas are read. Default: the leaders. [`ServeFrom::AnyReplica`] prefers followers, and different
-    /// consumers prefer different ones. If a replica does not answer, the next one is asked, and the leader last.
-    /// Records and their order are the same, but they may come later, since a follower learns after the leader what is
-    /// committed. Start offsets always come from the leaders.
+    /// Selects the replicas to read from. Default: the leaders. [`ServeFrom::AnyReplica`] prefers followers and spreads
+    /// consumers across them. If a replica does not respond, the consumer tries the next one, and the leader last. The
+    /// records and their order are the same, but latency may be higher, because followers learn of commits after the
+    /// leader. Start offsets are always resolved by the leaders.
     pub fn serve_from(mut self, serve_from: ServeFrom) -> Self {
         self.fetch.serve_from = serve_from;
         self
     }
 
-    /// Reads only replicas on this node, leaders or not: to compare replicas, or because the node is close. Polls of a
-    /// partition without a replica there fail. Overrides [`serve_from`](Self::serve_from).
+    /// Reads only from the replicas on this node, regardless of leadership, for example to compare replicas or because
+    /// the node is nearby. Polls fail for partitions that have no replica on the node. Overrides
+    /// [`serve_from`](Self::serve_from).
     pub fn only_from_node(mut self, node: NodeId) -> Self {
         self.fetch.node = Some(node);
         self
     }
 
-    /// What to do if records are deleted before they are read. Default: report it.
+    /// Sets the policy for records that are deleted before they are read. Default: return an error.
     pub fn on_truncated(mut self, policy: OnTruncated) -> Self {
         self.fetch.on_truncated = policy;
         self
     }
 
-    /// Looks the topic up, finds the start offsets, and starts to fetch.
+    /// Looks up the topic, resolves the start offsets, and starts fetching.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] for a setting beyond its bounds; [`Error::Refused`] with
+    /// [`Error::InvalidArgument`] if a setting is out of range; [`Error::Refused`] with
     /// [`ErrorCode::UnknownTopic`](crate::ErrorCode::UnknownTopic) or
     /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition).
     pub async fn build(self) -> Result<Consumer, Error> {

@@ -1,4 +1,4 @@
-//! What one fetch returned, checked and decoded.
+//! Validation and decoding of the batches returned by one fetch.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use quorate_record::{BatchError, BatchHeader, DecodeLimits, decode_batch, split_
 use super::handle::ConsumedRecord;
 use crate::{error::Error, place::Place};
 
-/// The most memory that the records of one compressed batch may take. Kafka's clients limit only the compressed size.
+/// The maximum memory that the records of one compressed batch may take. Kafka's clients limit only the compressed
+/// size.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// Whole batches of one partition with consecutive offsets, beginning at or before `offset`.
@@ -25,11 +26,11 @@ pub(super) struct Chunk {
     epochs: Option<(i32, i32)>,
 }
 
-/// The records of a chunk, up to its end or to the first damage.
+/// The records of a chunk, up to its end or the first corrupt batch.
 #[derive(Debug)]
 pub(super) struct Decoded {
     pub(super) records: Vec<ConsumedRecord>,
-    /// Where to read on.
+    /// The offset of the next read.
     pub(super) next_offset: u64,
     pub(super) error: Option<Error>,
 }

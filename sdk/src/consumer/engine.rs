@@ -1,4 +1,4 @@
-//! The core of every consumer: partitions are fetched ahead, and decoded records wait to be polled.
+//! The core of every consumer: prefetches partitions and buffers decoded records until they are polled.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,11 +22,11 @@ use super::{
     chunk::Chunk,
     fetch_task::{FetchTask, Fetched, divided_wait},
     handle::ConsumedRecord,
-    partition_watcher::Growth,
+    partition_watcher::PartitionWatcher,
 };
 use crate::{client::Client, error::Error, routing::ReplicaChoice};
 
-/// How many fetches of one consumer nodes may hold at once: other calls share the connections.
+/// The maximum number of in-flight fetches per consumer. Other requests share the same connections.
 const FETCHES_IN_FLIGHT_MAX: usize = REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX / 2;
 /// Chunks that wait to be polled, over all partitions; each partition has two at most.
 const CHUNKS_READY_MAX: usize = 128;
@@ -46,12 +46,12 @@ pub(crate) struct Engine {
     /// Decoded records that are not handed out yet, all of one partition.
     ready: std::vec::IntoIter<ConsumedRecord>,
     /// Finds new partitions, if the whole topic is read.
-    growth: Option<Growth>,
-    /// Partitions that were recovered without records that had been handed out.
+    watcher: Option<PartitionWatcher>,
+    /// Partitions in which an unsafe recovery lost records that were already returned to the caller.
     lost: BTreeSet<PartitionId>,
 }
 
-/// From where, and up to where, a partition is read.
+/// The range of a partition to read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Start {
     /// The first offset wanted.
@@ -85,7 +85,7 @@ impl Assigned {
         self.end.is_some_and(|end| self.position >= end)
     }
 
-    /// Moves to this position. At the end it stops the task, which would fetch records behind the end.
+    /// Moves to this position. At the end it stops the task, which would fetch records after the end.
     fn advance(&mut self, position: u64) {
         self.position = position;
         if self.is_done() {
@@ -117,14 +117,14 @@ impl Engine {
             sender,
             fetched,
             ready,
-            growth: None,
+            watcher: None,
             lost: BTreeSet::new(),
         }
     }
 
     /// Also reads partitions that the topic gets beyond the `known` ones, each from its beginning.
     pub(super) fn grow_with(&mut self, topic: TopicId, name: Arc<TopicName>, known: PartitionIndex) {
-        self.growth = Some(Growth::watch(self.client.clone(), topic, name, known));
+        self.watcher = Some(PartitionWatcher::watch(self.client.clone(), topic, name, known));
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -174,7 +174,7 @@ impl Engine {
         true
     }
 
-    /// The partitions that were recovered without records that had been handed out, since the last call.
+    /// Returns the partitions in which an unsafe recovery lost already returned records, since the last call.
     pub(crate) fn take_lost(&mut self) -> BTreeSet<PartitionId> {
         std::mem::take(&mut self.lost)
     }
@@ -186,7 +186,7 @@ impl Engine {
         Some(first.map_or(assigned.position, |record| record.offset))
     }
 
-    /// Whether all partitions are read up to their ends.
+    /// Returns true if all partitions are read up to their ends.
     pub(crate) fn is_done(&self) -> bool {
         self.ready.as_slice().is_empty() && self.partitions.values().all(Assigned::is_done)
     }
@@ -247,7 +247,7 @@ impl Engine {
         if let Some(end) = assigned.end {
             decoded.records.truncate(decoded.records.partition_point(|record| record.offset < end));
         }
-        // The records before the damage come first; the next call meets the damage again.
+        // Return the records before the corruption first; the next call reports the error.
         if let Some(error) = decoded.error {
             (assigned.task, assigned.read_epoch) = (None, None);
             if decoded.records.is_empty() {
@@ -278,7 +278,7 @@ impl Engine {
 
     /// The next chunk that is not out of date, or `None` once all is read.
     fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<(PartitionId, Chunk), Error>>> {
-        while let Some((new, topic)) = self.growth.as_mut().and_then(|growth| growth.poll_new(context)) {
+        while let Some((new, topic)) = self.watcher.as_mut().and_then(|watcher| watcher.poll_new(context)) {
             for partition in new {
                 self.add(
                     partition,
@@ -309,7 +309,7 @@ impl Engine {
         }
     }
 
-    /// What a task fetched; `None` if it is out of date. After an error the partition has stopped.
+    /// Accepts the result of a fetch task; returns `None` if it is stale. After an error, the partition is stopped.
     fn accept(&mut self, fetched: Fetched) -> Option<Result<(PartitionId, Chunk), Error>> {
         let assigned = self.partitions.get_mut(&fetched.partition)?;
         if fetched.generation != assigned.generation || assigned.task.is_none() {

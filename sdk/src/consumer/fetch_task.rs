@@ -27,10 +27,10 @@ use crate::{
 /// Fetches per partition ahead of the consumer: one that waits to be polled and one in flight.
 const FETCHES_AHEAD: usize = 2;
 
-/// How long followers may end before the wanted offset until the leader is asked.
-const FOLLOWER_PATIENCE: Duration = Duration::from_secs(3);
+/// The time that followers may lag behind the requested offset before the consumer checks with the leader.
+const FOLLOWER_LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a fetch task hands to its consumer.
+/// The result that a fetch task sends to its consumer.
 #[derive(Debug)]
 pub(super) struct Fetched {
     pub(super) partition: PartitionId,
@@ -38,7 +38,7 @@ pub(super) struct Fetched {
     pub(super) generation: u64,
     /// After an error the task has ended. An empty chunk only says at which offset the task continues.
     pub(super) outcome: Result<Chunk, Error>,
-    /// Lets the task fetch on once the chunk is polled.
+    /// Allows the task to fetch again once the chunk is polled.
     pub(super) _ahead: Option<OwnedSemaphorePermit>,
 }
 
@@ -56,9 +56,9 @@ pub(super) struct FetchTask {
     pub(super) was_read: bool,
     /// The leader epoch of the batch before the offset, if that is known.
     pub(super) read_epoch: Option<i32>,
-    /// Since when the answering replicas end before `offset`.
+    /// The time since which the responding replicas have ended before `offset`.
     pub(super) unknown_since: Option<Instant>,
-    /// Which replica is asked; `None` for the leader.
+    /// The replica selection; `None` reads from the leader.
     pub(super) choice: Option<ReplicaChoice>,
     /// `offset` is the end of the partition, as far as is known: the next records are still to come.
     pub(super) is_at_end: bool,
@@ -79,7 +79,7 @@ impl FetchTask {
                 match self.next_chunk().await {
                     Ok((chunk, end)) if chunk.is_empty() => {
                         if self.is_cut_off(end).await {
-                            break self.go_on_elsewhere().await;
+                            break self.handle_lost_records().await;
                         }
                         if self.found_nothing(asked_at) {
                             tokio::time::sleep(backoff.next()).await;
@@ -114,7 +114,7 @@ impl FetchTask {
         }
     }
 
-    /// The next chunk, and the end offset of the partition as far as the answering replica knows.
+    /// The next chunk, and the end offset of the partition as far as the responding replica knows.
     async fn next_chunk(&mut self) -> Result<(Chunk, u64), Error> {
         let parked = if self.is_at_end { self.park().await } else { None };
         let Found { batches, high_watermark: end } = match parked {
@@ -122,7 +122,7 @@ impl FetchTask {
             None => self.fetch().await?,
         };
         let chunk = Chunk::check(self.place(), self.offset, batches)?;
-        // A partition that ends before the offset may have lost records. Only a fetch of its own looks into that.
+        // A partition that ends before the offset may have lost records. Only a regular fetch checks for that.
         self.is_at_end = if chunk.is_empty() { end == self.offset } else { end <= chunk.next_offset() };
         if let Some(choice) = &mut self.choice
             && !chunk.is_empty()
@@ -132,8 +132,8 @@ impl FetchTask {
         Ok((chunk, end))
     }
 
-    /// Waits for records together with all other partitions that are read from the same node. `None` if a fetch must tell
-    /// what there is.
+    /// Waits for records together with all other partitions read from the same node. Returns `None` if a regular fetch
+    /// is needed.
     async fn park(&mut self) -> Option<Found> {
         let Self { partition: PartitionId { topic, index: partition }, offset, settings, .. } = *self;
         let (router, max_bytes) = (self.client.router(), settings.bytes as u32);
@@ -181,16 +181,16 @@ impl FetchTask {
         Ok(Found { batches: response.batches.into_bytes(), high_watermark: response.high_watermark })
     }
 
-    /// Whether the partition was recovered without records that were read, and ends before them now. A replica may
-    /// report such an end only because it has not heard yet what is committed. So the leader decides: its answer is
-    /// linearizable.
+    /// Returns true if an unsafe recovery lost records that were already read, so that the partition now ends before
+    /// them. A replica may report such an end just because its commit index lags, so the leader's linearizable response
+    /// decides.
     async fn is_cut_off(&mut self, end: u64) -> bool {
         if end >= self.offset || !self.was_read {
             self.unknown_since = None;
             return false;
         }
-        let patience = if self.choice.is_some() { FOLLOWER_PATIENCE } else { Duration::ZERO };
-        if self.unknown_since.get_or_insert_with(Instant::now).elapsed() < patience {
+        let wait_max = if self.choice.is_some() { FOLLOWER_LAG_TIMEOUT } else { Duration::ZERO };
+        if self.unknown_since.get_or_insert_with(Instant::now).elapsed() < wait_max {
             return false;
         }
         self.unknown_since = None;
@@ -202,7 +202,8 @@ impl FetchTask {
         self.client.router().topology().place(self.partition)
     }
 
-    /// Handles an empty answer. Whether to pause: a leader waits for records, a follower may answer at once.
+    /// Handles an empty response. Returns true if the task should pause: a leader waits for records, but a follower may
+    /// respond immediately.
     fn found_nothing(&mut self, asked_at: Instant) -> bool {
         let now = Instant::now();
         self.choice.as_mut().is_some_and(|choice| {
@@ -225,7 +226,7 @@ impl FetchTask {
                 }
                 None
             }
-            (Ok(_), Ok(last)) if offset > last && self.was_read => Some(self.go_on_elsewhere().await),
+            (Ok(_), Ok(last)) if offset > last && self.was_read => Some(self.handle_lost_records().await),
             (Ok(first), Ok(_)) if self.at_first && offset < first => {
                 Some(Chunk::check(self.place(), first, Bytes::new()))
             }
@@ -243,8 +244,8 @@ impl FetchTask {
     }
 }
 
-/// Shortens the time that nodes may hold a fetch from one partition, so that a round over more partitions than fetches at once takes no
-/// longer.
+/// Shortens the wait of single-partition fetches so that one round over all partitions takes no longer when there are
+/// more partitions than in-flight fetches.
 pub(super) fn divided_wait(max_wait: Duration, partition_count: usize, in_flight_max: usize) -> Duration {
     let rounds = partition_count.div_ceil(in_flight_max).max(1);
     max_wait / u32::try_from(rounds).unwrap_or(u32::MAX)

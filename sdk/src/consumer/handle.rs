@@ -17,14 +17,14 @@ use quorate_record::Record;
 use super::{builder::OFFSETS_IN_FLIGHT_MAX, chunk::Chunk, engine::Engine, position::Position};
 use crate::{error::Error, place::Place, time::bounded};
 
-/// A record and where it is.
+/// A record with its topic, partition and offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedRecord {
-    /// Its topic.
+    /// The topic.
     pub topic: Arc<TopicName>,
-    /// Its partition.
+    /// The partition.
     pub partition: PartitionIndex,
-    /// Its offset.
+    /// The offset.
     pub offset: u64,
     /// The record.
     pub record: Record,
@@ -33,30 +33,31 @@ pub struct ConsumedRecord {
 }
 
 impl ConsumedRecord {
-    /// The topic's id and the partition. A topic that is deleted and created again under the same name has another id.
+    /// Returns the topic id and the partition. A topic that is deleted and re-created with the same name has a
+    /// different id.
     #[must_use]
     pub fn id(&self) -> PartitionId {
         self.id
     }
 }
 
-/// Whole batches of one partition, not decoded, their CRCs checked.
+/// Complete, undecoded batches of one partition, with verified CRCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawBatches {
     /// The partition.
     pub partition: PartitionIndex,
-    /// The concatenated batches, as [`split_batches`](crate::split_batches) takes them. The first may begin before the
-    /// consumer's position, and the last may go beyond its end position.
+    /// The concatenated batches, in the format that [`split_batches`](crate::split_batches) accepts. The first batch
+    /// may start before the consumer's position, and the last may extend past its end position.
     pub batches: Bytes,
     /// The offset after the last record.
     pub next_offset: u64,
 }
 
-/// Reads partitions of a topic, each in order and without gaps.
+/// A consumer that reads partitions of a topic, each in order and without gaps.
 ///
-/// Records are fetched ahead of the calls to [`poll`](Self::poll), or of the stream: a consumer is a [`Stream`] of
-/// records, which ends at the consumer's end position, if it has one. An error concerns one partition; the next poll
-/// tries that partition again at the same offset.
+/// Records are prefetched. Read them with [`poll`](Self::poll), or use the consumer as a [`Stream`] of records, which
+/// ends at the consumer's end position if it has one. An error affects a single partition; the next poll retries that
+/// partition at the same offset.
 #[derive(Debug)]
 pub struct Consumer {
     engine: Engine,
@@ -68,22 +69,23 @@ impl Consumer {
         Self { engine, topic }
     }
 
-    /// The next records of one of the partitions, in order. Empty if there are none within `timeout`, or if the consumer
-    /// [is done](Self::is_done).
+    /// Returns the next records from one of the partitions, in order. The result is empty if no records arrive within
+    /// `timeout`, or if the consumer [is done](Self::is_done).
     ///
     /// # Errors
-    /// What went wrong with one partition, such as [`Error::OffsetOutOfRange`] if the next record was deleted before it
-    /// was read, or [`Error::TimedOut`] while the partition has no leader. The next poll tries again. A partition that
-    /// is read from [`Position::First`] has no such error before its first records: it starts with the first record
-    /// that is left.
+    /// The error of a single partition, such as [`Error::OffsetOutOfRange`] if the next record was deleted before it
+    /// was read, or [`Error::TimedOut`] while the partition has no leader. The next poll retries. A partition that is
+    /// read from [`Position::First`] does not report deleted records before it has returned any: it starts at the first
+    /// remaining record.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumedRecord>, Error> {
         self.engine.next_records(Instant::now() + bounded(timeout)).await
     }
 
-    /// As [`poll`](Self::poll), but whole batches that are not decoded. Empty if there are none within `timeout`.
+    /// Like [`poll`](Self::poll), but returns complete, undecoded batches. The result is empty if none arrive within
+    /// `timeout`.
     ///
     /// # Errors
-    /// As [`poll`](Self::poll).
+    /// Same as [`poll`](Self::poll).
     pub async fn poll_raw(&mut self, timeout: Duration) -> Result<Vec<RawBatches>, Error> {
         let deadline = Instant::now() + bounded(timeout);
         let Some((partition, chunk)) = self.engine.next_chunk(deadline).await? else {
@@ -111,22 +113,24 @@ impl Consumer {
         verified.map(|(batches, next_offset)| RawBatches { partition, batches, next_offset })
     }
 
-    /// Whether all partitions are read up to their end positions.
+    /// Returns true if all partitions have been read up to their end positions.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.engine.is_done()
     }
 
-    /// The offset of the next record that will be polled from the partition; `None` if it is not read.
+    /// Returns the offset of the next record that will be polled from the partition, or `None` if the consumer does not
+    /// read it.
     #[must_use]
     pub fn position(&self, partition: PartitionIndex) -> Option<u64> {
         self.engine.position(self.id(partition))
     }
 
-    /// Continues to read the partition at another position.
+    /// Moves the read position in a partition.
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownPartition`] if the consumer does not read it; errors of looking up the first or last offset.
+    /// [`ErrorCode::UnknownPartition`] if the consumer does not read the partition, or any error from looking up the
+    /// first or last offset.
     pub async fn seek(&mut self, partition: PartitionIndex, position: Position) -> Result<(), Error> {
         let id = self.id(partition);
         if !self.engine.reads(id) {
@@ -137,7 +141,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Stops fetching a partition until [`resume`](Self::resume). Other partitions go on.
+    /// Stops fetching a partition until [`resume`](Self::resume) is called. Other partitions are not affected.
     ///
     /// # Errors
     /// [`ErrorCode::UnknownPartition`] if the consumer does not read it.
@@ -145,7 +149,7 @@ impl Consumer {
         self.set_paused(partition, true)
     }
 
-    /// Continues a paused partition at the same offset.
+    /// Resumes a paused partition at the same offset.
     ///
     /// # Errors
     /// [`ErrorCode::UnknownPartition`] if the consumer does not read it.
@@ -158,10 +162,11 @@ impl Consumer {
         if self.engine.set_paused(id, paused) { Ok(()) } else { Err(not_read("pause or resume", id)) }
     }
 
-    /// The end offset of each partition it reads. Linearizable: above every record acknowledged before the call.
+    /// Returns the end offset of each partition that the consumer reads. Linearizable: each is greater than the offset
+    /// of every record acknowledged before the call.
     ///
     /// # Errors
-    /// [`Error::TimedOut`] if one of the partitions has no leader in time.
+    /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn end_offsets(&self) -> Result<BTreeMap<PartitionIndex, u64>, Error> {
         let client = self.engine.client();
         stream::iter(self.engine.partitions())

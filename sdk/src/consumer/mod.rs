@@ -1,6 +1,6 @@
-//! Reading records: one prefetching task per partition, decoded where they are polled.
+//! The consumer: one prefetching task per partition, with decoding done by the polling task.
 //!
-//! Not here: groups (`crate::group`). A consumer reads the partitions it is given from where it is told.
+//! A consumer reads the given partitions from the given positions. Consumer groups are in `crate::group`.
 
 mod builder;
 mod chunk;

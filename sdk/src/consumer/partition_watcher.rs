@@ -1,4 +1,4 @@
-//! Finds new partitions of a topic that is read as a whole.
+//! Watches for new partitions of a topic when the consumer reads all of its partitions.
 
 use std::{
     sync::Arc,
@@ -15,14 +15,14 @@ use crate::{client::Client, connection::NodeApi, error::Error};
 
 /// The first version of the client protocol in which a node holds the request until there are new partitions.
 const WAITS_SINCE: u16 = 8;
-/// How long a node may hold the request. The next request may go to another node, which may know more.
+/// The long-poll timeout. The next request may go to another node with newer metadata.
 const HELD_MAX: Duration = Duration::from_secs(20);
-/// The shortest time between two requests, because nodes of older builds answer at once.
+/// The minimum interval between requests, because nodes that run older builds respond immediately.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports new partitions of a topic.
 #[derive(Debug)]
-pub(super) struct Growth {
+pub(super) struct PartitionWatcher {
     topic: TopicId,
     name: Arc<TopicName>,
     known: PartitionIndex,
@@ -30,7 +30,7 @@ pub(super) struct Growth {
     _task: AbortOnDrop,
 }
 
-impl Growth {
+impl PartitionWatcher {
     /// Watches a topic that has `known` partitions now.
     pub(super) fn watch(client: Client, topic: TopicId, name: Arc<TopicName>, known: PartitionIndex) -> Self {
         let (sender, counts) = mpsc::channel(1);

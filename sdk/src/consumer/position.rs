@@ -1,4 +1,4 @@
-//! Where to read from.
+//! Read positions, and the policy for deleted records.
 
 use std::time::Duration;
 
@@ -7,44 +7,44 @@ use quorate_protocol::OffsetQuery;
 
 use crate::{client::Client, error::Error, time::unix_time_ms};
 
-/// Where to read a partition from.
+/// A position in a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Position {
-    /// The first record that is retained.
+    /// The first retained record.
     #[default]
     First,
-    /// The end: only records appended after now.
+    /// The end of the partition: only records appended from now on.
     Last,
-    /// This offset.
+    /// A specific offset.
     Offset(u64),
-    /// The first batch that the leader received at or after this time, by the leader's clock; the end if there is none.
-    /// Timestamps of records do not count, and the batch is read as a whole.
+    /// The first batch that the leader received at or after this time, by the leader's clock, or the end if there is
+    /// none. Record timestamps are ignored, and the whole batch is read.
     AtTime {
-        /// Milliseconds since 1970-01-01T00:00:00Z.
+        /// Milliseconds since the Unix epoch.
         ms: i64,
     },
-    /// As [`Position::AtTime`], this long ago by this machine's clock.
+    /// Like [`Position::AtTime`], with a time this far in the past by the local clock.
     Ago(Duration),
 }
 
-/// What a consumer does if its next records were deleted before it read them. Also applies if the partition was
-/// recovered without records that the consumer has read (`quorate topic recover`): other records may now have their
-/// offsets.
+/// The policy for a consumer whose next records were deleted before it read them. It also applies when an unsafe
+/// recovery (`quorate topic recover`) lost records that the consumer had already read, because different records may
+/// now have those offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnTruncated {
-    /// Reports an error with the code [`OffsetOutOfRange`](crate::ErrorCode::OffsetOutOfRange): nothing is skipped unnoticed. The
-    /// default.
+    /// Returns an error with the code [`OffsetOutOfRange`](crate::ErrorCode::OffsetOutOfRange), so that no records are
+    /// skipped silently. This is the default.
     #[default]
     Error,
-    /// Logs a warning and continues at the first record there is. After a recovery, this is the first record that may
-    /// differ from the one that was read.
+    /// Logs a warning and resumes at the first available record. After an unsafe recovery, resumes at the first record
+    /// that may differ from the one that was read.
     First,
-    /// Logs a warning and continues at the end, with new records only.
+    /// Logs a warning and resumes at the end, with new records only.
     Last,
 }
 
 impl Position {
-    /// The offset of this position now.
+    /// Resolves this position to an offset.
     pub(crate) async fn resolve(self, client: &Client, partition: PartitionId) -> Result<u64, Error> {
         let query = match self {
             Self::Offset(offset) => return Ok(offset),

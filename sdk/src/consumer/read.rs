@@ -1,4 +1,4 @@
-//! Single reads of a partition, for programs that keep no consumer between them.
+//! One-off reads from a partition, for applications that do not keep a consumer.
 
 use std::{
     sync::Arc,
@@ -17,35 +17,35 @@ use crate::{
     admin::require_partition, backoff::Backoff, client::Client, connection::NodeApi, error::Error, place::Place,
 };
 
-/// What [`Client::read`] has found.
+/// The result of [`Client::read`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadRecords {
-    /// The records from the offset asked for on, without a gap. Empty if the partition ends there.
+    /// The records starting at the requested offset, without gaps. Empty if the partition ends at that offset.
     pub records: Vec<ConsumedRecord>,
-    /// The offset after the last of them: where to read on.
+    /// The offset after the last record, at which the next read starts.
     pub next_offset: u64,
-    /// An offset up to which there are records. If `next_offset` has reached it, it is the end of the partition, above every
-    /// record acknowledged before the call.
+    /// A lower bound on the partition's end offset. If `next_offset` has reached it, it is the actual end offset,
+    /// greater than the offset of every record acknowledged before the call.
     pub end_offset: u64,
 }
 
-/// What [`Client::read_raw`] has found.
+/// The result of [`Client::read_raw`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadBatches {
-    /// The batches. Empty if the partition ends at the offset asked for.
+    /// The batches. Empty if the partition ends at the requested offset.
     pub raw: RawBatches,
-    /// As [`ReadRecords::end_offset`].
+    /// Same as [`ReadRecords::end_offset`].
     pub end_offset: u64,
 }
 
 impl Client {
-    /// Reads the records that a partition has from `offset` on: about `bytes` of them, but one batch at least. Never waits for new
-    /// records. A [`consumer`](Self::consumer) is faster for a stream of records, and can wait.
+    /// Reads records from a partition starting at `offset`: about `bytes` bytes, but at least one batch. Never waits
+    /// for new records. For a stream of records, a [`consumer`](Self::consumer) is faster and can wait.
     ///
     /// # Errors
-    /// [`Error::OffsetOutOfRange`] if the record is deleted, or if the partition ends before the offset;
-    /// [`Error::InvalidArgument`] if `bytes` is not 1 to `FETCH_BYTES_MAX`; [`Error::Refused`] with
-    /// [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader in time.
+    /// [`Error::OffsetOutOfRange`] if the record was deleted or the partition ends before the offset;
+    /// [`Error::InvalidArgument`] if `bytes` is not between 1 and `FETCH_BYTES_MAX`; [`Error::Refused`] with
+    /// [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader before the timeout.
     pub async fn read(
         &self,
         topic: &TopicInfo,
@@ -57,16 +57,16 @@ impl Client {
         let id = PartitionId { topic: topic.id, index: partition };
         let decoded = chunk.decode(id, &Arc::new(topic.name.clone()));
         match decoded.error {
-            // What is before the damage comes first; the next read meets the damage again.
+            // Return the records before the corruption first; the next read reports the error.
             Some(error) if decoded.records.is_empty() => Err(error),
             _ => Ok(ReadRecords { records: decoded.records, next_offset: decoded.next_offset, end_offset }),
         }
     }
 
-    /// As [`read`](Self::read), but whole batches that are not decoded.
+    /// Like [`read`](Self::read), but returns complete, undecoded batches.
     ///
     /// # Errors
-    /// As [`read`](Self::read).
+    /// Same as [`read`](Self::read).
     pub async fn read_raw(
         &self,
         topic: &TopicInfo,
@@ -123,7 +123,7 @@ impl Client {
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => true,
                 Err(error) => return Err(error),
             };
-            // A leader that was elected just now may not know yet what is committed. These answers are linearizable.
+            // A leader that was elected just now may not know yet what is committed. These responses are linearizable.
             let end_offset = self.partition_offset(id, OffsetQuery::Last).await?;
             if !was_refused && end_offset == offset {
                 return Ok((Chunk::moved(place, offset), end_offset));

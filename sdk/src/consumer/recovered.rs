@@ -1,8 +1,8 @@
-//! Partitions that were recovered from a single replica while they were read.
+//! Detection of an unsafe recovery of a partition while it is being read.
 //!
-//! Records that only the lost replicas had are gone. So the partition may end before the consumer's offset, and new
-//! records may take the offsets of lost ones. The leader epochs of the batches show this, because a recovery skips many
-//! epochs.
+//! Records that only the lost replicas had are gone, so the partition may end before the consumer's offset, and new
+//! records may reuse the offsets of lost ones. The leader epochs of the batches reveal this, because a recovery skips
+//! many epochs.
 
 use quorate_cluster_config::limits::RECOVERY_TERMS_SKIPPED;
 use quorate_protocol::{ErrorCode, OffsetQuery, TopicSelector, TopicsRequest};
@@ -10,8 +10,8 @@ use quorate_protocol::{ErrorCode, OffsetQuery, TopicSelector, TopicsRequest};
 use super::{chunk::Chunk, fetch_task::FetchTask, position::OnTruncated};
 use crate::{connection::NodeApi, error::Error};
 
-/// Whether the partition was recovered between a batch of epoch `before` and a later one of epoch `after`. Half of the
-/// skipped epochs is enough: the lost replicas may have had elections that the survivor missed.
+/// Returns true if the partition was recovered between a batch of epoch `before` and a later one of epoch `after`. Half
+/// of the skipped epochs is enough: the lost replicas may have had elections that the survivor missed.
 fn is_recovered_between(before: i32, after: i32) -> bool {
     after < before || i64::from(after) - i64::from(before) >= RECOVERY_TERMS_SKIPPED as i64 / 2
 }
@@ -26,21 +26,22 @@ impl FetchTask {
         // An epoch has one leader, which assigns each offset once: the same epoch means the same record.
         match self.client.epoch_at(self.partition, self.offset.saturating_sub(1)).await {
             Ok(Some(epoch)) if epoch == before => None,
-            Ok(_) => Some(self.go_on_elsewhere().await),
+            Ok(_) => Some(self.handle_lost_records().await),
             // The earlier record is deleted: nothing to compare with, and nothing that could be skipped.
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => None,
             Err(error) => Some(Err(error)),
         }
     }
 
-    /// The partition has lost records that were read: continues as `on_truncated` says.
-    pub(super) async fn go_on_elsewhere(&self) -> Result<Chunk, Error> {
+    /// Applies the `on_truncated` policy after the partition has lost records that were already read.
+    pub(super) async fn handle_lost_records(&self) -> Result<Chunk, Error> {
         let offset = self.offset;
         let end = self.client.partition_offset(self.partition, OffsetQuery::Last).await?;
         let first = self.client.partition_offset(self.partition, OffsetQuery::First).await?;
         let same_until = self.same_until(first, end.min(offset)).await?;
         let place = self.place();
-        tracing::warn!(partition = %self.partition, offset, same_until, end, "an unsafe recovery of the partition lost records that were already read");
+        tracing::warn!(partition = %self.partition, offset, same_until, end, "an unsafe recovery of the partition \
+            lost records that were already read");
         match self.settings.on_truncated {
             OnTruncated::First => Ok(Chunk::moved(place, same_until)),
             OnTruncated::Last => Ok(Chunk::moved(place, end)),
@@ -51,7 +52,8 @@ impl FetchTask {
             OnTruncated::Error => Err(Error::Refused {
                 action: format!("read {place} at offset {offset}"),
                 message: format!(
-                    "an unsafe recovery lost records that were already read; records from offset {same_until} onward may differ; resume at that offset to avoid missing any"
+                    "an unsafe recovery lost records that were already read; records from offset {same_until} onward \
+                     may differ; resume at that offset to avoid missing any"
                 ),
                 place,
                 code: ErrorCode::OffsetOutOfRange,
@@ -63,7 +65,7 @@ impl FetchTask {
     /// The offset up to which the partition certainly still has the records that were read, from `first` to `end`.
     async fn same_until(&self, first: u64, end: u64) -> Result<u64, Error> {
         let recoveries = self.recoveries().await?;
-        // By the leader epochs, if they are known; else at the last recovery.
+        // By the leader epochs, if they are known; otherwise at the last recovery.
         let recovered_at = match self.read_epoch {
             Some(before) => self.first_after_recovery(before, first, end).await?,
             None => recoveries.last().map_or(end, |(log_end_offset, _)| end.min(*log_end_offset)),

@@ -1,4 +1,4 @@
-//! Consumer groups for operators.
+//! Admin operations on consumer groups.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,14 +12,14 @@ use quorate_protocol::{Committer, ErrorCode, GroupInfo, GroupRequest, GroupRespo
 use super::{Lag, coordinator::unexpected};
 use crate::{active_clock, client::Client, error::Error, time::bounded};
 
-/// How many partitions are asked for their lag at once.
+/// The maximum number of concurrent lag lookups.
 const PARTITIONS_ASKED_MAX: usize = 64;
 
 impl Client {
-    /// All consumer groups, by name.
+    /// Lists all consumer groups, sorted by name.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if one of the coordinators does not answer in time.
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if one of the coordinators does not respond in time.
     pub async fn groups(&self) -> Result<Vec<GroupSummary>, Error> {
         let topic = self.coordinators().await?;
         let lists: Vec<Vec<GroupSummary>> = stream::iter(0..COORDINATOR_GROUPS)
@@ -39,7 +39,7 @@ impl Client {
         Ok(groups)
     }
 
-    /// A consumer group: its members, their partitions and the committed offsets. Linearizable.
+    /// Describes a consumer group: its members, their partitions and the committed offsets. Linearizable.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`](crate::ErrorCode::UnknownGroup).
@@ -51,20 +51,22 @@ impl Client {
         }
     }
 
-    /// The lag of a group in each partition with a committed offset. A partition is missing if its lag is unknown after
-    /// `within`, as without a leader or after its topic was deleted.
+    /// Returns a group's lag in each partition that has a committed offset. A partition is omitted if its lag cannot be
+    /// determined within the `within` timeout, for example because it has no leader or its topic was deleted.
     pub async fn group_lag(&self, group: &GroupInfo, within: Duration) -> BTreeMap<PartitionId, Lag> {
         let deadline = active_clock::now() + bounded(within);
         let committed: Vec<_> = group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
         stream::iter(committed)
-            .map(|(id, offset)| async move { Some((id, active_clock::until(deadline, self.lag(id, offset)).await?.ok()?)) })
+            .map(|(id, offset)| async move {
+                Some((id, active_clock::until(deadline, self.lag(id, offset)).await?.ok()?))
+            })
             .buffer_unordered(PARTITIONS_ASKED_MAX)
             .filter_map(|lag| async move { lag })
             .collect()
             .await
     }
 
-    /// Deletes a consumer group without members, and its committed offsets.
+    /// Deletes a consumer group and its committed offsets. The group must have no members.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`](crate::ErrorCode::UnknownGroup) or
@@ -72,14 +74,15 @@ impl Client {
     pub async fn delete_group(&self, name: &Name) -> Result<(), Error> {
         let request = GroupRequest::Delete { group: name.clone() };
         match self.coordinate(name, "delete", request, Duration::ZERO).await {
-            // An earlier try may have deleted the group: that is a success.
+            // An earlier attempt may have deleted the group: that is a success.
             Err(Error::Refused { code: ErrorCode::UnknownGroup, outcome_unknown: true, .. }) => Ok(()),
             deleted => deleted.map(drop),
         }
     }
 
-    /// Sets the committed offsets of a consumer group without members, forward or back. `None` removes a committed
-    /// offset, so that members start where their settings say. Creates the group if it does not exist.
+    /// Resets the committed offsets of a consumer group, forward or backward. The group must have no members. `None`
+    /// removes a committed offset, so that members start at their configured position. Creates the group if it does not
+    /// exist.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::GroupNotEmpty`](crate::ErrorCode::GroupNotEmpty).

@@ -1,4 +1,4 @@
-//! Settings of a group consumer.
+//! Group consumer configuration.
 
 use std::{fmt, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
 /// Called with each change of a member's partitions.
 pub(super) type OnRebalance = Box<dyn FnMut(&RebalanceEvent) + Send + Sync>;
 
-/// Settings of a [`GroupConsumer`].
+/// A builder for a [`GroupConsumer`].
 #[must_use = "a builder does nothing until `build` is called"]
 pub struct GroupConsumerBuilder {
     client: Client,
@@ -55,73 +55,75 @@ impl GroupConsumerBuilder {
         Self { client, group, member, fetch: FetchSettings::default(), settings: Settings::default() }
     }
 
-    /// What `quorate group describe` calls this member, at most 249 bytes. Default: the program's file name.
+    /// Sets the name that `quorate group describe` shows for this member, at most 249 bytes. Default: the file name of
+    /// the executable.
     pub fn client_name(mut self, name: impl Into<String>) -> Self {
         self.member.client = name.into();
         self
     }
 
-    /// Makes this a static member. A consumer that joins later under the same name takes over its partitions, and the
-    /// other members keep theirs. A static member does not leave when it is closed: its partitions wait until the
-    /// session timeout.
+    /// Enables static membership. A consumer that later joins with the same instance name takes over this member's
+    /// partitions, and the other members keep theirs. A static member does not leave the group when it is closed: its
+    /// partitions are not reassigned until the session timeout expires.
     pub fn instance(mut self, name: Name) -> Self {
         self.member.instance = Some(name);
         self
     }
 
-    /// After this long without a heartbeat the group removes the member, 1 s to 30 min; default 10 s. If the member's
-    /// connection breaks, as when its process is killed, that takes only a second, except for a static member.
+    /// Sets the time without a heartbeat after which the member is removed from the group, between 1 s and 30 min.
+    /// Default: 10 s. If the member's connection is lost, for example because its process is killed, it is removed
+    /// after only one second, unless it is a static member.
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
         self.member.session_timeout = timeout;
         self
     }
 
-    /// How long a member that has to give up partitions may take until its next poll, 1 s to 1 h; default 5 min. The
-    /// group removes a member that takes longer.
+    /// Sets the maximum time that a member may take to poll again when partitions are revoked from it, between 1 s and
+    /// 1 h. Default: 5 min. A member that takes longer is removed from the group.
     pub fn rebalance_timeout(mut self, timeout: Duration) -> Self {
         self.member.rebalance_timeout = timeout;
         self
     }
 
-    /// Where to start in partitions without a committed offset. Default: the first record. Partitions that a topic gets
-    /// later are always read from their beginning.
+    /// Sets the start position for partitions without a committed offset. Default: the first record. Partitions that
+    /// are added to a topic later are always read from the beginning.
     pub fn from(mut self, position: Position) -> Self {
         self.settings.from = position;
         self
     }
 
-    /// What to do if records are deleted before they are read, such as the record at the committed offset. Default:
-    /// report it.
+    /// Sets the policy for records that are deleted before they are read, such as the record at the committed offset.
+    /// Default: return an error.
     pub fn on_truncated(mut self, policy: OnTruncated) -> Self {
         self.fetch.on_truncated = policy;
         self
     }
 
-    /// When processed records are committed. Default: within polls, every second.
+    /// Sets when the offsets of processed records are committed. Default: during polls, once per second.
     pub fn commit_mode(mut self, mode: CommitMode) -> Self {
         self.settings.commit_mode = mode;
         self
     }
 
-    /// Sets a listener for changes of this member's partitions. Polls call it.
+    /// Sets a listener for changes to this member's assignment. It is called during polls.
     pub fn on_rebalance(mut self, listener: impl FnMut(&RebalanceEvent) + Send + Sync + 'static) -> Self {
         self.settings.on_rebalance = Some(Box::new(listener));
         self
     }
 
-    /// As [`ConsumerBuilder::fetch_bytes`](crate::ConsumerBuilder::fetch_bytes).
+    /// Same as [`ConsumerBuilder::fetch_bytes`](crate::ConsumerBuilder::fetch_bytes).
     pub fn fetch_bytes(mut self, bytes: usize) -> Self {
         self.fetch.bytes = bytes;
         self
     }
 
-    /// As [`ConsumerBuilder::max_wait`](crate::ConsumerBuilder::max_wait).
+    /// Same as [`ConsumerBuilder::max_wait`](crate::ConsumerBuilder::max_wait).
     pub fn max_wait(mut self, max_wait: Duration) -> Self {
         self.fetch.max_wait = max_wait;
         self
     }
 
-    /// As [`ConsumerBuilder::serve_from`](crate::ConsumerBuilder::serve_from).
+    /// Same as [`ConsumerBuilder::serve_from`](crate::ConsumerBuilder::serve_from).
     pub fn serve_from(mut self, serve_from: ServeFrom) -> Self {
         self.fetch.serve_from = serve_from;
         self
@@ -130,15 +132,18 @@ impl GroupConsumerBuilder {
     /// Joins the group.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] for a setting beyond its bounds; [`Error::Refused`] with
-    /// [`ErrorCode::LimitReached`](crate::ErrorCode::LimitReached); [`Error::Unreachable`] or [`Error::TimedOut`] if the
-    /// group's coordinator does not answer in time.
+    /// [`Error::InvalidArgument`] if a setting is out of range; [`Error::Refused`] with
+    /// [`ErrorCode::LimitReached`](crate::ErrorCode::LimitReached); [`Error::Unreachable`] or [`Error::TimedOut`] if
+    /// the group's coordinator does not respond in time.
     pub async fn build(self) -> Result<GroupConsumer, Error> {
         self.fetch.check()?;
         let MemberSettings { client, topics, session_timeout, rebalance_timeout, .. } = &self.member;
         let invalid = |message: String| Err(Error::InvalidArgument(message));
         if topics.is_empty() || topics.len() > SUBSCRIPTIONS_MAX {
-            return invalid(format!("a group consumer must subscribe to between 1 and {SUBSCRIPTIONS_MAX} topics, not {}", topics.len()));
+            return invalid(format!(
+                "a group consumer must subscribe to between 1 and {SUBSCRIPTIONS_MAX} topics, not {}",
+                topics.len()
+            ));
         }
         if client.len() > CLIENT_NAME_BYTES_MAX {
             return invalid(format!(

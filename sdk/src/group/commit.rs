@@ -1,25 +1,25 @@
-//! When a group consumer commits.
+//! Offset commit modes for group consumers.
 
 use std::time::Duration;
 
-/// When a [`GroupConsumer`](super::GroupConsumer) commits processed records. A record counts as processed once the next
-/// record, or the next poll, is asked for.
+/// The policy by which a [`GroupConsumer`](super::GroupConsumer) commits offsets. A record counts as processed once the
+/// application requests the next record or polls again.
 ///
-/// Before a member gives up partitions or leaves, it commits their processed records, except with
-/// [`CommitMode::Manual`]. If a group starts at the end or at a time, that start offset is committed at once in all
-/// modes, so that no later member starts behind it.
+/// Before a member releases partitions or leaves the group, it commits the offsets of processed records, except with
+/// [`CommitMode::Manual`]. If a group starts at the end or at a time, the start offset is committed immediately in all
+/// modes, so that a later member does not start at a higher offset.
 ///
-/// In all modes records are delivered *at least once*: if a member dies, another member gets the records that were
-/// processed but not committed. For *exactly once*, store the offsets with the results in one transaction; see
-/// [`GroupConsumer::seek`](super::GroupConsumer::seek).
+/// All modes deliver records *at least once*: if a member crashes, another member receives the records that were
+/// processed but not committed. For *exactly-once* processing, store the offsets and the results in the same
+/// transaction; see [`GroupConsumer::seek`](super::GroupConsumer::seek).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitMode {
-    /// Within polls, at most once per this time. The default, with one second.
+    /// Commits during polls, at most once per interval. This is the default, with an interval of one second.
     Interval(Duration),
-    /// At the start of each poll, before it returns more records. After a crash, at most the records of one poll are
-    /// delivered again.
+    /// Commits at the start of each poll, before more records are returned. After a crash, at most the records of one
+    /// poll are redelivered.
     AfterProcessing,
-    /// Only when [`GroupConsumer::commit`](super::GroupConsumer::commit) or
+    /// Commits only when [`GroupConsumer::commit`](super::GroupConsumer::commit) or
     /// [`commit_offsets`](super::GroupConsumer::commit_offsets) is called.
     Manual,
 }

@@ -66,13 +66,15 @@ impl Client {
     }
 }
 
-/// The error for an answer of the wrong kind: a bug in the node.
+/// The error for a response of the wrong kind: a bug in the node.
 pub(super) fn unexpected(action: &str, response: &GroupResponse) -> Error {
     Error::Refused {
         action: action.to_owned(),
         place: Box::default(),
         code: quorate_protocol::ErrorCode::InvalidRequest,
-        message: format!("internal error: unexpected response from the coordinator: {response:?}; report this as a bug"),
+        message: format!(
+            "internal error: unexpected response from the coordinator: {response:?}; report this as a bug"
+        ),
         outcome_unknown: true,
     }
 }

@@ -26,10 +26,10 @@ use crate::{
     time::bounded,
 };
 
-/// How long a stream waits for records before it checks for other work.
+/// The time that a stream waits for records before it checks for other work.
 const STREAM_WAIT: Duration = Duration::from_secs(60);
 
-/// How the member reads and commits.
+/// The member's read and commit settings.
 #[derive(Default)]
 pub(super) struct Settings {
     pub(super) from: Position,
@@ -37,11 +37,12 @@ pub(super) struct Settings {
     pub(super) on_rebalance: Option<OnRebalance>,
 }
 
-/// Reads its share of the partitions of topics, as a member of a consumer group.
+/// A member of a consumer group, which reads its assigned share of the partitions of the subscribed topics.
 ///
-/// Each record goes to one member, at least once. Offsets of processed records are [committed](CommitMode) and
-/// replicated like records. Partitions are assigned and given up within [`poll`](Self::poll): a member that polls too
-/// rarely keeps others waiting, and is removed after the rebalance timeout. Heartbeats are sent in the background.
+/// Each record is delivered to one member, at least once. The offsets of processed records are [committed](CommitMode)
+/// and replicated like records. Partitions are assigned and revoked during [`poll`](Self::poll), so a member that polls
+/// too infrequently delays the others and is removed after the rebalance timeout. Heartbeats are sent in the
+/// background.
 pub struct GroupConsumer {
     engine: Engine,
     membership: Membership,
@@ -49,14 +50,14 @@ pub struct GroupConsumer {
     incarnation: u64,
     /// The assignment that this consumer follows: its member id and epoch.
     followed: Option<(MemberId, u64)>,
-    /// When to try again to start partitions that could not be started.
+    /// The time of the next attempt to start partitions that failed to start.
     retry_at: Option<Instant>,
     /// New partitions were started, and no poll has returned since then.
     took_up: bool,
     topics: BTreeMap<PartitionId, Arc<TopicName>>,
     /// Per partition, the offset after the last record handed out.
     handed_out: BTreeMap<PartitionId, u64>,
-    /// Offsets behind processed records that are not committed yet.
+    /// The offsets after processed records that are not committed yet.
     processed: BTreeMap<PartitionId, u64>,
     committed_at: Instant,
 }
@@ -92,13 +93,14 @@ impl GroupConsumer {
         &self.membership.shared
     }
 
-    /// The next records of one of its partitions, in order. Empty if there are none within `timeout`. Also empty once
-    /// after new partitions were started, before any of their records: a program that stores offsets with its results
-    /// [seeks](Self::seek) then. From now on, all records returned by earlier polls count as processed.
+    /// Returns the next records from one of the assigned partitions, in order. The result is empty if no records arrive
+    /// within `timeout`. It is also empty once after new partitions are assigned, before any of their records are
+    /// returned, so that an application that stores offsets with its results can [seek](Self::seek) first. Calling this
+    /// marks all records from earlier polls as processed.
     ///
     /// # Errors
-    /// What went wrong with one partition, as with [`Consumer::poll`](crate::Consumer::poll), with the group's coordinator, or
-    /// with a commit under [`CommitMode::AfterProcessing`]. The next poll tries again.
+    /// The error of a single partition (as with [`Consumer::poll`](crate::Consumer::poll)), of the group coordinator,
+    /// or of a commit under [`CommitMode::AfterProcessing`]. The next poll retries.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumedRecord>, Error> {
         self.note_processed();
         let deadline = Instant::now() + bounded(timeout);
@@ -113,7 +115,7 @@ impl GroupConsumer {
                 }
             }
             let shared = Arc::clone(self.shared());
-            let until = self.next_errand().map_or(deadline, |due| due.min(deadline));
+            let until = self.next_work_due().map_or(deadline, |due| due.min(deadline));
             let records = tokio::select! {
                 records = self.engine.next_records(until) => records?,
                 () = shared.news.notified() => continue,
@@ -128,8 +130,8 @@ impl GroupConsumer {
         }
     }
 
-    /// The records one by one, without end. Each record counts as processed once the next one is asked for. Errors come
-    /// in between, as from [`poll`](Self::poll).
+    /// Returns an endless stream of records. Each record counts as processed once the next one is requested. The stream
+    /// also yields the errors that [`poll`](Self::poll) would return.
     pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumedRecord, Error>> + '_ {
         stream::unfold(self, |consumer| async move { Some((consumer.next_record().await, consumer)) })
     }
@@ -139,9 +141,9 @@ impl GroupConsumer {
         let record = loop {
             let shared = Arc::clone(self.shared());
             // Between the records of one fetch there is seldom other work, so skip it.
-            let errand =
-                self.next_errand().is_some_and(|due| due <= Instant::now()) || shared.has_news.swap(false, Relaxed);
-            if !errand && let Some(record) = self.engine.take_ready() {
+            let has_work =
+                self.next_work_due().is_some_and(|due| due <= Instant::now()) || shared.has_news.swap(false, Relaxed);
+            if !has_work && let Some(record) = self.engine.take_ready() {
                 break record;
             }
             self.follow().await?;
@@ -151,7 +153,7 @@ impl GroupConsumer {
             if let Some(record) = self.engine.take_ready() {
                 break record;
             }
-            let until = self.next_errand().unwrap_or_else(|| Instant::now() + STREAM_WAIT);
+            let until = self.next_work_due().unwrap_or_else(|| Instant::now() + STREAM_WAIT);
             tokio::select! {
                 made_ready = self.engine.make_some_ready(until) => made_ready?,
                 () = shared.news.notified() => {}
@@ -161,42 +163,45 @@ impl GroupConsumer {
         Ok(record)
     }
 
-    /// The partitions it reads now.
+    /// Returns the partitions currently assigned to this member.
     #[must_use]
     pub fn assignment(&self) -> Vec<PartitionId> {
         self.engine.partitions().collect()
     }
 
-    /// The name of the topic of a partition it reads.
+    /// Returns the topic name of an assigned partition.
     #[must_use]
     pub fn topic(&self, partition: PartitionId) -> Option<&TopicName> {
         self.topics.get(&partition).map(Arc::as_ref)
     }
 
-    /// This member's id in the group, as long as it is a member.
+    /// Returns the member id, or `None` while the consumer is not a member of the group.
     #[must_use]
     pub fn member(&self) -> Option<MemberId> {
         self.shared().told().member
     }
 
-    /// The epoch of the assignment that it follows. No partition is ever assigned to two members at the same epoch.
-    /// `None` before the first assignment, and from the loss of the membership until a poll has followed the next assignment.
+    /// Returns the epoch of the current assignment. A partition is never assigned to two members in the same epoch.
+    /// Returns `None` before the first assignment, and after a loss of membership until a poll has applied the next
+    /// assignment.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         self.followed.filter(|(member, _)| self.member() == Some(*member)).map(|(_, epoch)| epoch)
     }
 
-    /// The offset of the next record that will be polled from a partition; `None` if it is not read.
+    /// Returns the offset of the next record that will be polled from a partition, or `None` if the partition is not
+    /// assigned.
     #[must_use]
     pub fn position(&self, partition: PartitionId) -> Option<u64> {
         self.engine.position(partition)
     }
 
-    /// Continues to read a partition at another position, for example at an offset that is stored with the results. The
-    /// committed offset stays; to move the group back, see [`Client::reset_group`](crate::Client::reset_group).
+    /// Moves the read position in a partition, for example to an offset that was stored with the results. The committed
+    /// offset does not change; to rewind the group, see [`Client::reset_group`](crate::Client::reset_group).
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if it is not read; errors of looking up the offset.
+    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if the partition is not assigned, or any
+    /// error from looking up the offset.
     pub async fn seek(&mut self, partition: PartitionId, position: Position) -> Result<(), Error> {
         if !self.engine.reads(partition) {
             return Err(not_read("seek in", partition));
@@ -207,26 +212,27 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Stops fetching a partition until [`resume`](Self::resume). It stays assigned to this member.
+    /// Stops fetching a partition until [`resume`](Self::resume) is called. The partition stays assigned to this
+    /// member.
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if it is not read.
+    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if the partition is not assigned.
     pub fn pause(&mut self, partition: PartitionId) -> Result<(), Error> {
         if self.engine.set_paused(partition, true) { Ok(()) } else { Err(not_read("pause", partition)) }
     }
 
-    /// Continues a paused partition.
+    /// Resumes a paused partition.
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if it is not read.
+    /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition) if the partition is not assigned.
     pub fn resume(&mut self, partition: PartitionId) -> Result<(), Error> {
         if self.engine.set_paused(partition, false) { Ok(()) } else { Err(not_read("resume", partition)) }
     }
 
-    /// The lag of each partition it reads.
+    /// Returns the lag of each assigned partition.
     ///
     /// # Errors
-    /// [`Error::TimedOut`] if one of the partitions has no leader in time.
+    /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn lag(&self) -> Result<BTreeMap<PartitionId, Lag>, Error> {
         let client = self.engine.client();
         let positions = self.engine.partitions().filter_map(|id| Some((id, self.engine.position(id)?)));
@@ -237,25 +243,27 @@ impl GroupConsumer {
             .await
     }
 
-    /// Commits all records returned so far as processed. Returns once the commit is on stable storage of a majority.
+    /// Commits the offsets of all records returned so far. Returns once the commit is durable on a majority of
+    /// replicas.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`UnknownMember`](crate::ErrorCode::UnknownMember) or
-    /// [`MemberFenced`](crate::ErrorCode::MemberFenced) if a partition no longer belongs to this member;
-    /// [`Error::TimedOut`] if the coordinator does not answer in time. A commit may be repeated.
+    /// [`MemberFenced`](crate::ErrorCode::MemberFenced) if a partition is no longer assigned to this member;
+    /// [`Error::TimedOut`] if the coordinator does not respond in time. It is safe to retry a commit.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.note_processed();
         self.commit_processed().await
     }
 
-    /// Commits processed records, gives up the partitions and leaves the group, so that other members take over at
-    /// once. A static member does not leave. The records returned last do not count as processed: call
-    /// [`commit`](Self::commit) first if they are.
+    /// Commits the offsets of processed records, releases the partitions and leaves the group, so that other members
+    /// take over immediately. A static member does not leave. The most recently returned records do not count as
+    /// processed: call [`commit`](Self::commit) first if they have been.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit), except with [`CommitMode::Manual`]. The member leaves all the same.
+    /// Same as [`commit`](Self::commit), except with [`CommitMode::Manual`]. The member leaves the group even if the
+    /// commit fails.
     pub async fn close(mut self) -> Result<(), Error> {
-        // First the event: the program may still hold results of what is committed next.
+        // First the event: the application may still hold results of what is committed next.
         let partitions = self.assignment();
         self.tell(RebalanceEvent::Revoked(partitions));
         let committed = match self.settings.commit_mode {
@@ -266,12 +274,12 @@ impl GroupConsumer {
         committed.and(left)
     }
 
-    /// Commits these offsets, for example after a part of a poll's records. Each is the offset of the next record to
-    /// read. Returns once the commit is on stable storage of a majority. An offset below the committed one changes
-    /// nothing.
+    /// Commits specific offsets, for example after processing part of a poll's records. Each is the offset of the next
+    /// record to read. Returns once the commit is durable on a majority of replicas. An offset below the committed
+    /// offset has no effect.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit).
+    /// Same as [`commit`](Self::commit).
     pub async fn commit_offsets(&mut self, offsets: &[(PartitionId, u64)]) -> Result<(), Error> {
         self.send_commit(offsets).await
     }
@@ -298,8 +306,8 @@ impl GroupConsumer {
         }
     }
 
-    /// When work other than reading is due next.
-    fn next_errand(&self) -> Option<Instant> {
+    /// Returns the time at which work other than reading is next due.
+    fn next_work_due(&self) -> Option<Instant> {
         [self.next_commit(), self.retry_at].into_iter().flatten().min()
     }
 
@@ -316,9 +324,9 @@ impl GroupConsumer {
         }
     }
 
-    /// Commits if a commit is due. `false` if the group had removed this member, as it does when the program was
-    /// stopped for long. Then it first waits, at most until the deadline, for the heartbeat task to notice and join
-    /// anew.
+    /// Commits if a commit is due. Returns `false` if this member was removed from the group, as happens after a long
+    /// suspension. In that case it first waits, until the deadline at most, for the heartbeat task to notice and
+    /// rejoin.
     async fn commit_as_member(&mut self, deadline: Instant) -> Result<bool, Error> {
         match self.commit_if_due().await {
             Err(error) if error.code() == Some(ErrorCode::UnknownMember) => {
@@ -368,9 +376,9 @@ fn no_member(group: &Name) -> Error {
         action: format!("commit offsets for consumer group {group}"),
         place: Box::default(),
         code: ErrorCode::UnknownMember,
-        message:
-            "this consumer has no assigned partitions: it was removed from the group or has not polled yet; poll before you commit"
-                .into(),
+        message: "this consumer has no assigned partitions: it was removed from the group or has not polled yet; poll \
+             before you commit"
+            .into(),
         outcome_unknown: false,
     }
 }

@@ -1,4 +1,4 @@
-//! How far a reader is behind.
+//! Consumer lag.
 
 use std::time::Duration;
 
@@ -8,21 +8,23 @@ use quorate_record::{BatchHeader, split_batches};
 
 use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_ms};
 
-/// How far a reader of a partition is behind its end.
+/// The distance between a consumer's position and the end of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// The number of records from its offset on.
+    /// The number of unread records.
     pub records: u64,
-    /// The age of the batch with the first unread record, by its newest timestamp and this machine's clock. Zero if all
-    /// is read.
+    /// The age of the batch that contains the first unread record, measured from its newest timestamp with the local
+    /// clock. Zero if there are no unread records.
     pub time: Duration,
 }
 
 impl Client {
-    /// The lag of a reader whose next offset is `offset`. If that record is deleted, the first retained offset counts.
+    /// Returns the lag of a consumer whose next offset is `offset`. If that record was deleted, the first retained
+    /// offset is used.
     ///
     /// # Errors
-    /// [`Error::TimedOut`] if the partition has no leader in time; [`Error::Refused`] if the topic is gone.
+    /// [`Error::TimedOut`] if the partition has no leader before the timeout; [`Error::Refused`] if the topic was
+    /// deleted.
     pub async fn lag(&self, partition: PartitionId, offset: u64) -> Result<Lag, Error> {
         let end = self.partition_offset(partition, OffsetQuery::Last).await?;
         let offset = offset.max(self.partition_offset(partition, OffsetQuery::First).await?);

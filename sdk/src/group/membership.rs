@@ -17,18 +17,18 @@ use tokio::{sync::Notify, task::AbortHandle};
 use super::coordinator::unexpected;
 use crate::{backoff::Backoff, client::Client, error::Error};
 
-/// What the consumer and the heartbeat task tell each other. Invariant: a partition is in `owned` before the consumer
-/// reads it, and each heartbeat has the epoch and `owned` of one moment. So the coordinator never takes a partition for
-/// given up that is about to be read.
+/// The state shared by the consumer and the heartbeat task. Invariant: a partition is in `owned` before the consumer
+/// reads it, and each heartbeat carries a consistent snapshot of the epoch and `owned`. The coordinator therefore never
+/// considers a partition released when it is about to be read.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct MemberState {
     pub(super) member: Option<MemberId>,
     pub(super) assignment: Assignment,
     /// The partitions that the consumer reads or has not finished with.
     pub(super) owned: BTreeSet<PartitionId>,
-    /// How often the group removed this member and it joined anew. Partitions owned before are lost.
+    /// The number of times this member was removed and rejoined. Partitions owned before that are lost.
     pub(super) incarnation: u64,
-    /// Why it could not join anew.
+    /// The error from the last attempt to rejoin.
     pub(super) failure: Option<Error>,
 }
 
@@ -37,8 +37,8 @@ pub(super) struct Shared {
     pub(super) client: Client,
     pub(super) group: Name,
     settings: MemberSettings,
-    told: Mutex<Told>,
-    /// The member id it joins with, until that is confirmed. Retries use the same id, so a lost answer creates no
+    told: Mutex<MemberState>,
+    /// The member id it joins with, until that is confirmed. Retries use the same id, so a lost response creates no
     /// second member.
     joining: Mutex<Option<MemberId>>,
     /// There is something new for the consumer.
@@ -55,7 +55,7 @@ impl Shared {
         self.news.notify_one();
     }
 
-    pub(super) fn told(&self) -> MutexGuard<'_, Told> {
+    pub(super) fn told(&self) -> MutexGuard<'_, MemberState> {
         self.told.lock()
     }
 }
@@ -74,7 +74,7 @@ impl Membership {
         let joining = Mutex::default();
         let shared = Arc::new(Shared { client, group, settings, told, joining, news, has_news, changed });
         if let Err(error) = shared.join(None).await {
-            // It may have joined all the same.
+            // The join may still have succeeded.
             let abandoned = Arc::clone(&shared);
             tokio::spawn(async move { abandoned.abandon().await });
             return Err(error);
@@ -83,7 +83,8 @@ impl Membership {
         Ok(Self { shared, task })
     }
 
-    /// Leaves, so that the others take over at once. A static member stays one until its session ends: it is expected back.
+    /// Leaves the group, so that other members take over immediately. A static member remains until its session
+    /// expires, because it is expected to return.
     pub(super) async fn leave(&self) -> Result<(), Error> {
         self.task.abort();
         self.shared.leave().await
@@ -93,7 +94,7 @@ impl Membership {
 impl Drop for Membership {
     fn drop(&mut self) {
         self.task.abort();
-        // Nobody waits for it; should it fail, the session ends by itself.
+        // Fire and forget: if the request fails, the session expires.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let shared = Arc::clone(&self.shared);
             runtime.spawn(async move { shared.leave().await });
@@ -130,8 +131,8 @@ async fn keep(shared: Arc<Shared>) {
                     match shared.join(was).await {
                         Ok(()) => heard = Instant::now(),
                         Err(error) => {
-                            // Another program uses this static member's name by now: the two would only replace each
-                            // other in turn.
+                            // Another process now uses this static member's name: rejoining would make the two replace
+                            // each other forever.
                             let is_over = error.code() == Some(ErrorCode::MemberFenced);
                             shared.lose(Some(error));
                             if is_over {
@@ -163,11 +164,11 @@ fn silence(shared: &Shared, heard: Instant) -> Error {
 }
 
 impl Shared {
-    /// Forgets the member id and all partitions. `failure` says why the member could not join anew.
+    /// Clears the member id and all partitions. `failure` is the reason the member could not rejoin.
     fn lose(&self, failure: Option<Error>) {
         let mut told = self.told();
         let incarnation = told.incarnation + 1;
-        *told = Told { incarnation, failure, ..Told::default() };
+        *told = MemberState { incarnation, failure, ..MemberState::default() };
         drop(told);
         self.notify();
     }
@@ -203,7 +204,7 @@ impl Shared {
             let told = self.told();
             Heartbeat {
                 group: self.group.clone(),
-                // Without an id, the coordinator answers *unknown member*, and the task joins.
+                // Without an id, the coordinator returns *unknown member*, and the task joins.
                 member: told.member.unwrap_or(MemberId(0)),
                 epoch: told.assignment.epoch.max(1),
                 join: None,

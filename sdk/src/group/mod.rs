@@ -1,7 +1,7 @@
-//! Consumer groups: members that share the partitions of topics, and what the group has committed.
+//! Consumer groups: members that share the partitions of topics, and their committed offsets.
 //!
-//! The coordinator assigns partitions to members. A member sends heartbeats and follows its assignment. Not here:
-//! fetching (`crate::consumer`).
+//! The coordinator assigns partitions to members. Each member sends heartbeats and applies its assignment. Fetching is
+//! in `crate::consumer`.
 
 mod admin;
 mod builder;

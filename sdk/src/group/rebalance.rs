@@ -1,18 +1,18 @@
-//! What a member is told about its partitions.
+//! Rebalance events.
 
 use quorate_cluster_config::PartitionId;
 
-/// A change of a member's partitions, reported within a poll.
+/// A change to a member's assignment, reported during a poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RebalanceEvent {
-    /// This member reads these partitions from now on.
+    /// These partitions were assigned to this member.
     Assigned(Vec<PartitionId>),
-    /// This member gives up these partitions, and all their records returned so far count as processed: write
-    /// unfinished results now. The offsets are committed after that, and only then does another member read the
-    /// partitions. With [`CommitMode::Manual`](super::CommitMode::Manual), only your own earlier commits count. When the
-    /// member is closed, the records returned last are not committed.
+    /// These partitions are being revoked, and all records returned from them so far count as processed, so flush any
+    /// pending results now. The offsets are committed next, and only then does another member read the partitions. With
+    /// [`CommitMode::Manual`](super::CommitMode::Manual), only your own earlier commits apply. When the member is
+    /// closed, the most recently returned records are not committed.
     Revoked(Vec<PartitionId>),
-    /// These partitions are lost already: the group has removed this member. Another member may read them, and nothing
-    /// of them can be committed.
+    /// These partitions were lost because this member was removed from the group. Another member may already be reading
+    /// them, and their offsets can no longer be committed.
     Lost(Vec<PartitionId>),
 }

@@ -1,4 +1,4 @@
-//! The records of one partition that wait to be sent.
+//! The record accumulator: buffers the unsent records of one partition in batches.
 
 use std::{
     collections::VecDeque,
@@ -31,22 +31,22 @@ pub(super) struct OpenBatch {
     pub(super) builder: BatchBuilder,
     /// Bytes that its records take up in the producer's buffer.
     pub(super) reserved: usize,
-    /// By the `awake` clock.
+    /// Measured by `active_clock`.
     pub(super) opened_at: Instant,
     pub(super) completion: Arc<BatchCompletion>,
     /// For a conditional batch: the end offset that the partition must have.
     pub(super) expected_end_offset: Option<u64>,
 }
 
-/// Whether a record was taken.
+/// The result of adding a record.
 #[derive(Debug)]
 pub(super) enum Pushed {
     Taken(Delivery),
-    /// There is no open batch, or it has no room for the record. Only for [`Room::InOpenBatch`].
+    /// There is no open batch, or it has no space for the record. Only for [`Room::InOpenBatch`].
     NoRoom,
 }
 
-/// Where a record may go.
+/// The batches that a record may be added to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Room {
     /// Into the open batch, or a new one.
@@ -55,8 +55,8 @@ pub(super) enum Room {
     InOpenBatch,
 }
 
-/// Takes records from senders and hands batches to the partition's task. Its memory is bounded by the producer's
-/// buffer, in which every sender reserves room first.
+/// Accepts records from senders and passes batches to the partition's task. Its memory is bounded by the producer's
+/// buffer, in which every sender reserves space first.
 #[derive(Debug)]
 pub(super) struct Accumulator {
     partition: PartitionIndex,
@@ -64,7 +64,7 @@ pub(super) struct Accumulator {
     failures: Arc<UnobservedFailures>,
     state: Mutex<State>,
     changed: Notify,
-    /// Whether the partition's task is over.
+    /// True if the partition's task is over.
     ended: watch::Sender<bool>,
 }
 
@@ -125,7 +125,7 @@ impl Accumulator {
         Ok(Pushed::Taken(delivery))
     }
 
-    /// Queues a conditional batch behind all others. It is appended only if the partition then ends at
+    /// Queues a conditional batch after all others. It is appended only if the partition then ends at
     /// `expected_end_offset`. Returns the delivery of its first record.
     pub(super) fn push_conditional(
         &self,
@@ -178,7 +178,7 @@ impl Accumulator {
         state.open.take_if(|open| closed || now >= open.opened_at + self.batching.linger)
     }
 
-    /// When [`take_due`](Self::take_due) will return a batch.
+    /// Returns the time at which [`take_due`](Self::take_due) will return a batch.
     pub(super) fn next_due(&self) -> Option<Instant> {
         let state = self.lock();
         match (state.ready.front(), &state.open) {
@@ -219,7 +219,7 @@ impl Accumulator {
         self.changed.notify_one();
     }
 
-    /// Whether it is closed and all its batches were taken.
+    /// Returns true if it is closed and all its batches were taken.
     pub(super) fn is_drained(&self) -> bool {
         let state = self.lock();
         state.closed && state.ready.is_empty() && state.open.is_none()
@@ -322,7 +322,7 @@ mod tests {
         assert!(accumulator.next_is_conditional());
         let conditional = accumulator.take_due(Instant::now()).unwrap();
         assert_eq!((conditional.expected_end_offset, conditional.reserved), (Some(1), 20));
-        assert!(accumulator.take_due(Instant::now()).is_none(), "what came later goes on to linger");
+        assert!(accumulator.take_due(Instant::now()).is_none(), "later records still linger");
         accumulator.flush();
         accumulator.put_back(vec![conditional]);
         assert!(accumulator.next_is_conditional());

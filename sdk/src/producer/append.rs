@@ -1,4 +1,4 @@
-//! Appending one batch to one partition with one call.
+//! One-off appends: a single batch to a single partition, without a producer.
 
 use std::{
     pin::Pin,
@@ -28,11 +28,11 @@ use crate::{
     routing::{Call, attempt_timeout},
 };
 
-/// Records for one partition of a topic, as [`Client::append`] begins them. Await it to append them.
+/// An append of records to one partition of a topic, created by [`Client::append`]. Await it to send the records.
 ///
-/// All records go into one batch: either all of them are appended, one after the other, or none. The client's timeout
-/// covers all tries. A try whose answer was lost is sent again and does not append the records twice; with an idempotency key, as
-/// long as the partition [remembers it](Append::idempotency_key).
+/// The records form a single batch, so they are appended atomically and contiguously. The client's timeout covers all
+/// attempts. If a response is lost, the append is retried without duplicating the records. With an idempotency key,
+/// this is guaranteed as long as the partition [retains the key](Append::idempotency_key).
 #[derive(Clone, Debug)]
 #[must_use = "nothing is appended until this is awaited"]
 pub struct Append {
@@ -44,17 +44,17 @@ pub struct Append {
     idempotency_key: Option<Vec<u8>>,
 }
 
-/// Records that are on stable storage of a majority.
+/// The result of a successful append. The records are durable on a majority of replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Their partition.
+    /// The partition.
     pub partition: PartitionIndex,
-    /// The offset of the first record. The others follow without a gap.
+    /// The offset of the first record. The others have consecutive offsets.
     pub first_offset: u64,
-    /// How many records there are.
+    /// The number of records.
     pub count: u64,
-    /// Whether an earlier try had already appended them: one of this call whose answer was lost, or an earlier call with the same
-    /// idempotency key. They are in the log once.
+    /// True if the records had already been appended, either by an earlier attempt whose response was lost or by an
+    /// earlier append with the same idempotency key. They are in the log only once.
     pub duplicate: bool,
 }
 
@@ -64,44 +64,49 @@ impl Append {
         Self { client, topic, records, partition, expected_end_offset, idempotency_key }
     }
 
-    /// Adds records behind those given before.
+    /// Adds records after any that were added before.
     pub fn records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
         self.records.extend(records);
         self
     }
 
-    /// The partition. By default, the one of the records' key, as producers choose it; without such a key the one of the
-    /// idempotency key, so that a retry meets its first try; without either, any.
+    /// Sets the partition. By default, it is derived from the record key, as for a producer. Without a record key, it
+    /// is derived from the idempotency key, so that a retry reaches the same partition. Without either, any partition
+    /// is used.
     ///
-    /// If the topic gets more partitions, a key may belong to another one. Name the partition if retries may come after that.
+    /// Adding partitions to the topic can change which partition a key maps to. Set the partition explicitly if a retry
+    /// may happen after that.
     pub fn partition(mut self, partition: PartitionIndex) -> Self {
         self.partition = Some(partition);
         self
     }
 
-    /// Appends the records only if the partition ends at this offset, which is then the offset of the first one. Of several writers
-    /// that expect the same end, one succeeds.
+    /// Makes the append conditional: it succeeds only if the partition's end offset is `offset`, which becomes the
+    /// offset of the first record. If several writers expect the same end offset, only one succeeds.
     pub fn expect_end(mut self, offset: u64) -> Self {
         self.expected_end_offset = Some(offset);
         self
     }
 
-    /// Makes the append happen once, whichever program repeats it and through whichever node.
+    /// Sets an idempotency key, so that the records are appended only once, even if the append is retried by another
+    /// process or through another node.
     ///
-    /// A key protects as long as fewer than [10,000](crate::limits::KEYS_PER_PARTITION_MAX) newer keys have come to the partition: with
-    /// ten a second, for 17 minutes. A try after that appends the records again.
+    /// A key is retained as long as the partition has received fewer than
+    /// [10,000](crate::limits::KEYS_PER_PARTITION_MAX) newer keys, which is 17 minutes at ten keys per second. A retry
+    /// after that appends the records again.
     ///
-    /// A repeated append needs the same records in the same order, and succeeds with the first one's offset. Timestamps may differ, and
-    /// so may the expected end.
+    /// A retry must contain the same records in the same order, and returns the offset of the original append. The
+    /// timestamps and the expected end offset may differ.
     pub fn idempotency_key(mut self, key: impl Into<Vec<u8>>) -> Self {
         self.idempotency_key = Some(key.into());
         self
     }
 
-    /// Checks the records without sending them, for who appends to several partitions and wants none to begin if one must fail.
+    /// Validates the records without sending them. Use this before appending to several partitions, so that no append
+    /// starts if one of them is invalid.
     ///
     /// # Errors
-    /// If there is no record, one is too large, or all of them are more than a batch.
+    /// Fails if there are no records, a record is too large, or the records exceed the batch size limit.
     pub fn check(&self) -> Result<(), Error> {
         self.gather().map(drop)
     }
@@ -145,14 +150,16 @@ impl Append {
             let size = batch.push(record);
             if size - before > RECORD_BYTES_MAX {
                 let message = format!(
-                    "a record is too large: {} bytes encoded, the limit is {RECORD_BYTES_MAX}; split it or store a reference",
+                    "a record is too large: {} bytes encoded, the limit is {RECORD_BYTES_MAX}; split it or store a \
+                     reference",
                     size - before
                 );
                 return Err(self.refused(ErrorCode::TooLarge, message));
             }
             if size > BATCH_BYTES_MAX {
                 let message = format!(
-                    "the {} records exceed the batch size limit of {BATCH_BYTES_MAX} bytes; split them across several appends",
+                    "the {} records exceed the batch size limit of {BATCH_BYTES_MAX} bytes; split them across \
+                     several appends",
                     self.records.len()
                 );
                 return Err(self.refused(ErrorCode::TooLarge, message));
@@ -184,7 +191,7 @@ impl Append {
         }
     }
 
-    /// Sends the batch as a producer would: if it comes again, the partition knows it by the producer's id and sequence.
+    /// Sends the batch as a producer would, so that the partition deduplicates retries by producer id and sequence.
     async fn send_as_producer(
         &self,
         place: PartitionId,
@@ -211,10 +218,11 @@ impl Append {
                 }
                 // A copy of the batch may still arrive, so its sequence must not be used again.
                 Err(error) if !error.has_no_side_effects() => {}
-                // Only a definite answer tells for certain that the sequence is free.
+                // Only a definite response guarantees that the sequence is unused.
                 Err(Error::TimedOut { .. } | Error::Unreachable { .. }) => {}
                 Err(error) => match error.code() {
-                    // Partitions forget producers that were idle for too long, and what a recovery without a majority has lost.
+                    // Partitions forget producers that were idle for too long, and what a recovery without a majority
+                    // has lost.
                     Some(ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence) if producer.next_sequence > 0 => {
                         is_spare_refused = true;
                         batch = self.gather()?;
@@ -237,8 +245,8 @@ impl Append {
         batch.build(stamp).map_err(|error| self.invalid(&error.to_string()))
     }
 
-    /// Sends a batch to the partition's leader until there is an answer. `stamped_at` is when it got the id of a producer, which the
-    /// partition forgets some day.
+    /// Sends a batch to the partition's leader until it responds. `stamped_at` is the time at which the batch got its
+    /// producer id, which eventually expires on the partition.
     async fn send(
         &self,
         place: PartitionId,
@@ -269,7 +277,7 @@ impl Append {
         self.client.router().change_at_leader(topic, partition, call, produce).await
     }
 
-    /// The error of an append that is refused before anything is sent.
+    /// The error of an append that is rejected before anything is sent.
     fn refused(&self, code: ErrorCode, message: String) -> Error {
         let place = Place::of_topic(&self.topic);
         Error::Refused { action: format!("append to {place}"), place, code, message, outcome_unknown: false }
@@ -296,7 +304,7 @@ mod tests {
     use quorate_protocol::{QuorateApiRequest, QuorateApiResponse};
 
     use super::*;
-    use crate::{connector::Way, test_node};
+    use crate::{connector::Connector, test_node};
 
     #[tokio::test]
     async fn a_node_of_an_older_build_would_take_a_key_for_a_producer_and_gets_none() {
@@ -307,7 +315,7 @@ mod tests {
             request => panic!("{request:?}"),
         });
         address.set(started.clone()).unwrap();
-        let client = Client::new(vec![started], Duration::from_secs(5), Way::default());
+        let client = Client::new(vec![started], Duration::from_secs(5), Connector::default());
         let append = client.append(&"orders".parse().unwrap()).records([Record::new("paid", 0)]);
         let error = append.idempotency_key("invoice-42").await.unwrap_err();
         assert_eq!((error.code(), error.has_no_side_effects()), (Some(ErrorCode::NotUpgraded), true), "{error}");
@@ -331,7 +339,7 @@ mod tests {
             request => panic!("{request:?}"),
         });
         address.set(started.clone()).unwrap();
-        let client = Client::new(vec![started], Duration::from_secs(5), Way::default());
+        let client = Client::new(vec![started], Duration::from_secs(5), Connector::default());
         for _ in 0..2 {
             client.append(&"orders".parse().unwrap()).records([Record::new("paid", 0)]).await.unwrap();
         }

@@ -1,4 +1,4 @@
-//! The acknowledgement of one record, and of the batch it is in.
+//! Delivery futures: the acknowledgment of a record and of its batch.
 
 use std::{
     pin::Pin,
@@ -14,21 +14,22 @@ use quorate_cluster_config::PartitionIndex;
 
 use super::error::ProduceError;
 
-/// Where a record was appended.
+/// The partition and offset of an appended record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
-    /// Its partition.
+    /// The partition.
     pub partition: PartitionIndex,
-    /// Its offset.
+    /// The offset.
     pub offset: u64,
-    /// Whether an earlier try, whose answer was lost, had already appended the batch. The record is in the log once.
+    /// True if the batch had already been appended by an earlier attempt whose response was lost. The record is in the
+    /// log only once.
     pub duplicate: bool,
 }
 
-/// Resolves when the record is on stable storage of a majority, or has failed.
+/// A future that resolves when the record is durable on a majority of replicas, or has failed.
 ///
-/// Dropping it does not cancel the record. The producer's next `flush` or `close` returns the error of a dropped
-/// delivery.
+/// Dropping it does not cancel the record. If a dropped delivery fails, the producer's next `flush` or `close` returns
+/// the error.
 #[derive(Debug)]
 #[must_use = "await it to get the record's offset, or drop it and let `flush` report errors"]
 pub struct Delivery {

@@ -1,4 +1,4 @@
-//! Why a record was not, or may not have been, appended.
+//! The error type for records that were not, or may not have been, appended.
 
 use std::time::Duration;
 
@@ -10,102 +10,106 @@ use crate::{
     place::Place,
 };
 
-/// Why a record was not acknowledged. Its text is one line for a person: what failed, why, and what to do.
+/// The reason a record was not acknowledged. It displays as a single line that states what failed, why, and what to do
+/// next.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
-    /// The record is larger than a topic takes; nothing was sent.
+    /// The record exceeds the record size limit; nothing was sent.
     #[error("the record is too large: {size} bytes encoded, the limit is {size_max}; split it or store a reference")]
     RecordTooLarge {
-        /// Key, value and headers as encoded, in bytes.
+        /// The encoded size of the key, value and headers, in bytes.
         size: usize,
         /// The limit, in bytes.
         size_max: usize,
     },
-    /// The batch is larger than a partition takes, or than the producer's buffer; nothing was sent.
+    /// The batch exceeds the batch size limit or the producer's buffer size; nothing was sent.
     #[error(
-        "the batch is too large: {size} bytes, the limit is {size_max}; split it or increase the producer's buffer_bytes"
+        "the batch is too large: {size} bytes, the limit is {size_max}; split it or increase the producer's \
+         buffer_bytes"
     )]
     BatchTooLarge {
-        /// Its records as encoded, before compression, in bytes.
+        /// The encoded size of the records before compression, in bytes.
         size: usize,
         /// The limit, in bytes.
         size_max: usize,
     },
-    /// The batch holds no record; nothing was sent.
+    /// The batch contains no records; nothing was sent.
     #[error("the batch is empty: add at least one record")]
     EmptyBatch,
     /// The topic has no such partition; nothing was sent.
     #[error("{place} does not exist; valid partitions are 0 to {}", partition_count.saturating_sub(1))]
     UnknownPartition {
-        /// The partition asked for.
+        /// The requested partition.
         place: Box<Place>,
         /// Number of partitions of the topic.
         partition_count: u32,
     },
     /// The producer's buffer stayed full for the whole delivery timeout; the record was not sent.
     #[error(
-        "the producer buffer for {place} stayed full for {waited:.1?}: records are produced faster than the cluster accepts them; reduce the rate or increase buffer_bytes"
+        "the producer buffer for {place} stayed full for {waited:.1?}: records are produced faster than the cluster \
+         accepts them; reduce the rate or increase buffer_bytes"
     )]
     BufferFull {
         /// The topic.
         place: Box<Place>,
-        /// How long the record waited for room.
+        /// The time that the record waited for buffer space.
         waited: Duration,
     },
-    /// The delivery timeout passed.
+    /// The delivery timeout expired.
     #[error(
         "no acknowledgment from {place} within {waited:.1?}{}; last error{}: {reason}; {}",
         unknown(*outcome_unknown), asked(place), advice(*code)
     )]
     TimedOut {
-        /// The partition, and the node that was asked last.
+        /// The partition, and the last node contacted.
         place: Box<Place>,
         /// The delivery timeout.
         waited: Duration,
-        /// The last problem, in words.
+        /// A description of the last error.
         reason: String,
-        /// The code of the last refusal, if the last problem was one.
+        /// The code of the last error, if a node returned it.
         code: Option<ErrorCode>,
-        /// Whether the record may have been appended.
+        /// True if the record may have been appended.
         outcome_unknown: bool,
     },
-    /// The answer to the record's batch was lost, and the producer is not idempotent, so the batch was not sent again.
+    /// The response to the record's batch was lost. The producer is not idempotent, so the batch was not retried.
     #[error(
-        "the response from {place} was lost{}: {reason}; the records may or may not have been appended; check the end of the partition, or use an idempotent producer, which retries safely",
+        "the response from {place} was lost{}: {reason}; it is unknown whether the records were appended; check the \
+         end of the partition, or use an idempotent producer, which retries safely",
         asked(place)
     )]
     AnswerLost {
-        /// The partition, and the node that was asked.
+        /// The partition, and the node that was contacted.
         place: Box<Place>,
-        /// How it was lost, in words.
+        /// The reason the response was lost.
         reason: String,
     },
-    /// The partition's leader refused the record's batch.
+    /// The partition's leader rejected the record's batch.
     #[error("{place} rejected the records: {message}{}", unknown(*outcome_unknown))]
     Refused {
-        /// The partition, and the node that was asked last.
+        /// The partition, and the last node contacted.
         place: Box<Place>,
-        /// The refusal's code.
+        /// The error code.
         code: ErrorCode,
-        /// The refusal in words.
+        /// The node's error message.
         message: String,
-        /// Whether the record may have been appended by an earlier try.
+        /// True if the record may have been appended by an earlier attempt.
         outcome_unknown: bool,
     },
-    /// The partition does not end at the expected offset, so this try did not append the batch.
+    /// The partition's end offset is not the expected one, so this attempt did not append the batch.
     #[error(
         "{place} does not end at offset {expected}: {message}{}; read the new records before you retry",
         unknown(*outcome_unknown)
     )]
     EndOffsetMismatch {
-        /// The partition, and the node that was asked last.
+        /// The partition, and the last node contacted.
         place: Box<Place>,
         /// The end offset the batch was conditional on.
         expected: u64,
-        /// The refusal in words.
+        /// The node's error message.
         message: String,
-        /// Whether an earlier try, whose answer was lost, may still be appended. To find out, read the records from the
-        /// expected offset on, once there are any.
+        /// True if an earlier attempt, whose response was lost, may still be appended. To find out, read from the
+        /// expected offset once there are records at it.
         outcome_unknown: bool,
     },
     /// An earlier batch failed, and appending this one would have left a gap.
@@ -114,11 +118,11 @@ pub enum ProduceError {
         unknown(*outcome_unknown)
     )]
     EarlierBatchFailed {
-        /// The partition, and the node that was asked last.
+        /// The partition, and the last node contacted.
         place: Box<Place>,
-        /// Why the earlier batch failed.
+        /// The reason the earlier batch failed.
         reason: String,
-        /// Whether the record may have been appended.
+        /// True if the record may have been appended.
         outcome_unknown: bool,
     },
     /// The batch could not be encoded; it was not sent.
@@ -133,18 +137,18 @@ pub enum ProduceError {
     /// The delivery task stopped, because the runtime shut down.
     #[error("delivery to {place} stopped before it was acknowledged; close the producer before the runtime shuts down")]
     Stopped {
-        /// The partition, and the node that was asked last.
+        /// The partition, and the last node contacted.
         place: Box<Place>,
     },
 }
 
 fn unknown(outcome_unknown: bool) -> &'static str {
-    if outcome_unknown { "; the records may or may not have been appended" } else { "" }
+    if outcome_unknown { "; it is unknown whether the records were appended" } else { "" }
 }
 
 impl ProduceError {
-    /// Whether sending the same record again may succeed. It may also append the record twice, unless
-    /// [`has_no_side_effects`](Self::has_no_side_effects).
+    /// Returns true if resending the record may succeed. Resending may create a duplicate unless
+    /// [`has_no_side_effects`](Self::has_no_side_effects) is true.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -169,7 +173,7 @@ impl ProduceError {
         }
     }
 
-    /// Whether the record was certainly not appended.
+    /// Returns true if the record is guaranteed not to have been appended.
     #[must_use]
     pub fn has_no_side_effects(&self) -> bool {
         match self {
@@ -189,7 +193,7 @@ impl ProduceError {
         }
     }
 
-    /// The topic and partition of the record and the node that was asked last, as far as they are known.
+    /// Returns the record's topic and partition and the last node contacted, where known.
     #[must_use]
     pub fn place(&self) -> Option<&Place> {
         match self {
@@ -210,25 +214,25 @@ impl ProduceError {
         }
     }
 
-    /// The topic the record was for.
+    /// Returns the record's topic.
     #[must_use]
     pub fn topic(&self) -> Option<&TopicName> {
         self.place()?.topic.as_ref()
     }
 
-    /// The partition the record was for.
+    /// Returns the record's partition.
     #[must_use]
     pub fn partition(&self) -> Option<PartitionIndex> {
         self.place()?.partition
     }
 
-    /// The node that was asked last.
+    /// Returns the last node contacted.
     #[must_use]
     pub fn node(&self) -> Option<NodeId> {
         self.place()?.node
     }
 
-    /// The code of the refusal, if a node refused.
+    /// Returns the error code, if a node rejected the record.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -263,7 +267,9 @@ mod tests {
         };
         assert_eq!(
             timed_out(true).to_string(),
-            "no acknowledgment from partition 3 of topic orders within 30.0s; the records may or may not have been appended; last error (node 2): no leader; check which nodes are up with `quorate node list`, or increase the timeout"
+            "no acknowledgment from partition 3 of topic orders within 30.0s; it is unknown whether the records were \
+             appended; last error (node 2): no leader; check which nodes are up with `quorate node list`, or \
+             increase the timeout"
         );
         let error = timed_out(false);
         assert!(!error.to_string().contains("unknown"));
@@ -282,9 +288,10 @@ mod tests {
         };
         assert_eq!(
             mismatch(false).to_string(),
-            "partition 3 of topic orders does not end at offset 42: its end offset is 43; read the new records before you retry"
+            "partition 3 of topic orders does not end at offset 42: its end offset is 43; read the new records \
+             before you retry"
         );
-        assert!(mismatch(true).to_string().contains("the records may or may not have been appended"));
+        assert!(mismatch(true).to_string().contains("it is unknown whether the records were appended"));
         assert!(!mismatch(false).is_retryable() && mismatch(false).has_no_side_effects());
         assert!(!mismatch(true).has_no_side_effects());
         assert_eq!(mismatch(true).code(), Some(ErrorCode::EndOffsetMismatch));

@@ -24,10 +24,10 @@ use super::{
 };
 use crate::{active_clock, client::Client, place::Place};
 
-/// A record and where it should go.
+/// A record and its target partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerRecord {
-    /// The partition; `None` leaves it to the producer: by the key, or spread evenly.
+    /// The partition. With `None`, the producer chooses one by key, or spreads records evenly if there is no key.
     pub partition: Option<PartitionIndex>,
     /// The record.
     pub record: Record,
@@ -39,11 +39,12 @@ impl From<Record> for ProducerRecord {
     }
 }
 
-/// Appends records to a topic, each exactly once and, per partition, in the order of the calls to [`send`](Self::send).
-/// Without [`idempotent`](crate::ProducerBuilder::idempotent), it appends each record at most once.
+/// A producer that appends records to a topic exactly once and, within each partition, in the order of the calls to
+/// [`send`](Self::send). Without [`idempotent`](crate::ProducerBuilder::idempotent), it appends each record at most
+/// once.
 ///
-/// Cheap to clone; clones share buffer, order and producer id. When the last clone is dropped, buffered records are
-/// still delivered in the background, but their errors are lost: call [`close`](Self::close) first.
+/// Cloning is cheap, and clones share the buffer, ordering and producer id. When the last clone is dropped, buffered
+/// records are still delivered in the background, but errors are not reported, so call [`close`](Self::close) first.
 #[derive(Clone, Debug)]
 pub struct Producer {
     handle: Arc<Handle>,
@@ -62,7 +63,7 @@ struct Handle {
     empty: BatchBuilder,
 }
 
-/// What a producer and its partition tasks share.
+/// The state shared by a producer and its partition tasks.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) client: Client,
@@ -74,19 +75,19 @@ pub(super) struct Shared {
     /// Free bytes of the buffer.
     pub(super) room: Semaphore,
     pub(super) failures: Arc<UnobservedFailures>,
-    /// The failure that stopped the producer, in words.
+    /// The failure that stopped the producer as text.
     stopped: OnceLock<String>,
 }
 
 impl Shared {
-    /// Notes that records have failed for good.
+    /// Notes that records have failed permanently.
     pub(super) fn note_failed(&self, error: &ProduceError) {
         if self.settings.stop_at_failure {
             self.stopped.get_or_init(|| error.to_string());
         }
     }
 
-    /// Why the producer stopped, if it did.
+    /// Returns the reason the producer stopped, if it did.
     pub(super) fn stopped(&self) -> Option<&str> {
         self.stopped.get().map(String::as_str)
     }
@@ -126,11 +127,12 @@ impl Producer {
         Self { handle: Arc::new(handle) }
     }
 
-    /// Buffers a record, waiting for room in the buffer, and returns its delivery.
+    /// Adds a record to the buffer, waiting for space if necessary, and returns a future for its delivery.
     ///
     /// # Errors
-    /// [`ProduceError::RecordTooLarge`] or [`ProduceError::UnknownPartition`] before anything is sent,
-    /// [`ProduceError::BufferFull`] if no room was found within the delivery timeout, [`ProduceError::Closed`].
+    /// [`ProduceError::RecordTooLarge`] or [`ProduceError::UnknownPartition`] before anything is sent;
+    /// [`ProduceError::BufferFull`] if no buffer space became available within the delivery timeout;
+    /// [`ProduceError::Closed`].
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
         let Handle { shared, partitioner, .. } = &*self.handle;
         let ProducerRecord { partition, record } = record;
@@ -158,18 +160,19 @@ impl Producer {
         }
     }
 
-    /// Appends the records as one batch, but only if the partition ends at `expected_end_offset`, which is then the
-    /// offset of the first record. Of several writers that expect the same end offset, one succeeds. Waits until the
-    /// batch is on stable storage of a majority, and returns the metadata of its first record.
+    /// Appends the records as one batch, but only if the partition's end offset is `expected_end_offset`, which becomes
+    /// the offset of the first record. If several writers expect the same end offset, only one succeeds. Waits until
+    /// the batch is durable on a majority of replicas, and returns the metadata of its first record.
     ///
-    /// Records sent earlier to the partition go first, and later ones follow. If the answer is lost, the batch is sent
-    /// again with the same sequence. So a batch that was appended is recognised, and not taken for a mismatch. A
-    /// producer that is not idempotent does not send it again. If the future is dropped, the batch is still sent.
+    /// The batch is ordered after records sent earlier to the partition, and before those sent later. If the response
+    /// is lost, the batch is retried with the same sequence, so a batch that was already appended is recognized as a
+    /// duplicate instead of reported as a mismatch. A producer that is not idempotent does not retry it. Dropping the
+    /// future does not cancel the batch.
     ///
     /// # Errors
-    /// [`ProduceError::EndOffsetMismatch`] if the partition ends at another offset; [`ProduceError::EmptyBatch`],
+    /// [`ProduceError::EndOffsetMismatch`] if the partition has a different end offset; [`ProduceError::EmptyBatch`],
     /// [`ProduceError::RecordTooLarge`], [`ProduceError::BatchTooLarge`] or [`ProduceError::UnknownPartition`] before
-    /// anything is sent; else as [`send`](Self::send) and its [`Delivery`].
+    /// anything is sent; otherwise the same as [`send`](Self::send) and its [`Delivery`].
     pub async fn send_batch_at(
         &self,
         partition: PartitionIndex,
@@ -269,7 +272,7 @@ impl Producer {
     /// has failed.
     ///
     /// # Errors
-    /// The first error since the last flush whose [`Delivery`] was dropped before it returned the error.
+    /// The first error since the last flush that was not reported because its [`Delivery`] was dropped.
     pub async fn flush(&self) -> Result<(), ProduceError> {
         let unfinished: Vec<_> = self.handle.started().flat_map(|accumulator| accumulator.flush()).collect();
         for completion in unfinished {
@@ -278,15 +281,16 @@ impl Producer {
         self.handle.shared.failures.take().map_or(Ok(()), Err)
     }
 
-    /// Takes no more records, from this or any clone, and flushes. Then it tells the partitions to forget this
-    /// producer, because they remember a limited number. That takes at most a second, and its errors are ignored.
+    /// Stops accepting records, from this handle and all clones, and flushes. Then releases the producer id on each
+    /// partition, because partitions track a limited number of producers. The release takes at most one second, and its
+    /// errors are ignored.
     ///
     /// # Errors
-    /// As [`flush`](Self::flush).
+    /// Same as [`flush`](Self::flush).
     pub async fn close(&self) -> Result<(), ProduceError> {
         self.handle.close();
         let flushed = self.flush().await;
-        // The program may exit after this call, and would cut off the tasks' last messages.
+        // The process may exit after this call, and would cut off the tasks' last messages.
         let ended = join_all(self.handle.started().map(|accumulator| accumulator.ended()));
         _ = timeout(2 * RELEASE_TIMEOUT, ended).await;
         flushed
@@ -318,7 +322,8 @@ impl Drop for Handle {
                 records,
                 bytes,
                 topic = %self.shared.topic_name,
-                "a producer was dropped with undelivered records; they are still sent until the runtime shuts down, but errors are not reported: close the producer first"
+                "a producer was dropped with undelivered records; they are still sent until the runtime shuts down, \
+                 but errors are not reported: close the producer first"
             );
         }
     }

@@ -1,9 +1,9 @@
-//! Appending records: batching, partitioning, and exactly-once delivery in order.
+//! The producer: batching, partitioning, and ordered exactly-once delivery.
 //!
-//! [`Producer::send`] puts a record into the open batch of its partition. One task per partition takes batches that
-//! are full or have waited long enough, gives them their sequence and keeps up to `in_flight` of them on their way.
+//! [`Producer::send`] adds a record to the open batch of its partition. One task per partition takes the batches that
+//! are full or have lingered long enough, assigns their sequences, and keeps up to `in_flight` of them in flight.
 //!
-//! [`Append`] appends one batch without a producer, for programs that have no stream of records.
+//! [`Append`] appends a single batch without a producer, for applications that write only occasionally.
 
 mod accumulator;
 mod append;

@@ -52,7 +52,7 @@ pub(super) struct PartitionTask {
     backoff: Backoff,
     /// The leader epoch of the last attempt. Once a later epoch is known, we retry without waiting.
     tried_epoch: u64,
-    /// Why batches wait: the last failure with a cause of its own, and its node if known.
+    /// The reason batches are waiting: the last root-cause failure, and its node if known.
     last_failure: Option<(Option<NodeId>, CallFailure)>,
 }
 
@@ -104,7 +104,7 @@ impl PartitionTask {
         self.shared.settings.delivery_timeout
     }
 
-    /// When to wake even if nothing happens. By the `awake` clock, as are all deadlines of batches.
+    /// Returns the next wake-up time. Like all batch deadlines, it is measured by `active_clock`.
     fn next_timer(&self) -> Instant {
         let due = self.accumulator.next_due().filter(|_| self.may_take());
         [due, self.first_deadline()].into_iter().flatten().min().unwrap_or_else(|| active_clock::now() + TIMER_MAX)
@@ -150,7 +150,7 @@ impl PartitionTask {
         self.accumulator.forget_finished();
     }
 
-    /// Handles a refusal that would be the same if the batch were sent again.
+    /// Handles a rejection that would be the same if the batch were sent again.
     fn refuse_from(&mut self, number: BatchNumber, refusal: ApiError) {
         let ApiError { code, message, .. } = refusal;
         let asked = self.route.as_ref().map(|(node, _)| *node);
@@ -171,7 +171,7 @@ impl PartitionTask {
                     message,
                     outcome_unknown,
                 });
-                // No batch was sent behind the refused one, so the next batch takes its sequence. A new producer id for
+                // No batch was sent after the rejected one, so the next batch takes its sequence. A new producer id for
                 // each mismatch would fill the partition's table of producers.
                 let free = |producer| ProducerState { next_sequence: base_sequence, ..producer };
                 self.producer = producer.filter(|_| certain).map(free);
@@ -199,7 +199,7 @@ impl PartitionTask {
         self.accumulator.put_back(open);
     }
 
-    /// Fails batches for good: the first with the error from `cause`, the others with `EarlierBatchFailed`. Their
+    /// Fails batches permanently: the first with the error from `cause`, the others with `EarlierBatchFailed`. Their
     /// sequences are lost, so the partition continues under a new producer id.
     fn fail(&mut self, failed: Vec<Failed<SentBatch>>, cause: impl FnOnce(bool) -> ProduceError) {
         let mut failed = failed.into_iter();
@@ -224,7 +224,7 @@ impl PartitionTask {
         self.shared.place(self.partition).at(node)
     }
 
-    /// Makes the error of a batch whose deadline has passed. Its argument is `outcome_unknown`.
+    /// Returns a constructor for the error of a timed-out batch. Its argument is `outcome_unknown`.
     fn timed_out(&self) -> impl FnOnce(bool) -> ProduceError + use<> {
         let (node, reason, code) = match &self.last_failure {
             Some((node, failure)) => (*node, failure.reason().to_owned(), failure.code()),
@@ -250,7 +250,7 @@ impl PartitionTask {
         }
     }
 
-    /// Gets a new producer id if the old one cannot be used any more. False if there is no usable id yet.
+    /// Gets a new producer id if the old one cannot be used anymore. False if there is no usable id yet.
     async fn ensure_producer(&mut self) -> bool {
         let is_idle = self.window.is_empty();
         self.producer.take_if(|producer| producer.is_retired(is_idle));
@@ -271,7 +271,7 @@ impl PartitionTask {
         match id {
             Ok(id) => {
                 self.producer = Some(ProducerState::new(id));
-                // The window is empty, so outstanding answers belong to failed batches. They must not affect the next
+                // The window is empty, so outstanding responses belong to failed batches. They must not affect the next
                 // batches.
                 self.in_flight.clear();
                 true
@@ -391,7 +391,8 @@ impl PartitionTask {
                 if self.window.refuse(number, &refusal) == Verdict::Fatal {
                     self.refuse_from(number, refusal);
                 } else {
-                    // A node that does not serve the partition may never answer the other batches. A node that serves
+                    // A node that does not serve the partition may never respond to the other batches. A node that
+                    // serves
                     // it will, and sending those batches again now would be useless.
                     let serves = matches!(
                         refusal.code,
@@ -409,13 +410,13 @@ impl PartitionTask {
             Err(failure) => {
                 self.window.lose(number);
                 self.note_failure(failure);
-                // The other batches wait for the same node on the same connection: better to send them again at once.
+                // The other batches wait for the same node on the same connection, so resend them immediately.
                 self.in_flight.clear();
             }
         }
     }
 
-    /// Fails a batch that may have been appended, because the partition would not recognise it if it was sent again.
+    /// Fails a batch that may have been appended, because the partition would not recognize it if it was sent again.
     fn answer_lost(&mut self, number: BatchNumber, failure: CallFailure) {
         let place = self.place(self.route.as_ref().map(|(node, _)| *node));
         let reason = failure.reason().to_owned();
@@ -427,7 +428,7 @@ impl PartitionTask {
     }
 
     fn note_failure(&mut self, failure: CallFailure) {
-        // The refusals of later batches are consequences; the first failure is the reason.
+        // The rejections of later batches are consequences; the first failure is the reason.
         let is_consequence = matches!(&failure, CallFailure::Refused(refusal)
             if matches!(refusal.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducer));
         let node = self.route.as_ref().map(|(node, _)| *node);
@@ -443,7 +444,7 @@ impl PartitionTask {
         }
     }
 
-    /// Waits for outstanding answers, pauses, looks up the leader, and lets the window start over.
+    /// Waits for outstanding responses, pauses, looks up the leader, and lets the window start over.
     async fn recover(&mut self) {
         while let Some(answer) = self.in_flight.next().await {
             self.note_answer(answer);

@@ -1,16 +1,16 @@
-//! Which partition a record goes to.
+//! The partitioner, which is compatible with Kafka's.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_cluster_config::PartitionIndex;
 use quorate_record::Record;
 
-/// Where one record should go.
+/// The partition chosen for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Choice {
     /// To this partition and no other.
     Exactly(PartitionIndex),
-    /// To this partition while its batch has room, else to [`Partitioner::next_sticky`].
+    /// To this partition while its batch has space, otherwise to [`Partitioner::next_sticky`].
     Sticky(PartitionIndex),
 }
 
@@ -46,8 +46,8 @@ impl Partitioner {
     }
 }
 
-/// The partition of a record's key in a topic with this many, as producers choose it: Kafka's
-/// `toPositive(murmur2(key)) % partition_count`.
+/// Returns the partition that producers choose for a key in a topic with `partition_count` partitions. The formula is
+/// Kafka's: `toPositive(murmur2(key)) % partition_count`.
 #[must_use]
 pub fn partition_of_key(key: &[u8], partition_count: u32) -> PartitionIndex {
     (murmur2(key) & 0x7fff_ffff) % partition_count.max(1)
@@ -56,7 +56,7 @@ pub fn partition_of_key(key: &[u8], partition_count: u32) -> PartitionIndex {
 /// The one partition to which all records with a key belong. `None` if no record has one.
 ///
 /// # Errors
-/// If there are several, returns two of them.
+/// Fails if there are several, returns two of them.
 pub(super) fn partition_of_all(
     records: &[Record],
     partition_count: u32,

@@ -9,7 +9,7 @@ use quorate_record::ProducerStamp;
 /// around.
 const SEQUENCE_MAX: i32 = i32::MAX / 2;
 /// After this long without a batch, the partition continues under a new producer id: the cluster forgets idle
-/// producers, and refuses a sequence that it does not know. If the nodes forget sooner, their refusal has the same
+/// producers, and rejects a sequence that it does not know. If the nodes forget sooner, their rejection has the same
 /// effect.
 const IDLE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -36,13 +36,13 @@ impl ProducerState {
         })
     }
 
-    /// Continues behind a batch of so many records.
+    /// Advances the sequence past a batch of `record_count` records.
     pub(super) fn advance(&mut self, record_count: i32) {
         self.next_sequence += record_count;
         self.used_at = Instant::now();
     }
 
-    /// Whether to continue under a new id. `is_idle`: no batch is in flight.
+    /// Returns true if the producer must switch to a new id. `is_idle` means that no batch is in flight.
     pub(super) fn is_retired(&self, is_idle: bool) -> bool {
         let forgotten = is_idle && self.next_sequence > 0 && self.used_at.elapsed() > IDLE_MAX;
         forgotten || self.next_sequence > SEQUENCE_MAX

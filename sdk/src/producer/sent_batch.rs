@@ -1,4 +1,4 @@
-//! A batch in flight. At its end it completes its deliveries and frees its room in the buffer.
+//! An in-flight batch. On completion, it resolves its deliveries and frees its buffer space.
 
 use std::{
     sync::Arc,
@@ -24,10 +24,11 @@ pub(super) struct SentBatch {
     pub(super) base_sequence: i32,
     /// For a conditional batch: the end offset that the partition must have.
     pub(super) expected_end_offset: Option<u64>,
-    /// By the `awake` clock, as the deadline.
+    /// Measured by `active_clock`, like the deadline.
     opened_at: Instant,
     pub(super) deadline: Instant,
-    /// When the batch got its producer id, or `None` without one: by the system clock, which goes on while the machine sleeps.
+    /// The time at which the batch got its producer id, if it has one. Uses the system clock, which keeps running while
+    /// the machine sleeps.
     stamped_at: Option<SystemTime>,
     pub(super) pending: PendingBatch,
 }
@@ -43,7 +44,7 @@ impl SentBatch {
         Self { bytes, base_sequence, expected_end_offset, opened_at, deadline, stamped_at, pending }
     }
 
-    /// Whether it must not be sent again.
+    /// Returns true if it must not be sent again.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         self.deadline <= now || may_be_forgotten(self.stamped_at)
     }
@@ -68,13 +69,14 @@ impl SentBatch {
     }
 }
 
-/// Whether the program was stopped for so long that the partition may have forgotten the producer: it would append the batch twice.
+/// Returns true if the process was suspended for so long that the producer's state may have expired on the partition,
+/// which would then append the batch twice.
 pub(super) fn may_be_forgotten(stamped_at: Option<SystemTime>) -> bool {
     let since = stamped_at.and_then(|stamped_at| stamped_at.elapsed().ok());
     since.is_some_and(|since| since > DELIVERY_TIMEOUT_MAX)
 }
 
-/// Ends the deliveries of a batch and gives back its room, at the latest when dropped.
+/// Ends the deliveries of a batch and gives back its space, at the latest when dropped.
 #[derive(Debug)]
 pub(super) struct PendingBatch {
     partition: PartitionIndex,
@@ -96,7 +98,7 @@ impl PendingBatch {
         Self { partition, completion, released: false, reserved, shared }
     }
 
-    /// Hands deliveries and room over to the caller.
+    /// Hands the deliveries and the buffer space over to the caller.
     fn release(mut self) -> (Arc<BatchCompletion>, usize) {
         self.released = true;
         (Arc::clone(&self.completion), self.reserved)

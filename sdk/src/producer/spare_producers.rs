@@ -1,7 +1,7 @@
-//! Producer ids between two appends of [`Append`](super::Append).
+//! A pool of idle producer ids for reuse by [`Append`](super::Append).
 //!
-//! While such an append is on its way, it has a producer id of its own, so that appends need not wait for each other. A partition
-//! remembers a limited number of producers. So the next append there goes on with an id that is free.
+//! Each in-flight append has its own producer id, so that appends do not wait for each other. A partition tracks a
+//! limited number of producers, so the next append to the same partition reuses an idle id.
 
 use std::collections::VecDeque;
 
@@ -10,10 +10,10 @@ use quorate_cluster_config::PartitionId;
 
 use super::producer_state::ProducerState;
 
-/// How many are kept. Beyond that, those unused for longest are given up.
+/// The pool size. Beyond it, the least recently used ids are evicted.
 const SPARE_MAX: usize = 4_096;
 
-/// Producers without a batch on its way, each with its partition; the last used is the last.
+/// Idle producers and their partitions, with the most recently used last.
 #[derive(Debug, Default)]
 pub(crate) struct SpareProducers(Mutex<VecDeque<(PartitionId, ProducerState)>>);
 
@@ -25,7 +25,7 @@ impl SpareProducers {
         spare.remove(last).map(|(_, producer)| producer).filter(|producer| !producer.is_retired(true))
     }
 
-    /// Keeps a producer all of whose batches were answered.
+    /// Returns a producer to the pool once all its batches have received responses.
     pub(super) fn keep(&self, partition: PartitionId, producer: ProducerState) {
         let mut spare = self.0.lock();
         if spare.len() == SPARE_MAX {

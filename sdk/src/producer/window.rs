@@ -1,15 +1,16 @@
-//! The batches of one partition in flight: which to send, which to send again, and what a failure means.
+//! The in-flight window of one partition: decides which batches to send or retry, and how to handle failures.
 //!
-//! A pure state machine: it knows neither time nor network. The rules are those of Kafka's idempotent producer:
+//! A pure state machine, with no clock or network access. The rules are those of Kafka's idempotent producer:
 //!
 //! * Batches are issued in the order of their sequences. The window holds at most `capacity` batches, counted from the
-//!   first unacknowledged one, because the partition remembers no more to recognise a retry.
-//! * When a batch fails with a temporary problem, the batches behind it fail too: the partition refuses a sequence
-//!   after a gap. Nothing new is issued until the window is *resumed*. Then all unacknowledged batches are issued
-//!   again, in order, with the same bytes.
+//!   first unacknowledged one, because the partition remembers no more to recognize a retry.
+//! * When a batch fails with a transient error, the batches after it also fail, because the partition rejects a
+//!   sequence after a gap. Nothing new is issued until the window is *resumed*. Then all unacknowledged batches are
+//!   reissued, in order, with the same bytes.
 //! * *Out of order* (or *unknown producer*) is such a follow-up failure only if an earlier batch was unacknowledged
-//!   when this batch was issued. Otherwise the partition has lost track of the producer, and the batch fails for good.
-//! * When a batch fails for good, so do all behind it: their sequences can never follow.
+//!   when this batch was issued. Otherwise the partition has lost track of the producer, and the batch fails
+//!   permanently.
+//! * When a batch fails permanently, so do all batches after it, because their sequences can never be accepted.
 
 use std::collections::VecDeque;
 
@@ -24,7 +25,7 @@ pub(super) struct Window<T> {
     slots: VecDeque<Slot<T>>,
     next_number: BatchNumber,
     recovering: bool,
-    /// Whether any try ever ended without a definite answer. A copy of its batch may still reach the partition.
+    /// True if any attempt ever ended without a definite response. A copy of its batch may still reach the partition.
     has_strays: bool,
 }
 
@@ -32,7 +33,7 @@ pub(super) struct Window<T> {
 struct Slot<T> {
     number: BatchNumber,
     state: State,
-    /// Whether an earlier try of the batch may have been appended without our knowing.
+    /// True if an earlier attempt of the batch may have been appended without our knowing.
     maybe_appended: bool,
     /// Taken once it is acknowledged. Then the slot remains until all before it are acknowledged too.
     batch: Option<T>,
@@ -45,20 +46,20 @@ enum State {
     Acknowledged,
 }
 
-/// What a refusal of a batch means.
+/// The consequence of a rejected batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The window has to be resumed before anything else is issued.
     Recover,
-    /// The batch, and with it all behind it, failed for good.
+    /// The batch, and with it all after it, failed permanently.
     Fatal,
 }
 
-/// A batch that failed for good.
+/// A batch that failed permanently.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Failed<T> {
     pub(super) batch: T,
-    /// Whether the batch may have been appended all the same.
+    /// True if the batch may still have been appended.
     pub(super) outcome_unknown: bool,
 }
 
@@ -81,12 +82,12 @@ impl<T> Window<T> {
         self.slots.len() < self.capacity
     }
 
-    /// Whether something failed and the window has to be resumed.
+    /// Returns true if something failed and the window has to be resumed.
     pub(super) fn is_recovering(&self) -> bool {
         self.recovering
     }
 
-    /// Whether a copy of a batch may still reach the partition, although no call waits for it any more.
+    /// Returns true if a copy of a batch may still reach the partition, although no call waits for it anymore.
     pub(super) fn has_strays(&self) -> bool {
         self.has_strays
     }
@@ -103,7 +104,7 @@ impl<T> Window<T> {
         self.slots.push_back(Slot { number, state: State::Waiting, maybe_appended: false, batch: Some(batch) });
     }
 
-    /// The next batch to issue, now counted as on its way.
+    /// The next batch to issue, now counted as in flight.
     pub(super) fn issue(&mut self) -> Option<(BatchNumber, &T)> {
         if self.recovering {
             return None;
@@ -117,7 +118,7 @@ impl<T> Window<T> {
         slot.batch.as_ref().map(|batch| (slot.number, batch))
     }
 
-    /// The batch was appended, by this try or an earlier one. `None` if it is not in the window any more.
+    /// The batch was appended, by this attempt or an earlier one. `None` if it is not in the window anymore.
     pub(super) fn acknowledge(&mut self, number: BatchNumber) -> Option<T> {
         let slot = self.slots.iter_mut().find(|slot| slot.number == number)?;
         slot.state = State::Acknowledged;
@@ -163,7 +164,7 @@ impl<T> Window<T> {
         self.recovering = true;
     }
 
-    /// Starts over with the first unacknowledged batch. Answers to earlier tries must not be reported after this.
+    /// Starts over with the first unacknowledged batch. Responses to earlier attempts must not be reported after this.
     pub(super) fn resume(&mut self) {
         for slot in &mut self.slots {
             if matches!(slot.state, State::InFlight { .. }) {
@@ -175,7 +176,7 @@ impl<T> Window<T> {
         self.recovering = false;
     }
 
-    /// The batch, and all behind it, failed for good. The first one returned is the batch itself; acknowledged ones
+    /// The batch, and all after it, failed permanently. The first one returned is the batch itself; acknowledged ones
     /// are left out.
     pub(super) fn fail_from(&mut self, number: BatchNumber) -> Vec<Failed<T>> {
         let Some(position) = self.slots.iter().position(|slot| slot.number == number) else {
@@ -279,7 +280,7 @@ mod tests {
         let mut later = window(&['a', 'b']);
         issue_all(&mut later);
         later.acknowledge(0);
-        // The refusal may have been written before a was appended by a retry.
+        // The rejection may have been written before a was appended by a retry.
         assert_eq!(later.refuse(1, &refusal(ErrorCode::UnknownProducer)), Verdict::Recover);
         later.resume();
         issue_all(&mut later);
@@ -331,7 +332,7 @@ mod tests {
         assert!(window.fail_from(0).is_empty());
     }
 
-    /// Plays a partition that loses, refuses and duplicates at random, and checks that the log holds each batch once
+    /// Plays a partition that loses, rejects and duplicates at random, and checks that the log holds each batch once
     /// and in order.
     #[test]
     fn whatever_fails_each_batch_is_appended_once_and_in_order() {

@@ -1,4 +1,4 @@
-//! The tries of one call: their pauses, their deadline, and what is known of their effects.
+//! Retry state for one operation: backoff, deadline, and whether an attempt may have taken effect.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,8 @@ use quorate_protocol::ApiError;
 use super::Call;
 use crate::{active_clock, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
 
-/// How long one try may take, within a call that may take `timeout`: short enough to leave time for other nodes.
+/// Returns the timeout of one attempt, given the operation's `timeout`. It is short enough to leave time for other
+/// nodes.
 pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
     (timeout / 3).clamp(Duration::from_millis(250), Duration::from_secs(4))
 }
@@ -17,7 +18,7 @@ pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
 pub(crate) struct Attempts {
     action: String,
     place: Box<Place>,
-    /// By the `awake` clock: while the program was stopped, nothing was tried.
+    /// Measured by `active_clock`, because no attempts are made while the process is suspended.
     started: Instant,
     timeout: Duration,
     backoff: Backoff,
@@ -38,7 +39,7 @@ impl Attempts {
         }
     }
 
-    /// Remembers which node the next try is sent to.
+    /// Remembers which node the next attempt is sent to.
     pub(crate) fn ask(&mut self, node: Option<NodeId>) {
         self.place.node = node.or(self.place.node);
     }
@@ -48,17 +49,17 @@ impl Attempts {
         active_clock::timer(self.started + self.timeout)
     }
 
-    /// The deadline of a try that starts now. `wait` is how long the node may hold the request.
+    /// The deadline of an attempt that starts now. `wait` is how long the node may hold the request.
     pub(crate) fn attempt_deadline(&self, wait: Duration) -> Instant {
         (Instant::now() + wait + attempt_timeout(self.timeout)).min(self.deadline())
     }
 
-    /// Whether an earlier try may have taken effect.
+    /// Returns true if an earlier attempt may have taken effect.
     pub(crate) fn outcome_unknown(&self) -> bool {
         self.outcome_unknown
     }
 
-    /// The error of a call that was refused for good.
+    /// The error of a call that was rejected permanently.
     pub(crate) fn refused(&self, refusal: ApiError) -> Error {
         Error::Refused {
             action: self.action.clone(),
@@ -69,9 +70,9 @@ impl Attempts {
         }
     }
 
-    /// Judges a failed try: pauses if another one makes sense, else returns the call's error.
+    /// Handles a failed attempt: backs off if a retry may succeed, and otherwise returns the operation's error.
     ///
-    /// What the try may have done is noted at once, not by the future: that may be dropped before it runs.
+    /// The attempt's possible effects are recorded immediately, not by the future, which may be dropped before it runs.
     pub(crate) fn pause(
         &mut self,
         failure: &CallFailure,

@@ -1,4 +1,4 @@
-//! Which node to ask, and when to ask again.
+//! Request routing and retries.
 
 mod attempts;
 mod parking;

@@ -1,8 +1,8 @@
-//! Fetches that wait at a node without a request of their own: one request waits for all partitions that the consumers
-//! of a connection follow there.
+//! Parked fetches: a single long-poll request waits for all partitions that the consumers on one connection read from a
+//! node.
 //!
-//! Only records end the wait here. For anything else, such as another leader, the node or this module ends it with
-//! nothing, and the consumer makes a fetch of its own. That fetch gets the error, or waits itself.
+//! A parked fetch completes with data only when records arrive. On any other event, such as a leader change, the node
+//! or this module completes it empty, and the consumer sends a regular fetch, which returns the error or waits.
 
 use std::{
     collections::HashMap,
@@ -16,16 +16,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::connection::{CallFailure, Connection};
 
-/// How long a node may hold the request.
+/// The long-poll timeout.
 const HELD_MAX: Duration = Duration::from_secs(2);
-/// How much later the answer may come. Then the node counts as dead.
+/// The additional time to wait for the response before the node is considered dead.
 const ANSWER_WAIT: Duration = Duration::from_millis(2_500);
-/// The time between two requests that send all fetches again. The node then looks at each partition, and finds those
-/// that it cannot answer for because it is cut off. It also forgets fetches of consumers that are gone.
+/// The interval at which all fetches are resent. The node then checks each partition and finds those that it cannot
+/// serve because it is partitioned from the cluster. It also drops the fetches of consumers that no longer exist.
 const RESTART_INTERVAL: Duration = Duration::from_secs(2);
 /// One request waits, and a further one brings more fetches. Those that come meanwhile are sent together.
 const REQUESTS_MAX: usize = 2;
-/// New fetches that are not sent yet. Their consumers wait for room.
+/// New fetches that are not sent yet. Their consumers wait for space.
 const UNSENT_MAX: usize = 1_024;
 
 /// The records that ended a parked fetch.
@@ -52,7 +52,7 @@ impl Parking {
         Self(sender)
     }
 
-    /// Waits until the partition has records. `None` if a fetch of its own must tell what there is.
+    /// Waits until the partition has records. Returns `None` if the caller must send a regular fetch.
     pub(crate) async fn park(&self, fetch: ParkedFetch) -> Option<Found> {
         let (sender, found) = oneshot::channel();
         self.0.send(Parked { fetch, found: sender }).await.ok()?;
@@ -60,7 +60,7 @@ impl Parking {
     }
 }
 
-/// Whether the request was a restart, and its answer.
+/// A flag that is true if the request was a restart, and the response.
 type Answered = (bool, Result<FetchAnyResponse, CallFailure>);
 
 /// The fetches that are parked at the node. To drop one is to end it with nothing.
@@ -68,10 +68,10 @@ type Answered = (bool, Result<FetchAnyResponse, CallFailure>);
 struct Table {
     parked: HashMap<u64, Parked>,
     last_number: u64,
-    /// When all fetches were sent last.
+    /// The time at which all fetches were last sent.
     restarted: Option<Instant>,
-    /// All fetches are on their way. A node may take requests in another order than they were sent, and would then
-    /// forget what a later request brought. So there is none before the answer.
+    /// True while a restart is in flight. A node may process requests out of order and would then drop the fetches of a
+    /// later request, so none is sent until the response arrives.
     restarting: bool,
 }
 
@@ -95,7 +95,7 @@ impl Table {
                         Ok(response) => self.end(response),
                         Err(failure) if connection.is_usable() => {
                             tracing::debug!(?failure, parked = self.parked.len(), "abandoning parked fetches");
-                            // What the node still has is unknown.
+                            // The node's remaining state is unknown.
                             requests.clear();
                             self.parked.clear();
                             (self.restarted, self.restarting) = (None, false);
@@ -131,7 +131,7 @@ impl Table {
         FetchAnyRequest { restart, fetches, max_wait }
     }
 
-    /// Ends fetches. An answer may name one again that has ended before.
+    /// Ends fetches. A response may name one again that has ended before.
     fn end(&mut self, response: FetchAnyResponse) {
         let mut batches = response.batches.into_bytes();
         let all = batches.len();
@@ -141,7 +141,7 @@ impl Table {
                 && !found.is_empty()
             {
                 if found.len() < all {
-                    // A part would keep the whole answer in memory.
+                    // A part would keep the whole response in memory.
                     found = Bytes::copy_from_slice(&found);
                 }
                 // The consumer may be gone.
@@ -166,7 +166,7 @@ mod tests {
     use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, UNPROTECTED_SIZE, stamp};
 
     use super::*;
-    use crate::{client::Client, connector::Way, consumer::Position, test_node};
+    use crate::{client::Client, connector::Connector, consumer::Position, test_node};
 
     fn new(count: usize) -> (Vec<Parked>, Vec<oneshot::Receiver<Found>>) {
         let serve_from = ServeFrom::Leader;
@@ -238,7 +238,7 @@ mod tests {
     #[tokio::test]
     async fn an_older_node_is_asked_for_each_partition() {
         let (address, fetches) = older_node();
-        let client = Client::new(vec![address], Duration::from_secs(5), Way::default());
+        let client = Client::new(vec![address], Duration::from_secs(5), Connector::default());
         let from = Position::Offset(0);
         let builder = client.consumer(&"orders".parse().unwrap()).partitions(vec![0]).from(from);
         let mut consumer = builder.build().await.unwrap();

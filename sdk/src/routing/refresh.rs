@@ -1,4 +1,4 @@
-//! Asks several nodes for the leader of a partition.
+//! Metadata refresh: queries several nodes for the leader of a partition.
 
 use std::time::{Duration, Instant};
 
@@ -10,19 +10,20 @@ use tokio::time::timeout_at;
 use super::Router;
 use crate::connection::CallFailure;
 
-/// How many nodes are asked at once. One node may be cut off from the others without knowing it; two rarely are.
+/// The number of nodes queried in parallel. One node may be partitioned from the others without noticing; two rarely
+/// are.
 const NODES_ASKED: usize = 3;
-/// How long all answers together may take.
+/// The timeout for all responses together.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to wait for more answers after the first.
+/// The time to wait for more responses after the first.
 const MORE_ANSWERS_WAIT: Duration = Duration::from_millis(200);
 
-/// What a refresh found out.
+/// The result of a refresh.
 #[derive(Debug)]
 pub(crate) enum Refreshed {
-    /// The topic exists, as far as the answers tell.
+    /// The topic exists, according to the responses.
     Continue,
-    /// The topic, by its id, is gone for good.
+    /// The topic, by its id, is gone permanently.
     Gone(ApiError),
 }
 
@@ -107,8 +108,9 @@ impl Router {
         // One node that does not know the topic may lag behind. A majority of the asked nodes does not.
         if known == 0 && 2 * unknown > asked {
             self.topology_mut().forget_topic(topic);
-            let message =
-                format!("the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it");
+            let message = format!(
+                "the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it"
+            );
             return Refreshed::Gone(ApiError::new(ErrorCode::TopicDeleted, message));
         }
         Refreshed::Continue

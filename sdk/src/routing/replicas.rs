@@ -1,4 +1,4 @@
-//! Chooses a replica for a consumer that reads from any of them.
+//! Replica selection for consumers that may read from any replica.
 //!
 //! A pure state machine: it has no network, and callers pass the time.
 
@@ -11,7 +11,7 @@ use crate::topology::Located;
 /// After this long without records from a replica, the consumer tries another one. The replica may have nothing new,
 /// but it may also be cut off or still catching up.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// How long a replica is avoided after its first failure. Each further failure doubles this time.
+/// The time that a replica is avoided after its first failure. Each further failure doubles it.
 const AVOIDED_FOR: Duration = Duration::from_secs(5);
 /// Doublings of [`AVOIDED_FOR`], at most: 5 minutes.
 const DOUBLINGS_MAX: u32 = 6;
@@ -20,7 +20,7 @@ const DOUBLINGS_MAX: u32 = 6;
 /// followers, and a failed replica is avoided for a while.
 #[derive(Debug)]
 pub(crate) struct ReplicaChoice {
-    /// Where in the ring of followers it starts.
+    /// The starting position in the ring of followers.
     seed: usize,
     /// The only node that is asked.
     only: Option<NodeId>,
@@ -50,8 +50,8 @@ impl ReplicaChoice {
         Self { only: Some(node), ..Self::with_seed(0) }
     }
 
-    /// The replica to ask now: a follower that is not avoided, else the leader, else the replica that is avoided for
-    /// the shortest time from now. `None` if no replica is known.
+    /// The replica to ask now: a follower that is not avoided, otherwise the leader, otherwise the replica that is
+    /// avoided for the shortest time from now. `None` if no replica is known.
     pub(crate) fn pick(&mut self, replicas: &[Located], now: Instant) -> Option<Located> {
         let only = self.only;
         let asked = || replicas.iter().filter(|replica| only.is_none_or(|only| only == replica.node));
@@ -86,7 +86,7 @@ impl ReplicaChoice {
 
     /// The replica asked last has had no records for [`SILENCE_MAX`].
     pub(crate) fn was_silent(&mut self, now: Instant) {
-        // Not counted as a failure: a partition to which nobody writes looks the same.
+        // Not counted as a failure: an idle partition looks the same.
         self.leave(now, 0);
     }
 
@@ -104,7 +104,8 @@ impl ReplicaChoice {
         self.avoided.push(Avoided { node, until: now + AVOIDED_FOR * (1 << doublings), failures });
     }
 
-    /// When the replica may be asked again. `None`, which sorts before any time, if it is not avoided.
+    /// Returns the time at which the replica may be tried again. `None`, which sorts before any time, if it is not
+    /// avoided.
     fn avoided_until(&self, node: NodeId) -> Option<Instant> {
         self.avoided.iter().find(|avoided| avoided.node == node).map(|avoided| avoided.until)
     }

@@ -1,4 +1,4 @@
-//! Sends calls to the nodes that can answer them.
+//! Routes each request to a node that can serve it.
 
 use std::{
     collections::HashMap,
@@ -16,23 +16,23 @@ use super::{Refreshed, ReplicaChoice, attempts::Attempts};
 use crate::{
     active_clock,
     connection::{CallFailure, Connection, NodeApi},
-    connector::Way,
+    connector::Connector,
     error::Error,
     place::Place,
     pool::Pool,
     topology::{Located, Topology},
 };
 
-/// A call as a person would describe it, and how long it may take with all of its tries.
+/// An operation's description for error messages, and its total timeout.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     /// As in "create topic orders".
     pub(crate) action: String,
     /// The topic and partition of the call, for errors. By default, the partition that the call is sent to.
     pub(crate) place: Option<Box<Place>>,
-    /// The timeout of all tries together.
+    /// The timeout of all attempts together.
     pub(crate) timeout: Duration,
-    /// How long a node may hold the request, as it does with a fetch.
+    /// The time that a node may hold the request, as for a fetch.
     pub(crate) wait: Duration,
 }
 
@@ -46,7 +46,7 @@ impl Call {
     }
 }
 
-/// An answer, and whether an earlier try of the same call may have taken effect before it.
+/// A response, and whether an earlier attempt of the same call may have taken effect before it.
 pub(crate) type Routed<T> = Result<T, (Error, bool)>;
 
 /// Connections, topology, and the choice between nodes.
@@ -55,7 +55,7 @@ pub(crate) struct Router {
     seeds: Vec<Address>,
     pool: Pool,
     topology: RwLock<Topology>,
-    /// The turn of the node for calls that any node can answer. Moves on when that node fails.
+    /// The index of the node for requests that any node can serve. Advances when that node fails.
     current: AtomicUsize,
     coordinators: OnceCell<TopicId>,
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
@@ -63,10 +63,10 @@ pub(crate) struct Router {
 }
 
 impl Router {
-    pub(crate) fn new(seeds: Vec<Address>, way: Way) -> Self {
+    pub(crate) fn new(seeds: Vec<Address>, connector: Connector) -> Self {
         Self {
             seeds,
-            pool: Pool::new(way),
+            pool: Pool::new(connector),
             topology: RwLock::default(),
             current: AtomicUsize::new(0),
             coordinators: OnceCell::new(),
@@ -97,8 +97,8 @@ impl Router {
         self.call_any_tracked(call, request).await.map_err(|(error, _)| error.without_effects())
     }
 
-    /// Sends a call to any node. An error comes with whether an earlier try may have taken effect, because then a
-    /// refusal such as *topic exists* may be the echo of a success.
+    /// Sends a request to any node. An error includes whether an earlier attempt may have taken effect, because an
+    /// error such as *topic exists* may then be the result of that attempt.
     pub(crate) async fn call_any_tracked<T, F, Fut>(&self, call: Call, request: F) -> Routed<T>
     where
         F: Fn(NodeApi, Context) -> Fut,
@@ -147,10 +147,10 @@ impl Router {
             let message = format!("node {node} does not exist; list the nodes with `quorate node list`");
             return Err(attempts.refused(ApiError::new(ErrorCode::UnknownNode, message)));
         };
-        // A socket would answer for any address.
-        if self.pool.way.socket.is_some() && self.topology().answered_by() != Some(node) {
-            let message =
-                "the admin socket reaches only its own node: use the other node's socket, or connect to a client address and log in";
+        // The admin socket would respond for any address.
+        if self.pool.connector.socket.is_some() && self.topology().answered_by() != Some(node) {
+            let message = "the admin socket reaches only its own node: use the other node's socket, or connect to a \
+                client address and log in";
             return Err(attempts.refused(ApiError::new(ErrorCode::InvalidRequest, message)));
         }
         attempts.ask(Some(node));
@@ -214,7 +214,7 @@ impl Router {
         self.call_partition(topic, partition, call, Some(choice), request).await.map_err(Error::without_effects)
     }
 
-    /// Asks the leader, or the replica that `choice` picks, until one answers.
+    /// Asks the leader, or the replica that `choice` picks, until one responds.
     async fn call_partition<T, F, Fut>(
         &self,
         topic: TopicId,
@@ -290,7 +290,7 @@ impl Router {
     ) -> CallFailure {
         let named = match &failure {
             CallFailure::Refused(ApiError { code: ErrorCode::NotLeader, leader: Some(leader), .. })
-                if self.pool.way.socket.is_some() =>
+                if self.pool.connector.socket.is_some() =>
             {
                 return out_of_reach(*leader);
             }
@@ -318,7 +318,8 @@ impl Router {
         }
     }
 
-    /// A connection to the replica that `choice` picks, if there is one. A call to the replica tells why there is none.
+    /// A connection to the replica that `choice` picks, if there is one. A request to the replica reports why there is
+    /// none.
     pub(crate) async fn replica_connection(
         &self,
         topic: TopicId,
@@ -346,7 +347,7 @@ impl Router {
     }
 
     fn address_of_turn(&self, turn: usize) -> Address {
-        // The first turns belong to the seeds, in the order given: a person who names a node means that node.
+        // Try the seeds first, in the given order: a user who specifies a node expects that node.
         let mut addresses = self.seeds.clone();
         addresses.extend(self.topology().addresses().filter(|address| !self.seeds.contains(address)).cloned());
         let index = turn % addresses.len();
@@ -354,7 +355,7 @@ impl Router {
     }
 
     fn describe_addresses(&self) -> String {
-        if let Some(path) = &self.pool.way.socket {
+        if let Some(path) = &self.pool.connector.socket {
             return path.display().to_string();
         }
         self.addresses().iter().map(Address::to_string).collect::<Vec<_>>().join(", ")
@@ -365,15 +366,16 @@ fn no_leader(partition: PartitionIndex) -> CallFailure {
     CallFailure::Refused(ApiError::not_leader(format!("no node reports a leader for partition {partition}"), None))
 }
 
-/// The socket for administrators reaches only its own node, and others lead some partitions.
+/// Returns the error for a partition whose leader cannot be reached through the admin socket.
 fn out_of_reach(leader: NodeId) -> CallFailure {
     let message = format!(
-        "the leader is node {leader}, and the admin socket reaches only its own node: use the socket of node {leader}, or connect to a client address and log in"
+        "the leader is node {leader}, and the admin socket reaches only its own node: use the socket of node \
+         {leader}, or connect to a client address and log in"
     );
     CallFailure::Refused(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
-/// Whether the call may succeed on another replica.
+/// Returns true if the call may succeed on another replica.
 fn may_pass_elsewhere(failure: &CallFailure) -> bool {
     match failure {
         CallFailure::Refused(refusal) => refusal.is_retryable() || must_verify(refusal),
@@ -381,7 +383,7 @@ fn may_pass_elsewhere(failure: &CallFailure) -> bool {
     }
 }
 
-/// Refusals that only the metadata can confirm: a node may lag behind what the client knows.
+/// Rejections that only the metadata can confirm: a node may lag behind what the client knows.
 pub(crate) fn must_verify(refusal: &ApiError) -> bool {
     matches!(refusal.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition)
 }

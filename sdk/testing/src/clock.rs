@@ -1,4 +1,4 @@
-//! The clock of a node, which a test can set.
+//! An adjustable clock for a test node.
 
 use std::{
     sync::atomic::{AtomicI64, Ordering::Relaxed},
@@ -14,7 +14,7 @@ pub(crate) struct TestClock {
 }
 
 impl TestClock {
-    /// Sets the clock to this time, from which it goes on.
+    /// Sets the clock, which keeps running from this time.
     pub(crate) fn set(&self, time: SystemTime) {
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         let time_ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);

@@ -17,17 +17,17 @@ use crate::{
     secure::{connect, require_login, until_known},
 };
 
-/// How long the cluster may take to form, and a node to come back.
+/// The timeout for the cluster to form and for a node to restart.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// How often the nodes are checked.
+/// The interval between node checks.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a node may take to say what it sees.
+/// The timeout for a node's status response.
 const LOOK_MAX: Duration = Duration::from_secs(2);
 const NODES_MAX: u16 = 64;
 /// The default timeout of calls from [`Cluster::client`].
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Settings of a [`Cluster`].
+/// A builder for a [`Cluster`].
 #[derive(Clone, Copy, Debug)]
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct ClusterBuilder {
@@ -37,19 +37,19 @@ pub struct ClusterBuilder {
 }
 
 impl ClusterBuilder {
-    /// Serves only clients that log in. See [`Cluster::secure`].
+    /// Requires clients to authenticate. See [`Cluster::secure`].
     pub fn secure(mut self) -> Self {
         self.is_secure = true;
         self
     }
 
-    /// How long each call of a [client](Cluster::client) may take. Default 10 s.
+    /// Sets the timeout of each operation of a [client](Cluster::client). Default: 10 s.
     pub fn client_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Starts the nodes; returns once the cluster takes calls.
+    /// Starts the nodes and returns once the cluster accepts requests.
     ///
     /// # Errors
     /// See [`TestingError`].
@@ -75,18 +75,18 @@ impl ClusterBuilder {
     }
 }
 
-/// A cluster of real nodes inside of this process.
+/// A cluster of real nodes that runs inside this process.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<TestNode>,
     links: Arc<Links>,
     timeout: Duration,
-    /// If clients have to log in.
+    /// Set if the cluster requires authentication.
     administrator: Option<Credentials>,
 }
 
 impl Cluster {
-    /// Starts a cluster of 1 to 64 nodes, numbered from 1; returns once it takes calls.
+    /// Starts a cluster of 1 to 64 nodes, numbered from 1, and returns once it accepts requests.
     ///
     /// # Errors
     /// See [`TestingError`].
@@ -94,8 +94,8 @@ impl Cluster {
         Self::builder(nodes).start().await
     }
 
-    /// Starts a cluster that serves only clients with a login. [`client`](Self::client) and [`servers`](Self::servers) have that of an
-    /// administrator and use TLS; [`add_user`](Self::add_user) gives further ones.
+    /// Starts a cluster that requires authentication. [`client`](Self::client) and [`servers`](Self::servers) use TLS
+    /// and an administrator's credentials; [`add_user`](Self::add_user) creates more users.
     ///
     /// # Errors
     /// See [`TestingError`].
@@ -103,19 +103,20 @@ impl Cluster {
         Self::builder(nodes).secure().start().await
     }
 
-    /// Configures a cluster with other settings than the defaults.
+    /// Returns a builder for a cluster with custom settings.
     pub fn builder(nodes: u16) -> ClusterBuilder {
         ClusterBuilder { nodes, timeout: TIMEOUT_DEFAULT, is_secure: false }
     }
 
-    /// The client addresses of all nodes, as [`Client::connect`] takes them. If the cluster wants a login, the text has that of an
-    /// administrator.
+    /// Returns a connection string for [`Client::connect`] with the client addresses of all nodes. If the cluster
+    /// requires authentication, it includes an administrator's credentials.
     #[must_use]
     pub fn servers(&self) -> String {
         self.with_login(&self.addresses())
     }
 
-    /// Where a node answers HTTP, as in `127.0.0.1:12003`: `http://` is missing, since the port takes `https://` as well.
+    /// Returns a node's HTTP address, such as `127.0.0.1:12003`. It has no scheme, because the port accepts both
+    /// `http://` and `https://`.
     ///
     /// # Errors
     /// [`TestingError::NoSuchNode`].
@@ -125,25 +126,25 @@ impl Cluster {
         Ok((Ipv4Addr::LOCALHOST, found.http_port()).into())
     }
 
-    /// A new client of the cluster.
+    /// Creates a client for the cluster.
     ///
     /// # Errors
-    /// [`TestingError::Client`] if no node answers in time.
+    /// [`TestingError::Client`] if no node responds in time.
     pub async fn client(&self) -> Result<Client, TestingError> {
         Ok(connect(&self.servers(), self.timeout).await?)
     }
 
-    /// Creates a user with these rights, such as `read orders`. Returns what [`Client::connect`] takes to log in as this user,
-    /// once the running nodes take it.
+    /// Creates a user with these permissions, such as `read orders`. Waits until the running nodes accept the user, and
+    /// returns a connection string for [`Client::connect`] that logs in as that user.
     ///
     /// # Errors
-    /// [`TestingError::Client`] if there is a user of this name, or no node answers in time.
+    /// [`TestingError::Client`] if the user already exists, or no node responds in time.
     pub async fn add_user(&self, user: &Name, rights: &[Grant]) -> Result<String, TestingError> {
         let administrator = self.client().await?;
         let authority = administrator.certificate_authority().await?.fingerprint;
         let secret = administrator.create_user(user, rights, None).await?;
         let credentials = Credentials { login: LoginName::of_password(user.clone()), secret, authority };
-        // A node that is cut off may not hear of the user at all.
+        // A node that is cut off may never learn of the user.
         for node in self.nodes.iter().filter(|node| node.is_running() && !self.links.is_cut()) {
             until_known(&credentials.servers(&node.client_address().to_string())).await?;
         }
@@ -154,24 +155,24 @@ impl Cluster {
         self.nodes.iter().map(|node| node.client_address().to_string()).collect::<Vec<_>>().join(",")
     }
 
-    /// What it takes to connect to these addresses.
+    /// Returns the connection string for these addresses.
     fn with_login(&self, addresses: &str) -> String {
         self.administrator.as_ref().map_or_else(|| addresses.to_owned(), |login| login.servers(addresses))
     }
 
-    /// Kills a node like a power cut: unsynced data is lost. Returns at once.
+    /// Kills a node, simulating a power failure: unsynced data is lost. Returns immediately.
     ///
     /// # Errors
-    /// [`TestingError::NoSuchNode`]; [`TestingError::State`] if it does not run.
+    /// [`TestingError::NoSuchNode`]; [`TestingError::State`] if the node is not running.
     pub fn kill(&mut self, node: u16) -> Result<(), TestingError> {
         self.node(node)?.kill(PowerCut::LoseAll)
     }
 
-    /// Cuts the power of all running nodes at once. `seed` decides how much unsynced data is left on each disk: none,
-    /// all, or what real disks may leave, with torn writes, and later writes without earlier ones.
+    /// Simulates a simultaneous power failure on all running nodes. `seed` determines how much unsynced data survives
+    /// on each disk: none, all, or a mix that real disks can produce, with torn and reordered writes.
     ///
     /// # Errors
-    /// [`TestingError::State`] if no node runs.
+    /// [`TestingError::State`] if no node is running.
     pub fn power_cut(&mut self, seed: u64) -> Result<(), TestingError> {
         let mut running = self.nodes.iter_mut().filter(|node| node.is_running()).peekable();
         if running.peek().is_none() {
@@ -197,19 +198,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops a node cleanly: it hands over its leaderships first.
+    /// Shuts a node down gracefully: it transfers its leaderships first.
     ///
     /// # Errors
-    /// As [`kill`](Self::kill).
+    /// Same as [`kill`](Self::kill).
     pub async fn stop(&mut self, node: u16) -> Result<(), TestingError> {
         self.node(node)?.stop().await
     }
 
-    /// Starts a killed or stopped node. Returns once the others see it, if a majority of the nodes run and none are cut
-    /// off.
+    /// Restarts a killed or stopped node. If a majority of the nodes is running and there is no network partition,
+    /// waits until the other nodes see it.
     ///
     /// # Errors
-    /// [`TestingError::NoSuchNode`]; [`TestingError::State`] if it runs; [`TestingError::Start`] or
+    /// [`TestingError::NoSuchNode`]; [`TestingError::State`] if the node is running; [`TestingError::Start`] or
     /// [`TestingError::TimedOut`].
     pub async fn restart(&mut self, node: u16) -> Result<(), TestingError> {
         let restarted = self.node(node)?;
@@ -222,7 +223,8 @@ impl Cluster {
         if running > self.nodes.len() / 2 && !self.links.is_cut() { self.wait_until_up().await } else { Ok(()) }
     }
 
-    /// Cuts the link between two nodes: what they send waits, and they cannot open new connections. Clients reach both.
+    /// Creates a network partition between two nodes: traffic between them stalls, and they cannot open new connections
+    /// to each other. Clients can still reach both.
     ///
     /// # Errors
     /// [`TestingError::NoSuchNode`].
@@ -236,7 +238,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Cuts a node off from all others.
+    /// Partitions a node from all other nodes.
     ///
     /// # Errors
     /// [`TestingError::NoSuchNode`].
@@ -248,11 +250,11 @@ impl Cluster {
 
     /// Restores the links between all nodes.
     pub fn heal(&mut self) {
-        self.links.mend();
+        self.links.heal();
     }
 
-    /// Sets the clock of a node, whether it runs or not. The clock goes on from this time. The cluster and its clients
-    /// must cope with one wrong clock. For the cluster, time has passed once the clocks of most nodes are set.
+    /// Sets the clock of a running or stopped node. The clock keeps running from this time. The cluster and its clients
+    /// must tolerate one wrong clock, so cluster time advances only once the clocks of a majority of the nodes are set.
     ///
     /// # Errors
     /// [`TestingError::NoSuchNode`].
@@ -261,7 +263,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all nodes that run see each other.
+    /// Waits until all running nodes see each other.
     ///
     /// # Errors
     /// [`TestingError::TimedOut`].
@@ -290,7 +292,7 @@ impl Cluster {
     }
 }
 
-/// How many nodes are up, according to the node that sees the fewest.
+/// Returns the number of nodes that are up, according to the node that sees the fewest.
 async fn look(servers: &[String]) -> Result<usize, quorate::Error> {
     let mut fewest = usize::MAX;
     for server in servers {

@@ -1,54 +1,54 @@
-//! What can go wrong with a cluster in a test.
+//! The error type of the test cluster.
 
 use std::{io, time::Duration};
 
-/// Why a call to the test cluster failed.
+/// An error from an operation on the test cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum TestingError {
-    /// A cluster has 1 to 64 nodes.
+    /// The cluster size is not between 1 and 64 nodes.
     #[error("a cluster must have between 1 and 64 nodes, not {0}")]
     Size(u16),
-    /// There is no such node.
+    /// The node does not exist.
     #[error("node {node} does not exist: nodes are numbered from 1 to {size}")]
     NoSuchNode {
-        /// Its number.
+        /// The node number.
         node: u16,
-        /// How many there are.
+        /// The number of nodes in the cluster.
         size: usize,
     },
-    /// The node's state does not allow the call.
+    /// The operation is not allowed in the node's current state.
     #[error("node {node} {why}")]
     State {
-        /// Its number.
+        /// The node number.
         node: u16,
-        /// What it is doing.
+        /// A description of the node's state.
         why: &'static str,
     },
     /// There are no free ports.
     #[error("cannot find {0} free ports on the loopback interface; stop some processes")]
     NoPorts(u16),
-    /// The operating system refused a directory or threads.
+    /// The operating system could not create a directory or threads.
     #[error("cannot create a node: {0}; check the limits on open files and processes")]
     Io(#[from] io::Error),
     /// A node did not start.
     #[error("node {node} did not start: {reason}")]
     Start {
-        /// Its number.
+        /// The node number.
         node: u16,
-        /// Why.
+        /// The cause of the failure.
         reason: String,
     },
-    /// It took too long.
+    /// A wait timed out.
     #[error("waited {waited:.1?} until {what}: {last}")]
     TimedOut {
-        /// What was waited for.
+        /// The awaited condition.
         what: String,
-        /// How long.
+        /// The time waited.
         waited: Duration,
-        /// What was seen last.
+        /// The last observed state.
         last: String,
     },
-    /// The client could not do something.
+    /// A client operation failed.
     #[error(transparent)]
     Client(#[from] quorate::Error),
 }

@@ -1,4 +1,4 @@
-//! A real Quorate cluster inside of a test: the nodes of the shipped program, with disks in memory.
+//! A real Quorate cluster inside a test process. The nodes run the production code, with in-memory disks.
 //!
 //! ```
 //! # tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -12,13 +12,13 @@
 //! let producer = client.producer(&orders).build().await?;
 //! producer.send(Record::new("one cup", 0).into()).await?.await?;
 //!
-//! cluster.kill(1)?; // a power cut: what was not synced is lost
+//! cluster.kill(1)?; // a power failure: unsynced data is lost
 //! producer.send(Record::new("another one", 0).into()).await?.await?;
 //! cluster.restart(1).await?;
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 //!
-//! Programs that log in are tested with a cluster that wants that:
+//! To test an application that logs in, start a cluster that requires authentication:
 //!
 //! ```
 //! # tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -31,17 +31,17 @@
 //! administrator.create_topic(&orders, TopicConfig::default()).await?;
 //!
 //! let servers = cluster.add_user(&"bob".parse()?, &["read orders".parse()?]).await?;
-//! let bob = Client::connect(&servers).await?; // or give the text to a program
+//! let bob = Client::connect(&servers).await?; // or pass the string to an application
 //! let refused = bob.delete_topic(&orders).await.unwrap_err();
 //! assert_eq!(refused.code(), Some(ErrorCode::NotAuthorized));
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 //!
-//! Each node runs on threads of its own, so that killing it is abrupt, and listens on free ports of the loopback
-//! interface. Acknowledged records survive as they do on real disks. All of them are in memory, so a test should write
-//! megabytes rather than gigabytes. Dropping the cluster ends it.
+//! Each node runs on its own threads, so that it can be killed abruptly, and listens on free loopback ports.
+//! Acknowledged records survive as they would on real disks. All data is held in memory, so a test should write
+//! megabytes rather than gigabytes. Dropping the cluster shuts it down.
 //!
-//! Not here: disk faults and the checking of histories. The project's own chaos tests have both.
+//! This crate does not inject disk faults or check histories. The project's chaos tests do both.
 
 mod clock;
 mod cluster;
@@ -55,8 +55,9 @@ pub use cluster::{Cluster, ClusterBuilder};
 pub use error::TestingError;
 pub use secure::{Credentials, require_login};
 
-/// Finds this many consecutive free ports of the loopback interface, for other servers of a test. The operating system does not assign
-/// them, and the last 6,000 ports that a process has got are not given to another process that calls this function.
+/// Finds `count` consecutive free loopback ports for other servers in a test. They are outside the ephemeral port
+/// range, and the last 6,000 ports returned to a process are not returned to any other process that calls this
+/// function.
 ///
 /// # Errors
 /// [`TestingError::NoPorts`].

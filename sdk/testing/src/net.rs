@@ -1,4 +1,4 @@
-//! The network between the nodes, which can be cut.
+//! The network between test nodes, with support for network partitions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,11 +13,11 @@ use quorate_cluster_config::Address;
 use quorate_node::{BoxFuture, Listener, Net, Stream, TcpNet};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The most tasks that wait for a link to be restored.
+/// The maximum number of tasks that wait for a link to be restored.
 const WAITING_MAX: usize = 4_096;
 
-/// Which pairs of nodes are cut off from each other. Bytes between them wait, as behind a network that drops packets. A
-/// node that has waited too long gives the connection up.
+/// The pairs of nodes that are partitioned from each other. Traffic between them stalls, as on a network that drops
+/// packets, until a node times out and closes the connection.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     state: Mutex<State>,
@@ -49,7 +49,7 @@ impl Links {
         !self.state().cut.is_empty()
     }
 
-    pub(crate) fn mend(&self) {
+    pub(crate) fn heal(&self) {
         let mut state = self.state();
         state.cut.clear();
         state.waiting.drain(..).for_each(Waker::wake);

@@ -1,4 +1,4 @@
-//! One node, on threads of its own, with a disk and a keyed store in memory that outlive it.
+//! A test node that runs on its own threads, with an in-memory disk and key-value store that survive restarts.
 
 use std::{
     path::Path,
@@ -25,7 +25,7 @@ use crate::{
 const TAIL_CACHE_BYTES: u64 = 16 << 20;
 /// Short enough for a test to wait until old records are deleted.
 const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the directory of a killed node may stay locked, until its last task has ended.
+/// The time that the directory of a killed node may stay locked, until its last task exits.
 const RELEASED_WITHIN: Duration = Duration::from_secs(10);
 /// Worker threads of a node.
 const THREADS: usize = 2;
@@ -160,8 +160,8 @@ impl TestNode {
         outcome
     }
 
-    /// Cuts the node's power. `cut` decides what is left of the unsynced data on its disk. The keyed store loses all
-    /// unsynced data.
+    /// Simulates a power failure. `cut` determines which unsynced data survives on the disk. The key-value store loses
+    /// all unsynced data.
     pub(crate) fn kill(&mut self, cut: PowerCut) -> Result<(), TestingError> {
         let running = self.running.take().ok_or(TestingError::State { node: self.number, why: "is not running" })?;
         self.disk.power_cut(cut);
@@ -170,7 +170,7 @@ impl TestNode {
         Ok(())
     }
 
-    /// Stops the node cleanly: it hands over its leaderships first.
+    /// Shuts a node down gracefully: it transfers its leaderships first.
     pub(crate) async fn stop(&mut self) -> Result<(), TestingError> {
         let mut running =
             self.running.take().ok_or(TestingError::State { node: self.number, why: "is not running" })?;

@@ -1,7 +1,8 @@
-//! Ports for servers in tests that run in parallel, in one process or in several.
+//! Port allocation for tests that run in parallel, in one process or several.
 //!
-//! A port that is merely free could be taken by another test while its node is down. So a process reserves whole blocks of ports, by
-//! holding the UDP port with the block's first number. The tests of the command line include this file, so it uses only std.
+//! A port that is merely free could be taken by another test while its node is down. A process therefore reserves whole
+//! blocks of ports by binding the UDP port with the block's first number. The CLI tests include this file, so it uses
+//! only std.
 
 use std::{
     collections::VecDeque,
@@ -9,8 +10,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// Below the ephemeral ports. Else a client that keeps calling a dead node could one day get that node's port as its
-/// own, and connect to itself.
+/// Below the ephemeral ports. Otherwise a client that keeps calling a dead node could one day get that node's port as
+/// its own, and connect to itself.
 const FIRST: u16 = 12_000;
 const COUNT: u16 = 14_000;
 const BLOCK_SIZE: u16 = 100;
@@ -20,7 +21,7 @@ const BLOCKS_MAX: usize = 60;
 static PORTS: Mutex<Ports> = Mutex::new(Ports { next: None, blocks: VecDeque::new() });
 
 struct Ports {
-    /// Where the search continues.
+    /// The port at which the search continues.
     next: Option<u16>,
     /// The first port of each reserved block, oldest first.
     blocks: VecDeque<(u16, UdpSocket)>,

@@ -1,4 +1,4 @@
-//! Closes a cluster to clients without a login.
+//! Enables authentication on a test cluster.
 
 use std::{
     fmt,
@@ -13,23 +13,24 @@ use crate::TestingError;
 
 /// The name of the first user.
 const ADMINISTRATOR: &str = "admin";
-/// How long each step may take.
+/// The timeout of each step.
 const STEP_MAX: Duration = Duration::from_secs(60);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What it takes to log in at a cluster.
+/// The credentials for logging in to a cluster.
 #[derive(Clone)]
 pub struct Credentials {
-    /// A user, or one of its tokens.
+    /// The name of a user or token.
     pub login: LoginName,
     /// The password, or the secret of the token.
     pub secret: Secret,
-    /// The certificate authority of the nodes.
+    /// The fingerprint of the certificate authority (CA) that signs the node certificates.
     pub authority: Fingerprint,
 }
 
 impl Credentials {
-    /// What [`Client::connect`] takes to log in at nodes with these addresses, which are separated by commas.
+    /// Returns a connection string for [`Client::connect`] with these credentials and the given comma-separated
+    /// addresses.
     #[must_use]
     pub fn servers(&self, addresses: &str) -> String {
         let (name, secret) = (encoded(&self.login.to_string()), encoded(self.secret.expose()));
@@ -43,7 +44,7 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Signs that may have a meaning in a URL, in the form in which they have none.
+/// Percent-encodes reserved URL characters.
 fn encoded(text: &str) -> String {
     let sign = |byte: u8| match byte {
         b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
@@ -52,16 +53,18 @@ fn encoded(text: &str) -> String {
     text.bytes().map(sign).collect()
 }
 
-/// A client of the nodes that this text names, as [`Client::connect`] takes it.
+/// Creates a client from a connection string.
 pub(crate) async fn connect(servers: &str, timeout: Duration) -> Result<Client, Error> {
     servers.parse::<ClientBuilder>()?.timeout(timeout).connect().await
 }
 
-/// Closes a new cluster of any kind to clients without a login. `addresses` are the client addresses of all of its nodes, separated by
-/// commas. Returns the login of an administrator, once every node takes it over TLS and refuses everybody else.
+/// Enables authentication on any newly created cluster. `addresses` is a comma-separated list of the client addresses
+/// of all its nodes. Returns an administrator's credentials once every node accepts them over TLS and rejects
+/// unauthenticated clients.
 ///
 /// # Errors
-/// [`TestingError::Client`] if a node does not answer in time, or the cluster is closed already; [`TestingError::TimedOut`].
+/// [`TestingError::Client`] if a node does not respond in time or the cluster already requires authentication;
+/// [`TestingError::TimedOut`].
 pub async fn require_login(addresses: &str) -> Result<Credentials, TestingError> {
     let invalid = |error: NameError| Error::InvalidArgument(error.to_string());
     let user = Name::parse(ADMINISTRATOR).map_err(invalid)?;
@@ -79,7 +82,7 @@ pub async fn require_login(addresses: &str) -> Result<Credentials, TestingError>
     Ok(credentials)
 }
 
-/// Waits until a node has its certificate, and has heard of a new user.
+/// Waits until a node has its certificate and accepts a new user.
 pub(crate) async fn until_known(servers: &str) -> Result<(), Error> {
     let began = Instant::now();
     loop {
@@ -92,7 +95,7 @@ pub(crate) async fn until_known(servers: &str) -> Result<(), Error> {
     }
 }
 
-/// Waits until a node has heard that it is to refuse strangers.
+/// Waits until a node rejects unauthenticated clients.
 async fn until_closed(address: &str) -> Result<(), TestingError> {
     let began = Instant::now();
     while began.elapsed() < STEP_MAX {

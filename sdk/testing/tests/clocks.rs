@@ -1,4 +1,4 @@
-//! No single clock of a cluster decides how long records are kept.
+//! Tests that no single node's clock determines retention.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use quorate::{Client, NodeId, OffsetQuery, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Long enough for several checks for old records.
 const UNDISTURBED: Duration = Duration::from_secs(2);
 const EIGHT_DAYS: Duration = Duration::from_secs(8 * 86_400);
@@ -15,12 +15,12 @@ const EIGHT_DAYS: Duration = Duration::from_secs(8 * 86_400);
 async fn until(what: &str, look: impl AsyncFn() -> bool) {
     let began = Instant::now();
     while !look().await {
-        assert!(began.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        assert!(began.elapsed() < WAIT_MAX, "{what}: not within {WAIT_MAX:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// The nodes with a wrong clock, as node 1 has heard.
+/// The nodes with a wrong clock, according to node 1.
 async fn off(client: &Client) -> Vec<NodeId> {
     let conditions = client.conditions().await.unwrap().into_iter();
     conditions.filter(|condition| condition.kind == "clock").map(|condition| condition.node).collect()

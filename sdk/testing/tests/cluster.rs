@@ -1,4 +1,5 @@
-//! A cluster inside of this process: it starts quickly, and keeps its promise through kills and cuts.
+//! Tests that the in-process cluster starts quickly and keeps acknowledged records through kills and network
+//! partitions.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -41,7 +42,7 @@ async fn what_is_acknowledged_survives_a_power_cut_of_each_node_in_turn() {
         cluster.restart(node).await.unwrap();
     }
     assert_eq!(all(&client).await, (0..90).collect::<Vec<_>>());
-    // All nodes lose power at once, and all come back.
+    // All nodes lose power simultaneously, and all come back.
     for seed in 0..5 {
         cluster.power_cut(seed).unwrap();
         cluster.restart_all().await.unwrap();

@@ -1,4 +1,4 @@
-//! Appends with idempotency keys, which programs repeat until they succeed.
+//! Tests of appends with idempotency keys that are retried until they succeed.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -12,22 +12,22 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// How long the test waits for a few appends.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for a few appends.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 fn orders() -> TopicName {
     TopicName::parse("orders").unwrap()
 }
 
-/// A client that gives up soon, so that its program has to repeat many appends.
+/// A client with a short timeout, so that the test has to retry many appends.
 async fn impatient(cluster: &Cluster) -> Client {
     let builder: ClientBuilder = cluster.servers().parse().unwrap();
     let began = Instant::now();
-    // It gives up connecting as soon.
+    // The same short timeout applies to connecting.
     loop {
         match builder.clone().timeout(Duration::from_millis(400)).connect().await {
             Ok(client) => return client,
-            Err(error) => assert!(error.is_retryable() && began.elapsed() < PATIENCE, "{error}"),
+            Err(error) => assert!(error.is_retryable() && began.elapsed() < WAIT_MAX, "{error}"),
         }
     }
 }
@@ -49,8 +49,8 @@ async fn each_key_is_there_once_though_nodes_lost_power_in_turn() {
     let config = TopicConfig { partitions: 3, ..TopicConfig::default() };
     cluster.client().await.unwrap().create_topic(&orders(), config).await.unwrap();
     let writer = impatient(&cluster).await;
-    // A node may hear of a new topic a moment later. From the first answer on, the client accepts no older ones.
-    timeout(PATIENCE, async {
+    // A node may learn of a new topic a moment later. From the first response on, the client accepts no older ones.
+    timeout(WAIT_MAX, async {
         while writer.topic(&orders()).await.is_err() {
             sleep(Duration::from_millis(10)).await;
         }
@@ -59,7 +59,7 @@ async fn each_key_is_there_once_though_nodes_lost_power_in_turn() {
     .unwrap();
     let (done, mut progress) = watch::channel(Vec::<Appended>::new());
     let writing = tokio::spawn(async move {
-        // Ends once nobody watches any more.
+        // Exits once the receiver is dropped.
         while !done.is_closed() {
             let number = done.borrow().len() as u32;
             let appended = append(&writer, number).await;
@@ -69,7 +69,7 @@ async fn each_key_is_there_once_though_nodes_lost_power_in_turn() {
     });
     let mut go_on = async |count: usize| {
         let target = progress.borrow().len() + count;
-        timeout(PATIENCE, progress.wait_for(|all| all.len() >= target)).await.unwrap().unwrap();
+        timeout(WAIT_MAX, progress.wait_for(|all| all.len() >= target)).await.unwrap().unwrap();
     };
     for node in 1..=3 {
         go_on(30).await;
@@ -78,9 +78,9 @@ async fn each_key_is_there_once_though_nodes_lost_power_in_turn() {
         cluster.restart(node).await.unwrap();
     }
     drop(progress);
-    let appended = timeout(PATIENCE, writing).await.unwrap().unwrap();
+    let appended = timeout(WAIT_MAX, writing).await.unwrap().unwrap();
 
-    // Another program repeats all of it.
+    // Another client retries all appends.
     let client = cluster.client().await.unwrap();
     for (number, first) in (0..).zip(&appended) {
         assert_eq!(append(&client, number).await, Appended { duplicate: true, ..*first });
@@ -110,7 +110,8 @@ async fn a_key_that_was_used_for_other_records_is_refused_and_the_answer_says_wh
     assert_eq!((error.code(), error.has_no_side_effects()), (Some(ErrorCode::KeyReused), true));
     assert_eq!(
         error.to_string(),
-        "cannot append to partition 0 of topic orders: partition 0 has other records under this idempotency key, from offset 0 on; \
+        "cannot append to partition 0 of topic orders: partition 0 has other records under this idempotency key, \
+         from offset 0 on; \
          repeat those, or take another key"
     );
     // Without a key, the same records are appended as often as they come.

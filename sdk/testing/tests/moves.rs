@@ -1,4 +1,4 @@
-//! The only replica of a partition moves to another node, and both nodes lose power at each step of that.
+//! Tests a power failure of both nodes at each step of reassigning a partition's only replica.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -46,7 +46,7 @@ fn number(node: NodeId) -> u16 {
     u16::try_from(node.0).unwrap()
 }
 
-/// Which of the two nodes comes back first.
+/// The node that restarts first.
 #[derive(Clone, Copy, Debug)]
 enum First {
     Source,

@@ -1,4 +1,4 @@
-//! Consumers follow many partitions of real nodes.
+//! Tests of consumers that wait on many partitions of real nodes.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 use quorate::{Client, Consumer, ProducerRecord, Record, ServeFrom, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
-/// More than a consumer may fetch from at once.
+/// More than a consumer may fetch from concurrently.
 const PARTITIONS: u32 = 150;
 
 fn orders() -> TopicName {

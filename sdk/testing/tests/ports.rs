@@ -1,4 +1,4 @@
-//! Ports for tests.
+//! Tests of port allocation.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

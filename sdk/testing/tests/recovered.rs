@@ -1,4 +1,4 @@
-//! Consumers of a partition that was recovered from a single replica, which lacked records that they had read.
+//! Tests of consumers after an unsafe recovery lost records that they had already read.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -125,7 +125,7 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
         until("the consumer is told", async || strict.poll(WAIT).await.err().filter(|error| !error.is_retryable()));
     let told = told.await;
     assert_eq!(told.code(), Some(ErrorCode::OffsetOutOfRange), "{told}");
-    assert!(told.to_string().contains("from offset 5 on its records may differ"), "{told}");
+    assert!(told.to_string().contains("records from offset 5 onward may differ"), "{told}");
     append(&client, "new", 3).await;
     assert_eq!(read(&mut first, 3).await, ["new 0", "new 1", "new 2"]);
     // The partition is longer again: other records stand where this consumer continues.
@@ -133,7 +133,7 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
     late.resume(0).unwrap();
     let told =
         until("the late one is told", async || late.poll(WAIT).await.err().filter(|error| !error.is_retryable()));
-    assert!(told.await.to_string().contains("from offset 5 on its records may differ"));
+    assert!(told.await.to_string().contains("records from offset 5 onward may differ"));
     until("it is told again", async || {
         late.poll(WAIT).await.inspect(|records| assert_eq!(records.len(), 0, "records before a seek")).err()
     })
@@ -141,7 +141,7 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
     late.seek(0, quorate::Position::Offset(5)).await.unwrap();
     assert_eq!(read(&mut late, 23).await[0], "new 0");
     assert_eq!(read(&mut first, 20).await[0], "more 0", "an election or a recovery that was seen to is no further one");
-    // The offsets that the group committed for lost records do not count any more.
+    // The offsets that the group committed for lost records do not count anymore.
     let mut member = as_member().await.unwrap();
     assert_eq!(read_as_member(&mut member, 23).await[0], "new 0");
 }

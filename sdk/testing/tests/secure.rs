@@ -1,4 +1,4 @@
-//! A cluster that serves only clients with a login.
+//! Tests of a cluster that requires authentication.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -31,7 +31,7 @@ async fn a_secure_cluster_stays_closed_when_all_nodes_lose_power() {
     let bob = cluster.add_user(&Name::parse("bob").unwrap(), &["write orders".parse().unwrap()]).await.unwrap();
 
     for value in ["before", "after"] {
-        // The leader of the partition may hear of the user later than the node that has created it.
+        // The leader of the partition may learn of the user later than the node that has created it.
         for node in administrator.cluster_info().await.unwrap().nodes {
             until_known(&bob, node.client_address).await;
         }

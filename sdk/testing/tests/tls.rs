@@ -1,4 +1,4 @@
-//! Clients with TLS, and a cluster that replaces the authority of its certificates meanwhile.
+//! Tests of TLS clients while the cluster rotates its CA.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -16,7 +16,7 @@ async fn connect(cluster: &Cluster, authority: Fingerprint) -> Result<Client, qu
     Client::builder().servers(servers).timeout(Duration::from_secs(3)).tls(Tls::pinned(authority)).connect().await
 }
 
-/// Waits until all nodes show certificates of this authority: clients that trust it reach each of them.
+/// Waits until all nodes present certificates from this CA: clients that trust it reach each of them.
 async fn until_served(cluster: &Cluster, authority: Fingerprint) -> Client {
     let deadline = Instant::now() + WITHIN;
     loop {
@@ -39,7 +39,7 @@ async fn until_refused(cluster: &Cluster, authority: Fingerprint) {
     let deadline = Instant::now() + WITHIN;
     loop {
         match connect(cluster, authority).await {
-            Err(error) if error.to_string().contains("the certificate of the node is not accepted") => return,
+            Err(error) if error.to_string().contains("the node's certificate is not trusted") => return,
             other => assert!(Instant::now() < deadline, "{:?}", other.map(|_| ())),
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
@@ -73,7 +73,7 @@ async fn clients_with_tls_are_served_while_the_authority_of_the_cluster_is_repla
     plain.change_certificate_authority(finish).await.unwrap();
     until_refused(&cluster, first.fingerprint).await;
 
-    // What was connected before goes on.
+    // Existing connections keep working.
     producer.send(Record::new(value.clone(), 2).into()).await.unwrap().await.unwrap();
     let client = until_served(&cluster, second.fingerprint).await;
     let consumer = client.consumer(&orders).from(Position::First).until(Position::Last).build().await.unwrap();

@@ -1,4 +1,4 @@
-//! Batches that are appended with one call, without a producer.
+//! One-off appends, without a producer.
 
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ async fn an_append_where_another_end_is_expected_changes_nothing_and_says_so() {
     assert_eq!((error.partition(), error.is_retryable()), (Some(1), false));
     append(1).await.unwrap();
     assert_eq!(cluster.state().producer_ids, 1, "a mismatch must not cost a producer");
-    // The first try may be in the log.
+    // The first attempt may be in the log.
     cluster.state().refuse_produce.push_back(Some(ErrorCode::Unavailable));
     let error = append(0).await.unwrap_err();
     assert!(!error.has_no_side_effects() && error.to_string().contains("unknown"), "{error}");
@@ -102,7 +102,7 @@ async fn the_keys_of_records_choose_the_partition_as_for_producers() {
         assert_eq!(appended.partition, partition_of_key(key.as_bytes(), 3));
     }
     let error = client.append(&orders()).records([with("a"), with("b"), with("c")]).await.unwrap_err();
-    assert!(error.to_string().contains("or name the partition"), "{error}");
+    assert!(error.to_string().contains("or specify the partition"), "{error}");
     let named = client.append(&orders()).partition(2).records([with("a"), with("b"), with("c")]).await.unwrap();
     assert_eq!((named.partition, named.count), (2, 3));
 }
@@ -114,11 +114,11 @@ async fn what_can_never_be_appended_is_refused_before_anything_is_sent() {
     let append = || client.append(&orders());
     let nearly = vec![Record::new(vec![0u8; 1000 << 10], 0); 9];
     let cases = [
-        (append(), None, "there is no record"),
+        (append(), None, "no records specified"),
         (append().records(records(&["a"])).partition(2), Some(ErrorCode::UnknownPartition), "are 0 to 1"),
         (append().records([Record::new(vec![0u8; 1 << 20], 0)]), Some(ErrorCode::TooLarge), "a record is too large"),
-        (append().records(nearly), Some(ErrorCode::TooLarge), "append them in several calls"),
-        (append().records(records(&["a"])).expect_end(0), None, "name the partition"),
+        (append().records(nearly), Some(ErrorCode::TooLarge), "split them across several appends"),
+        (append().records(records(&["a"])).expect_end(0), None, "specify the partition"),
     ];
     for (append, code, part) in cases {
         let error = append.await.unwrap_err();

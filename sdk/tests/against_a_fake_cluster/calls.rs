@@ -1,4 +1,4 @@
-//! Calls about the cluster and its topics.
+//! Admin operations on the cluster and its topics.
 
 use std::time::{Duration, Instant};
 

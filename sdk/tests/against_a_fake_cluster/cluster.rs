@@ -1,4 +1,4 @@
-//! Nodes on loopback sockets that share one state.
+//! The fake cluster: nodes on loopback sockets that share one state.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -35,7 +35,7 @@ use crate::{
     releasing, trimming,
 };
 
-/// What all nodes share, and how they misbehave.
+/// The state shared by all nodes, including the injected faults.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) nodes: Vec<Address>,
@@ -47,13 +47,13 @@ pub(crate) struct State {
     /// The leader of all partitions, as the nodes announce it and as it is.
     pub(crate) announced_leader: Option<(NodeId, u64)>,
     pub(crate) leader: Option<NodeId>,
-    /// Nodes that take no connections and answer nothing.
+    /// Nodes that accept no connections and do not respond.
     pub(crate) down: Vec<NodeId>,
     /// Outcomes of the next appends, before anything is appended.
     pub(crate) refuse_produce: VecDeque<Option<ErrorCode>>,
-    /// How many of the next changes take effect, but lose their answer.
+    /// The number of the next changes take effect, but lose their response.
     pub(crate) lose_answers: u32,
-    /// How many of the next appends take effect, but get a closed connection instead of an answer.
+    /// The number of the next appends take effect, but get a closed connection instead of a response.
     pub(crate) lose_produce_answers: u32,
     /// The end offset that a node knows, if the node lags behind.
     pub(crate) follower_ends: HashMap<NodeId, u64>,
@@ -61,11 +61,11 @@ pub(crate) struct State {
     pub(crate) fetches_refused: Vec<NodeId>,
     /// The fetches that arrived: at which node, and which replica they asked for. Includes those to be parked.
     pub(crate) fetches: Vec<(u64, ServeFrom)>,
-    /// How many of them were requests of their own.
+    /// The number of them were requests of their own.
     pub(crate) lone_fetches: u32,
     /// The fetches that are parked: at which node, one entry a connection.
     pub(crate) parked: Vec<(NodeId, Weak<Parked>)>,
-    /// How many of the next answers give 0 as the first offset, as an outdated answer would.
+    /// The number of the next responses give 0 as the first offset, as an outdated response would.
     pub(crate) stale_first_offsets: u32,
     /// The leader's clock, in ms.
     pub(crate) now_ms: i64,
@@ -76,16 +76,16 @@ pub(crate) struct State {
     pub(crate) min_metadata_indexes: Vec<u64>,
     pub(crate) metadata_index: u64,
     pub(crate) groups: Groups,
-    /// How many of the next look-ups find no topic, as on a node that lags behind.
+    /// The number of the next look-ups find no topic, as on a node that lags behind.
     pub(crate) looks_behind: u32,
-    /// How many of the next look-ups find topics without leaders.
+    /// The number of the next look-ups find topics without leaders.
     pub(crate) looks_without_leader: u32,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct FakeCluster {
     state: Arc<Mutex<State>>,
-    /// While true, appends are neither taken nor answered.
+    /// While true, appends stall without a response.
     stalled: watch::Sender<bool>,
     pub(crate) changed: Arc<Notify>,
 }

@@ -73,7 +73,7 @@ async fn one_that_is_refused_for_now_is_sent_again() {
 async fn a_mismatch_behind_a_lost_answer_leaves_the_outcome_open_and_the_sequence_unused() {
     let cluster = FakeCluster::start(3, 1).await;
     let producer = producer(&cluster, Duration::ZERO).await;
-    // The first try may be in the log; the second finds another end.
+    // The first attempt may be in the log; the second finds another end.
     cluster.state().refuse_produce.push_back(Some(ErrorCode::Unavailable));
     let error = producer.send_batch_at(0, 7, &records(&["a"])).await.unwrap_err();
     assert!(matches!(&error, ProduceError::EndOffsetMismatch { outcome_unknown: true, .. }), "{error}");

@@ -1,4 +1,4 @@
-//! Nodes that answer fetches, and keep those that are parked.
+//! Fetch handling in the fake cluster, including parked fetches.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,7 +19,7 @@ impl FakeCluster {
         parked
     }
 
-    /// How many fetches are parked at a node.
+    /// The number of fetches parked at a node.
     pub(crate) fn parked_at(&self, node: u64) -> usize {
         let state = self.state();
         let parked = state.parked.iter().filter(|(at, _)| at.0 == node).filter_map(|(_, parked)| parked.upgrade());

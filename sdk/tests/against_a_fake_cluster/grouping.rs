@@ -64,7 +64,7 @@ async fn members_share_the_partitions_and_what_one_has_processed_the_next_does_n
     let mut second = member(&client, CommitMode::AfterProcessing).await;
     assert!(second.poll(WAIT).await.unwrap().is_empty(), "the first one has not given anything up");
     while first.assignment().len() + second.assignment().len() != 4 || second.assignment().is_empty() {
-        assert!(first.poll(WAIT).await.unwrap().is_empty(), "it goes on where it was");
+        assert!(first.poll(WAIT).await.unwrap().is_empty(), "it resumes at its position");
         assert!(second.poll(WAIT).await.unwrap().is_empty(), "all was committed before it was given up");
     }
     assert_eq!(committed(&client).await, [(0, 3), (1, 3), (2, 3), (3, 3)]);
@@ -209,7 +209,7 @@ async fn a_commit_of_who_is_no_member_yet_or_not_any_more_is_refused() {
     let early = member.commit_offsets(&[(partition, 1)]).await.unwrap_err();
     assert_eq!((early.code(), early.has_no_side_effects()), (Some(ErrorCode::UnknownMember), true), "{early}");
     poll_until(&mut member, 2).await;
-    // The group removes the member, which cannot join anew.
+    // The group removes the member, which cannot rejoin.
     cluster.expel(&billing(), member.member().unwrap());
     cluster.state().groups.deaf = true;
     while !member.assignment().is_empty() {

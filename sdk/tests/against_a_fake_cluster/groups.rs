@@ -1,4 +1,4 @@
-//! The coordinators of the fake cluster: the real decisions, with state in memory.
+//! The group coordinators of the fake cluster: the real coordinator logic with in-memory state.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,7 +14,7 @@ pub(crate) const TOPIC: TopicId = TopicId(999);
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     pub(crate) state: CoordinatorState,
-    /// No heartbeat is answered.
+    /// Heartbeats get no response.
     pub(crate) deaf: bool,
     /// The commits that arrived.
     pub(crate) commits: usize,

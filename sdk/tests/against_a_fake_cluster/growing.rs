@@ -1,4 +1,4 @@
-//! New partitions of a topic while it is read.
+//! Partitions that are added to a topic while it is being read.
 
 use std::{
     collections::BTreeSet,

@@ -1,7 +1,7 @@
-//! The client against an in-process cluster that misbehaves on demand.
+//! Tests of the client against an in-process fake cluster with fault injection.
 //!
-//! The fake speaks the real protocol over real sockets. Its partitions keep the rules for sequences;
-//! there is no replication: all nodes share one state, and who leads is set by the test.
+//! The fake uses the real protocol over real sockets, and its partitions enforce the sequence rules. There is no
+//! replication: all nodes share one state, and the test sets the leader.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

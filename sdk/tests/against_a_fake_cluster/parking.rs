@@ -1,4 +1,4 @@
-//! Consumers of many partitions wait with one request a node.
+//! Consumers of many partitions wait with one request per node.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +12,7 @@ use crate::{
     consuming::SOON,
 };
 
-/// More than a consumer may fetch from at once.
+/// More than a consumer may fetch from concurrently.
 const MANY: u32 = 300;
 
 async fn until(what: &str, is_so: impl Fn() -> bool) {

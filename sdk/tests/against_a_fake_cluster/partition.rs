@@ -1,4 +1,4 @@
-//! A partition: batches, the last five sequences of each producer, and idempotency keys.
+//! A partition of the fake cluster: batches, the last five sequences of each producer, and idempotency keys.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -14,7 +14,7 @@ pub(crate) struct Partition {
     pub(crate) batches: Vec<Bytes>,
     /// The first offset retained. Whole batches before it are gone.
     pub(crate) log_start: u64,
-    /// How often it was recovered. Each recovery skips many leader epochs.
+    /// The number of recoveries. Each recovery skips many leader epochs.
     recovered: i32,
     /// The end offset.
     end: u64,

@@ -124,7 +124,7 @@ async fn without_idempotence_a_batch_whose_answer_was_lost_fails_and_is_not_sent
     assert_eq!(error.node(), Some(quorate::NodeId(1)));
     assert_eq!(send_and_wait(&producer, "b").await.unwrap().offset, 1);
 
-    // This refusal does not tell whether the batch was appended.
+    // This rejection does not tell whether the batch was appended.
     cluster.state().refuse_produce = [Some(ErrorCode::Timeout)].into();
     let error = send_and_wait(&producer, "c").await.unwrap_err();
     assert!(matches!(error, ProduceError::AnswerLost { .. }), "{error}");
@@ -300,7 +300,7 @@ async fn waiting_for_room_ends_with_the_delivery_timeout() {
     let _held = [large().await.unwrap(), large().await.unwrap()];
     tokio::time::sleep(Duration::from_millis(200)).await;
     let begun = Instant::now();
-    // The next two get their room and hold it for as long; the last two wait in vain.
+    // The next two get their buffer space and hold it for as long; the last two wait in vain.
     let sent = futures::future::join_all([large(), large(), large(), large()]).await;
     assert!(begun.elapsed() < Duration::from_secs(2));
     let is_full = |sent: &Result<_, ProduceError>| matches!(sent, Err(ProduceError::BufferFull { .. }));

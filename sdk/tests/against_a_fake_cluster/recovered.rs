@@ -1,4 +1,4 @@
-//! Partitions that were recovered without records that had been read.
+//! Unsafe recoveries that lost records that were already read.
 
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ async fn a_consumer_is_told_that_records_it_has_read_are_others_now_until_it_see
             for _ in 0..2 {
                 let error = told(&mut consumer).await;
                 assert_eq!((error.code(), error.is_retryable()), (Some(ErrorCode::OffsetOutOfRange), false), "{error}");
-                assert!(error.to_string().contains("from offset 6 on its records may differ"), "{error}");
+                assert!(error.to_string().contains("records from offset 6 onward may differ"), "{error}");
             }
             consumer.seek(0, Position::Offset(6)).await.unwrap();
             fill(&producer, 6 + written..20, 1).await;
@@ -92,7 +92,7 @@ async fn a_recovery_that_lost_nothing_that_was_read_goes_unnoticed() {
     let (cluster, client, _old) = filled(10, 1).await;
     let mut consumer = client.consumer(&orders()).build().await.unwrap();
     assert_eq!(read(&mut consumer, 10).await.len(), 10);
-    // The surviving replica had not heard of the last commits.
+    // The surviving replica had not received the last commits.
     recover(&cluster, 10, 8);
     let producer = client.producer(&orders()).build().await.unwrap();
     fill(&producer, 10..14, 1).await;

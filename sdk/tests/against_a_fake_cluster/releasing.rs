@@ -1,4 +1,4 @@
-//! Partitions learn which producers they may forget.
+//! Releasing producer state on partitions.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quorate_protocol::{ApiError, ReleaseRequest};
 
 use crate::cluster::{FakeCluster, orders};
 
-/// How a node of the fake cluster releases a producer.
+/// Handles a release request in the fake cluster.
 pub(crate) fn release(cluster: &FakeCluster, node: NodeId, request: ReleaseRequest) -> Result<(), ApiError> {
     let mut state = cluster.state();
     let partition = state.led_by(node, request.topic, request.partition)?;
@@ -31,7 +31,7 @@ fn released(cluster: &FakeCluster) -> Vec<Vec<(u64, i32)>> {
 async fn a_producer_that_closes_tells_the_partitions_it_wrote_to() {
     let cluster = FakeCluster::start(3, 2).await;
     let producer = producer(&cluster).await;
-    // After a definite refusal no copy of the batch is on its way.
+    // After a definite rejection no copy of the batch is in flight.
     cluster.state().refuse_produce = [ErrorCode::Overloaded].map(Some).into();
     send(&producer).await;
     send(&producer).await;

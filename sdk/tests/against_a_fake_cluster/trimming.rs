@@ -9,7 +9,7 @@ use quorate_protocol::{ApiError, TrimRequest, TrimResponse};
 use crate::cluster::{FakeCluster, orders};
 use crate::consuming::{SOON, fill, filled, read};
 
-/// How a node of the fake cluster trims a partition.
+/// Handles a trim request in the fake cluster.
 pub(crate) fn trim(cluster: &FakeCluster, node: NodeId, request: &TrimRequest) -> Result<TrimResponse, ApiError> {
     let mut state = cluster.state();
     let partition = state.led_by(node, request.topic, request.partition)?;

@@ -1,4 +1,4 @@
-//! The client's side of a login.
+//! The client side of SCRAM.
 
 use quorate_cluster_config::ScramHash;
 use subtle::ConstantTimeEq;
@@ -21,14 +21,14 @@ pub struct ScramClient {
     nonce: String,
 }
 
-/// What the node must answer at the end.
+/// The signature expected in the node's final message.
 pub struct ServerProof {
     signature: Vec<u8>,
 }
 
 impl ScramClient {
-    /// Begins a login with a name, such as `anna` or `anna/ci`. `binding` is the exporter value of the TLS connection; without one
-    /// the login is not bound to anything.
+    /// Begins a login with a name, such as `anna` or `anna/ci`. `binding` is the exporter value of the TLS connection;
+    /// without one the login is not bound to anything.
     #[must_use]
     pub fn new(hash: ScramHash, name: &str, secret: Secret, binding: Option<&[u8]>) -> Self {
         Self::with_nonce(hash, name, secret, binding, nonce())
@@ -52,10 +52,11 @@ impl ScramClient {
         format!("{}{}", self.header, self.bare)
     }
 
-    /// Answers the challenge of the node with the proof. Takes some milliseconds, so async code runs it on a thread of its own.
+    /// Responds to the node's challenge with the proof. Takes several milliseconds, so async code must run it on a
+    /// blocking thread.
     ///
     /// # Errors
-    /// When the node refuses, or asks for what no Quorate node does.
+    /// Fails if the node rejects the login or sends a challenge that no Quorate node would.
     pub fn prove(self, challenge: &[u8]) -> Result<(String, ServerProof), ScramError> {
         let challenge = text(challenge)?;
         if let Some(refusal) = challenge.strip_prefix("e=") {
@@ -65,12 +66,13 @@ impl ScramClient {
         let nonce = attribute(&mut parts, "r", "the challenge has no nonce")?;
         let salt = attribute(&mut parts, "s", "the challenge has no salt")?;
         let iterations = attribute(&mut parts, "i", "the challenge has no iteration count")?;
-        // The node must have added something of its own, else an old answer would do.
+        // The node must have added something of its own, otherwise an old response would do.
         if !is_nonce(nonce) || nonce.len() <= self.nonce.len() || !nonce.starts_with(&self.nonce) {
             return Err(ScramError::Malformed("the server nonce does not extend the client nonce"));
         }
         let salt = of_base64(salt, "the salt is not Base64")?;
-        let iterations = iterations.parse().map_err(|_| ScramError::Malformed("the iteration count is not a number"))?;
+        let iterations =
+            iterations.parse().map_err(|_| ScramError::Malformed("the iteration count is not a number"))?;
         if !(ITERATIONS_GENERATED..=ITERATIONS_MAX).contains(&iterations) {
             return Err(ScramError::Iterations(iterations));
         }
@@ -88,7 +90,7 @@ impl ServerProof {
     /// Checks the last message of the node: only after it the login is complete.
     ///
     /// # Errors
-    /// When the node refuses, or does not know the verifier.
+    /// Fails if the node rejects, or does not know the verifier.
     pub fn check(&self, last: &[u8]) -> Result<(), ScramError> {
         let last = text(last)?;
         if let Some(refusal) = last.strip_prefix("e=") {

@@ -1,38 +1,39 @@
-//! Why a login failed.
+//! SCRAM errors.
 
-/// Why a login by SCRAM failed.
+/// The reason a SCRAM login failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScramError {
-    /// A message is not as RFC 5802 wants it.
+    /// A message does not conform to RFC 5802.
     #[error("malformed authentication message: {0}")]
     Malformed(&'static str),
-    /// The client insists on an extension, and there are none.
+    /// The client requires an extension, and none are supported.
     #[error("the login requires a SCRAM extension, but none are supported")]
     Extension,
     /// The login was made for another connection, or for none.
-    #[error("channel binding failed: the login is not bound to this connection, which may indicate a man-in-the-middle attack")]
+    #[error(
+        "channel binding failed: the login is not bound to this connection, which may indicate a \
+         man-in-the-middle attack"
+    )]
     Binding,
-    /// The name or the secret is wrong. Which of them is told to nobody.
+    /// The name or the secret is wrong. The error deliberately does not say which.
     #[error("invalid user name or secret")]
     WrongSecret,
-    /// The secret is right, but counts no longer.
+    /// The secret is correct but has expired.
     #[error("the password or token has expired; ask an administrator for a new one")]
     Expired,
-    /// After several wrong secrets for this name from one address, it has to wait.
+    /// Logins for this name from this address are delayed after several failures.
     #[error("too many failed logins for this name from this address; try again in {0} s")]
     TooManyTries(u64),
-    /// The node wants fewer rounds than are safe, or so many that the client would be busy for long.
+    /// The node requested an iteration count that is unsafely low or excessively high.
     #[error("the node requested {0} SCRAM iterations: it is not a Quorate node, or this is a man-in-the-middle attack")]
     Iterations(u32),
     /// The node did not prove that it knows the verifier of the secret.
     #[error("the node did not prove that it belongs to the cluster: this may be a man-in-the-middle attack")]
     FalseNode,
-    /// The secret is right, and the user has all the connections that it may have.
-    #[error(
-        "the user has reached their quota of {0} connections to this node; close some, or ask for a higher quota"
-    )]
+    /// The secret is correct, but the user has reached their connection quota.
+    #[error("the user has reached their quota of {0} connections to this node; close some, or ask for a higher quota")]
     QuotaReached(u64),
-    /// The secret is right, and there is no room for another connection of this user.
+    /// The secret is correct, but the node has no capacity for another connection from this user.
     #[error("the node is at its limit of client connections; close some or raise limits.client_connections")]
     Full,
 }
@@ -43,7 +44,7 @@ const QUOTA_REACHED: &str = "connections-at-most-";
 const FULL: &str = "node-is-full";
 
 impl ScramError {
-    /// The last message of a node that refuses: `e=` and one of the values of RFC 5802, or one of ours.
+    /// The last message of a node that rejects: `e=` and one of the values of RFC 5802, or one of ours.
     #[must_use]
     pub fn refusal(&self) -> String {
         let value = match self {
@@ -60,7 +61,7 @@ impl ScramError {
         format!("e={value}")
     }
 
-    /// What a node means by `e=`.
+    /// Parses the value of an `e=` attribute.
     pub(super) fn of_value(value: &str) -> Self {
         if let Some(seconds) = value.strip_prefix(TOO_MANY_TRIES).and_then(|seconds| seconds.parse().ok()) {
             return Self::TooManyTries(seconds);

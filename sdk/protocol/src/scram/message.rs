@@ -1,4 +1,4 @@
-//! The parts of which messages consist: `n=anna,r=…`.
+//! SCRAM message attributes, as in `n=anna,r=…`.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 
@@ -39,7 +39,7 @@ pub(super) fn attribute<'a>(
     }
 }
 
-/// Whether a text can be a nonce: printable, and without a comma.
+/// Returns true if a text can be a nonce: printable, and without a comma.
 pub(super) fn is_nonce(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| matches!(byte, b'!'..=b'~') && byte != b',')
 }

@@ -1,4 +1,4 @@
-//! The hash functions behind SCRAM, in the words of RFC 5802 (section 3).
+//! The cryptographic primitives of SCRAM, named as in RFC 5802, section 3.
 
 use std::num::NonZeroU32;
 
@@ -43,7 +43,7 @@ impl Keys {
         Self::of_salted(hash, &salted)
     }
 
-    /// What follows from a `SaltedPassword`.
+    /// Derives the keys from a `SaltedPassword`.
     pub(super) fn of_salted(hash: ScramHash, salted: &[u8]) -> Self {
         Self { client: mac(hash, salted, b"Client Key"), server: mac(hash, salted, b"Server Key") }
     }

@@ -1,19 +1,19 @@
-//! A secret in memory.
+//! A secret that is never printed and is zeroed on drop.
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use zeroize::Zeroizing;
 
 /// More is no safer, and would only take memory.
 const BYTES_MAX: usize = 1_024;
-/// Programs that look for secrets in published files find generated ones by it.
+/// Lets secret scanners recognize generated secrets.
 const PREFIX: &str = "qrt_";
 
-/// A password, or the secret of a token: 1 to 1,024 printable ASCII characters. It cannot be printed or serialized, so that it gets
-/// into no log, and its memory is overwritten when it is dropped.
+/// A password or token secret of 1 to 1,024 printable ASCII characters. It cannot be printed or serialized, which keeps
+/// it out of logs, and its memory is zeroed when it is dropped.
 #[derive(Clone)]
 pub struct Secret(Zeroizing<String>);
 
-/// Why a text is no [`Secret`]. It does not show the text.
+/// The reason a string is not a valid [`Secret`]. The error does not include the string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
     /// The text is empty.
@@ -22,15 +22,16 @@ pub enum SecretError {
     /// The text is too long.
     #[error("the secret is longer than {BYTES_MAX} characters: use a shorter one")]
     TooLong,
-    /// The text has a character that not all clients would send alike.
+    /// The string contains a character that clients might encode differently.
     #[error(
-        "the secret contains a character that is not printable ASCII: use letters without accents, digits and punctuation"
+        "the secret contains a character that is not printable ASCII: use letters without accents, digits and \
+         punctuation"
     )]
     Character,
 }
 
 impl Secret {
-    /// Takes a secret as it was typed. Blanks count.
+    /// Parses a secret exactly as given. Spaces are significant.
     ///
     /// # Errors
     /// See [`SecretError`].
@@ -48,7 +49,7 @@ impl Secret {
         Ok(Self(text))
     }
 
-    /// Makes a secret of 256 random bits, of letters, digits, `-` and `_`.
+    /// Generates a secret with 256 random bits, encoded as letters, digits, `-` and `_`.
     #[must_use]
     pub fn generate() -> Self {
         let bits = Zeroizing::new(rand::random::<[u8; 32]>());
@@ -59,7 +60,7 @@ impl Secret {
         Self(text)
     }
 
-    /// The secret itself, to check it or to show it to its owner.
+    /// Returns the secret in plain text, to verify it or show it to its owner.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0

@@ -1,4 +1,4 @@
-//! The node's side of a login.
+//! The server side of SCRAM.
 
 use quorate_cluster_config::Verifier;
 use subtle::ConstantTimeEq;
@@ -9,11 +9,11 @@ use super::{
     primitives::{hash, mac, xor},
 };
 
-/// The first message of a client: who wants to log in.
+/// The client's first message, which names the user.
 #[derive(Debug)]
 pub struct ClientFirst {
     name: String,
-    /// What the client must send as `c=`: the header that it began with, and the binding.
+    /// The value that the client must send as `c=`: its initial header and the channel binding.
     bound: Vec<u8>,
     /// The message after the header.
     bare: String,
@@ -30,11 +30,11 @@ pub struct Challenge {
 }
 
 impl ClientFirst {
-    /// Reads the message. Where there is a `binding`, the exporter value of the TLS connection, the login must be bound to it. Where
-    /// there is none, it must not be.
+    /// Reads the message. Where there is a `binding`, the exporter value of the TLS connection, the login must be bound
+    /// to it. Where there is none, it must not be.
     ///
     /// # Errors
-    /// When it is malformed or bound to something else.
+    /// Fails if it is malformed or bound to something else.
     pub fn read(message: &[u8], binding: Option<&[u8]>) -> Result<Self, ScramError> {
         let message = text(message)?;
         let mut parts = message.splitn(3, ',');
@@ -54,7 +54,7 @@ impl ClientFirst {
         if !is_nonce(nonce) {
             return Err(ScramError::Malformed("the nonce has characters that are not printable"));
         }
-        // Nobody acts for others here.
+        // Impersonation is not supported.
         let acts_for = identity.strip_prefix("a=").map(unescape).transpose()?;
         if acts_for.as_ref().is_some_and(|other| *other != name) || (acts_for.is_none() && !identity.is_empty()) {
             return Err(ScramError::Malformed("logging in on behalf of another user is not supported"));
@@ -64,13 +64,13 @@ impl ClientFirst {
         Ok(Self { name, bound, nonce: nonce.to_owned(), bare: bare.to_owned() })
     }
 
-    /// The name of the user or token. Anybody may have sent it.
+    /// Returns the name of the user or token, which is not authenticated yet.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The challenge for the client. For a name that nobody has, give [`decoy`](super::decoy).
+    /// Returns the challenge for the client. For an unknown name, pass a [`decoy`](super::decoy).
     #[must_use]
     pub fn challenge(self, verifier: Verifier) -> (String, Challenge) {
         self.challenge_with(verifier, &nonce())
@@ -88,7 +88,7 @@ impl Challenge {
     /// Checks the proof, and returns the node's own, the last message.
     ///
     /// # Errors
-    /// When the message is malformed, bound to another connection, or the proof is wrong.
+    /// Fails if the message is malformed, bound to another connection, or the proof is wrong.
     pub fn check(self, message: &[u8]) -> Result<String, ScramError> {
         let message = text(message)?;
         let (without_proof, proof) =

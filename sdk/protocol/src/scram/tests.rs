@@ -12,7 +12,7 @@ fn secret(text: &str) -> Secret {
     Secret::parse(text).unwrap()
 }
 
-/// Runs a whole login; `between` may change each of the four messages on its way.
+/// Runs a whole login; `between` may change each of the four messages in flight.
 fn log_in(
     client: ScramClient,
     verifier: impl FnOnce(&str) -> Verifier,
@@ -168,7 +168,7 @@ fn a_login_counts_only_on_the_connection_it_was_made_for() {
         let refused = log_in(begun, |_| verifier(hash, "right", 4_096), node, unchanged);
         assert_eq!(refused, Err(ScramError::Binding), "{client:?} {node:?}");
     }
-    // Somebody in between claims that the client knows no binding.
+    // A man in the middle claims that the client does not support channel binding.
     let begun = ScramClient::new(hash, "anna", secret("right"), Some(&mine));
     let stripped = |step, message: String| match step {
         0 => message.replace("p=tls-exporter,,", "n,,").into_bytes(),

@@ -1,4 +1,4 @@
-//! Makes verifiers.
+//! SCRAM verifiers: the form in which the cluster stores secrets.
 
 use quorate_cluster_config::{ScramHash, Verifier};
 use subtle::ConstantTimeEq;
@@ -10,8 +10,8 @@ use super::{
 
 const SALT_BYTES: usize = 16;
 
-/// What the cluster is to keep of a secret. Fewer iterations than [`ITERATIONS_GENERATED`] are raised to them, because clients
-/// refuse fewer. Takes some milliseconds, so async code runs it on a thread of its own.
+/// Computes the verifier of a secret. An iteration count below [`ITERATIONS_GENERATED`] is raised to it, because
+/// clients reject lower counts. Takes several milliseconds, so async code must run it on a blocking thread.
 #[must_use]
 pub fn verifier(hash: ScramHash, secret: &str, iterations: u32) -> Verifier {
     of_salt(hash, secret, &rand::random::<[u8; SALT_BYTES]>(), iterations.max(ITERATIONS_GENERATED))
@@ -21,7 +21,8 @@ pub(super) fn of_salt(algorithm: ScramHash, secret: &str, salt: &[u8], iteration
     of_keys(algorithm, &Keys::derive(algorithm, secret, salt, iterations), salt, iterations)
 }
 
-/// What the cluster is to keep of a secret that the client has hashed already, as Kafka's tools do (`SaltedPassword` in RFC 5802).
+/// Computes the verifier of a secret that the client has already hashed, as Kafka's tools do (`SaltedPassword` in RFC
+/// 5802).
 #[must_use]
 pub fn verifier_of_salted(algorithm: ScramHash, salted: &[u8], salt: &[u8], iterations: u32) -> Verifier {
     of_keys(algorithm, &Keys::of_salted(algorithm, salted), salt, iterations)
@@ -37,15 +38,15 @@ fn of_keys(algorithm: ScramHash, keys: &Keys, salt: &[u8], iterations: u32) -> V
     }
 }
 
-/// Whether this is the secret of the verifier, for clients that send it as it is. Takes some milliseconds, as [`verifier`] does.
+/// Returns true if a plain-text secret matches the verifier. Takes several milliseconds, like [`verifier`].
 #[must_use]
 pub fn is_secret_of(secret: &str, verifier: &Verifier) -> bool {
     let keys = Keys::derive(verifier.hash, secret, &verifier.salt, verifier.iterations);
     hash(verifier.hash, &keys.client).ct_eq(&verifier.stored_key).into()
 }
 
-/// A verifier that no secret fits, for a name that nobody has. A name always gets the same salt, as one that exists does, so the
-/// answers do not tell who exists. `key` is secret and the same on all nodes.
+/// Returns a verifier that matches no secret, for an unknown name. A name always gets the same salt, like an existing
+/// name, so responses do not reveal which users exist. `key` is secret and identical on all nodes.
 #[must_use]
 pub fn decoy(algorithm: ScramHash, key: &[u8], name: &str) -> Verifier {
     let made_up = |what: &str| mac(algorithm, key, format!("{what} {name}").as_bytes());
@@ -56,7 +57,7 @@ pub fn decoy(algorithm: ScramHash, key: &[u8], name: &str) -> Verifier {
         hash: algorithm,
         salt: salt[..SALT_BYTES].to_vec(),
         iterations: if was_chosen { ITERATIONS_CHOSEN } else { ITERATIONS_GENERATED },
-        // Nobody knows a text with this hash.
+        // No preimage of this hash is known.
         stored_key: made_up("stored key").to_vec(),
         server_key: made_up("server key").to_vec(),
     }

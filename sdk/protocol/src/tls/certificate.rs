@@ -1,4 +1,4 @@
-//! The certificate that a node or a client shows, and its private key.
+//! The certificate chain and private key of a node or client.
 
 use std::sync::Arc;
 
@@ -10,25 +10,26 @@ use rustls::{
 
 use super::{Fingerprint, provider};
 
-/// A certificate with those of the authorities above it, and the private key that belongs to it.
+/// A certificate chain and its private key.
 #[derive(Clone, Debug)]
 pub struct NodeCertificate(Arc<CertifiedKey>);
 
-/// Why a certificate and a key cannot be used.
+/// The reason a certificate or key cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateProblem {
-    /// There is no certificate.
+    /// No certificate was found.
     #[error("no certificate found: the file must be in PEM format, with CA certificates last")]
     NoCertificate,
-    /// There is no private key.
+    /// No private key was found.
     #[error("no readable private key found: the key must be in PEM format and not password-protected")]
     NoKey,
-    /// The key belongs to another certificate.
+    /// The key does not match the certificate.
     #[error("the key does not match the first certificate")]
     Unmatched,
-    /// The certificate is of a version that has gone out of use.
+    /// The certificate uses the obsolete X.509 version 1.
     #[error(
-        "the certificate is X.509 version 1, which `openssl x509 -req` creates without -extfile: reissue it with extensions, such as \
+        "the certificate is X.509 version 1, which `openssl x509 -req` creates without -extfile: reissue it with \
+         extensions, such as \
          basicConstraints=CA:FALSE"
     )]
     Outdated,
@@ -42,7 +43,7 @@ impl CertificateProblem {
         match error {
             Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => Self::Unmatched,
             Error::NoCertificatesPresented => Self::NoCertificate,
-            // rustls has no error of its own for it, only the name in the library behind it.
+            // rustls has no error of its own for it, only the name in the library after it.
             Error::InvalidCertificate(CertificateError::Other(other))
                 if other.to_string() == "UnsupportedCertVersion" =>
             {
@@ -57,7 +58,7 @@ impl NodeCertificate {
     /// Takes a chain, the node's own certificate first, and a key in PKCS #8, all in DER.
     ///
     /// # Errors
-    /// If the key does not belong to the first certificate, or one of the two cannot be used.
+    /// Fails if the key does not belong to the first certificate, or one of the two cannot be used.
     pub fn from_der(chain: impl IntoIterator<Item = Vec<u8>>, key: Vec<u8>) -> Result<Self, CertificateProblem> {
         let chain = chain.into_iter().map(CertificateDer::from).collect();
         Self::new(chain, PrivatePkcs8KeyDer::from(key).into())
@@ -66,7 +67,7 @@ impl NodeCertificate {
     /// Reads the contents of two PEM files: the chain, the node's own certificate first, and the private key.
     ///
     /// # Errors
-    /// If one of them holds nothing usable, or they do not belong together.
+    /// Fails if one of them holds nothing usable, or they do not belong together.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, CertificateProblem> {
         let chain = certificates(chain).ok_or(CertificateProblem::NoCertificate)?;
         Self::new(chain, PrivateKeyDer::from_pem_slice(key).map_err(|_| CertificateProblem::NoKey)?)

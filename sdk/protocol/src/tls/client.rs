@@ -1,4 +1,4 @@
-//! The client's side.
+//! The client side of TLS.
 
 use std::{
     path::{Path, PathBuf},
@@ -22,13 +22,13 @@ use super::{
     pinned::Pinned,
     provider,
     trust::{Tls, Trust},
-    verifier::Judged,
+    verifier::PolicyVerifier,
 };
 
 /// The client's end of a TLS connection.
 pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
 
-/// Puts TLS on connections to nodes. Sessions are resumed, as long as the trusted authorities stay the same.
+/// Establishes TLS connections to nodes. Sessions are resumed as long as the trusted CAs do not change.
 #[derive(Debug)]
 pub struct TlsClient {
     tls: Tls,
@@ -36,14 +36,14 @@ pub struct TlsClient {
     last: Mutex<Option<Made>>,
 }
 
-/// The files with the certificate that the client shows, and its key.
+/// The files of the client certificate and its key.
 #[derive(Clone, Debug)]
 struct OwnFiles {
     certificate: PathBuf,
     key: PathBuf,
 }
 
-/// A configuration, and what it was made for.
+/// A cached configuration and the inputs it was built from.
 #[derive(Debug)]
 struct Made {
     authorities: Vec<CertificateDer<'static>>,
@@ -58,20 +58,21 @@ impl TlsClient {
         Self { tls, own: None, last: Mutex::new(None) }
     }
 
-    /// Shows nodes that ask for one the certificate in this PEM file, whose key is in the other. Both are read for each new connection.
+    /// Presents the client certificate in this PEM file, with the key in the other, to nodes that request one. Both
+    /// files are read for each new connection.
     #[must_use]
     pub fn showing(self, certificate: PathBuf, key: PathBuf) -> Self {
         Self { own: Some(OwnFiles { certificate, key }), ..self }
     }
 
-    /// The file with the certificate that the client shows, if any.
+    /// Returns the client certificate's file, if any.
     #[must_use]
     pub fn shown(&self) -> Option<&Path> {
         self.own.as_ref().map(|own| own.certificate.as_path())
     }
 
-    /// Shakes hands with the node at the other end of a stream to `address`. Returns also the 32 bytes to which a login is bound
-    /// (`tls-exporter`, RFC 9266).
+    /// Performs the TLS handshake on a stream to `address`. Also returns the 32-byte channel binding (`tls-exporter`,
+    /// RFC 9266).
     ///
     /// # Errors
     /// See [`TlsError`]. The caller sets the deadline.
@@ -81,7 +82,7 @@ impl TlsClient {
     {
         let config = self.config().await?;
         let host = address.host();
-        // Host names of containers may be none that a certificate can have.
+        // Container host names are not always valid certificate names.
         let name = ServerName::try_from(host.to_owned()).or_else(|_| ServerName::try_from(NODE_NAME));
         let name = name.map_err(|error| TlsError::Other(error.to_string()))?;
         let failed = |error| TlsError::of_handshake(&error, &self.tls, host);
@@ -92,7 +93,7 @@ impl TlsClient {
 
     async fn config(&self) -> Result<Arc<ClientConfig>, TlsError> {
         let (tls, own) = (self.tls.clone(), self.own.clone());
-        // Files are read anew, so that a renewed authority or certificate needs no restart.
+        // Reread the files, so that a renewed CA or certificate needs no restart.
         let read = move || Ok((authorities(&tls)?, own.as_ref().map(OwnFiles::read).transpose()?));
         let read = tokio::task::spawn_blocking(read).await;
         let (authorities, own) = read.map_err(|error| TlsError::Other(error.to_string()))??;
@@ -120,7 +121,7 @@ impl TlsClient {
         let builder = builder.with_protocol_versions(&[&TLS13]).map_err(failed)?;
         let config = match &self.tls.0 {
             Trust::Pinned(fingerprint) => {
-                builder.dangerous().with_custom_certificate_verifier(Arc::new(Judged::by(Pinned(*fingerprint))))
+                builder.dangerous().with_custom_certificate_verifier(Arc::new(PolicyVerifier::by(Pinned(*fingerprint))))
             }
             Trust::CaFile(path) => {
                 let mut roots = RootCertStore::empty();
@@ -130,7 +131,7 @@ impl TlsClient {
             }
             Trust::System => {
                 let mut roots = RootCertStore::empty();
-                // Some computers have authorities that nobody can read any more.
+                // Some trust stores contain CA certificates that can no longer be parsed.
                 roots.add_parsable_certificates(authorities.iter().cloned());
                 builder.with_root_certificates(roots)
             }
@@ -142,10 +143,10 @@ impl TlsClient {
     }
 }
 
-/// Checks that a client could show the certificate in this PEM file, whose key is in the other. Blocks.
+/// Checks that the certificate and key in these PEM files can be used as a client certificate. Blocks.
 ///
 /// # Errors
-/// Says which file cannot be used, and why.
+/// The error names the file that cannot be used, and the reason.
 pub fn check_certificate(certificate: &Path, key: &Path) -> Result<(), TlsError> {
     OwnFiles { certificate: certificate.to_owned(), key: key.to_owned() }.read().map(|_| ())
 }
@@ -163,7 +164,7 @@ impl OwnFiles {
     }
 }
 
-/// The authorities that a client trusts beside a pinned certificate. Blocks.
+/// Loads the CAs that a client trusts, other than a pinned certificate. Blocks.
 fn authorities(tls: &Tls) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     match &tls.0 {
         Trust::Pinned(_) => Ok(Vec::new()),

@@ -1,7 +1,7 @@
-//! The certificates that clients show to a node, if they have any.
+//! Optional client certificates, on the node's side.
 //!
-//! Any certificate is taken, also one that nobody knows: many programs show theirs wherever they are asked for one. What it is good for, the
-//! node decides afterwards, by its key or by the authority that has signed it.
+//! The handshake accepts any certificate, even an unknown one, because many clients present theirs whenever one is
+//! requested. The node decides afterward what it grants, based on its key or its issuing CA.
 
 use std::sync::Arc;
 
@@ -21,14 +21,14 @@ use super::{
     certificate::certificates,
     peer::{AnyKey, key_of},
     provider,
-    verifier::Judged,
+    verifier::PolicyVerifier,
 };
 
-/// The most bytes of a certificate with those of its authorities. Clients get all of them back within the ticket of their session, which has
-/// at most 64 KiB.
+/// The maximum size of a certificate chain. The whole chain is returned to the client in its session ticket, which is
+/// limited to 64 KiB.
 const CHAIN_BYTES_MAX: usize = 16 << 10;
 
-/// A certificate that a client has shown, together with the proof that it has its key.
+/// A certificate that a client has presented, with proof that it has the private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientCertificate {
     chain: Vec<CertificateDer<'static>>,
@@ -36,7 +36,7 @@ pub struct ClientCertificate {
 }
 
 impl ClientCertificate {
-    /// The certificate of the client at the other end; `None` if it has shown none that can be read.
+    /// Returns the client's certificate, or `None` if it presented none that can be parsed.
     #[must_use]
     pub fn of<S>(stream: &ServerStream<S>) -> Option<Self> {
         let chain = stream.get_ref().1.peer_certificates()?.to_vec();
@@ -57,17 +57,17 @@ impl ClientCertificate {
     }
 }
 
-/// The key in a certificate in PEM, by which the cluster is to know it.
+/// Returns the key of a PEM certificate, by which the cluster identifies the certificate.
 ///
 /// # Errors
-/// If there is no certificate, or one that no node could read.
+/// Fails if there is no certificate, or nodes could not parse it.
 pub fn client_key(pem: &[u8]) -> Result<ClientKey, CertificateProblem> {
     let found = certificates(pem).ok_or(CertificateProblem::NoCertificate)?;
     let first = found.first().ok_or(CertificateProblem::NoCertificate)?;
     Ok(ClientKey(key_of(first).map_err(CertificateProblem::of)?.0))
 }
 
-/// The authorities that sign for clients.
+/// The CAs that sign client certificates.
 #[derive(Clone, Debug)]
 pub struct ClientAuthorities(Arc<dyn ClientCertVerifier>);
 
@@ -75,7 +75,7 @@ impl ClientAuthorities {
     /// Reads the contents of a PEM file.
     ///
     /// # Errors
-    /// If it holds nothing usable.
+    /// Fails if it holds nothing usable.
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
         let mut roots = RootCertStore::empty();
         for authority in certificates(pem).ok_or(CertificateProblem::NoCertificate)? {
@@ -85,7 +85,7 @@ impl ClientAuthorities {
         verifier.map(Self).map_err(|error| CertificateProblem::Unusable(error.to_string()))
     }
 
-    /// Whether one of them has signed this certificate, for clients and for the present time.
+    /// Returns true if one of the CAs signed this certificate and it is currently valid for client authentication.
     #[must_use]
     pub fn have_signed(&self, ClientCertificate { chain, .. }: &ClientCertificate) -> bool {
         let Some((certificate, others)) = chain.split_first() else { return false };
@@ -93,18 +93,18 @@ impl ClientAuthorities {
     }
 }
 
-/// Asks clients for a certificate, and takes any or none. That a client has the key of its certificate is checked as ever.
+/// Requests a client certificate and accepts any, or none. Possession of the private key is still verified.
 #[derive(Debug)]
-pub(super) struct AnyClient(Judged<AnyKey>);
+pub(super) struct AnyClient(PolicyVerifier<AnyKey>);
 
 impl AnyClient {
     pub(super) fn new() -> Self {
-        Self(Judged::by(AnyKey))
+        Self(PolicyVerifier::by(AnyKey))
     }
 }
 
-/// A certificate that cannot be read, such as one of version 1, proves nothing. Then the client has shown none, as [`ClientCertificate::of`]
-/// sees it, too. It may need none, and has come without trouble before nodes asked.
+/// A certificate that cannot be parsed, such as a version 1 certificate, proves nothing. It is treated as absent, here
+/// and in [`ClientCertificate::of`], because the client may not need one and must still be able to connect.
 fn is_readable(certificate: &CertificateDer<'_>) -> bool {
     ParsedCertificate::try_from(certificate).is_ok()
 }
@@ -126,9 +126,7 @@ impl ClientCertVerifier for AnyClient {
     ) -> Result<ClientCertVerified, Error> {
         let size = certificate.len() + others.iter().map(|other| other.len()).sum::<usize>();
         if size > CHAIN_BYTES_MAX {
-            let why = format!(
-                "the client certificate chain is {size} bytes, the limit is {CHAIN_BYTES_MAX}"
-            );
+            let why = format!("the client certificate chain is {size} bytes, the limit is {CHAIN_BYTES_MAX}");
             return Err(Error::General(why));
         }
         Ok(ClientCertVerified::assertion())

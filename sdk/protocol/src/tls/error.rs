@@ -1,4 +1,4 @@
-//! Why a client has no TLS connection, in words for a person.
+//! Client-side TLS errors, with human-readable messages.
 
 use std::{io, path::PathBuf};
 
@@ -6,31 +6,35 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 use super::trust::{Tls, Trust};
 
-/// Why there is no TLS connection to a node.
+/// The reason a TLS connection to a node failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsError {
-    /// The file with the trusted authorities cannot be used.
-    #[error("{path} cannot be used: {why}; it must contain PEM certificates, as printed by `quorate tls ca`", path = .path.display())]
+    /// The CA file cannot be used.
+    #[error("{path} cannot be used: {why}; it must contain PEM certificates, as printed by `quorate \
+        tls ca`", path = .path.display())]
     CaFile {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason.
         why: String,
     },
-    /// The certificate that the client is to show cannot be used, or its key.
+    /// The client certificate or its key cannot be used.
     #[error("{path} cannot be used to log in: {why}", path = .path.display())]
     OwnCertificate {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason.
         why: String,
     },
-    /// This computer has no certificates of authorities.
-    #[error("the system trust store has no certificate authority; install the ca-certificates package, or specify a CA file")]
+    /// The system trust store has no CA certificates.
+    #[error(
+        "the system trust store has no certificate authority; install the ca-certificates package, or specify a CA file"
+    )]
     NoSystemAuthorities,
     /// The node has no certificate yet.
     #[error(
-        "the node has no TLS certificate yet; one is issued when all nodes of the cluster are up and run a build that supports TLS"
+        "the node has no TLS certificate yet; one is issued when all nodes of the cluster are up and run a build \
+         that supports TLS"
     )]
     NoCertificate,
     /// The other side does not speak TLS.
@@ -80,9 +84,12 @@ fn untrusted(problem: &CertificateError, tls: &Tls, host: &str) -> String {
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "it is not valid yet, or this machine's clock is wrong".to_owned()
         }
-        // `openssl req -x509` makes such ones. rustls has no error of its own for them, only the name in the library behind it.
+        // `openssl req -x509` makes such ones. rustls has no error of its own for them, only the name in the library
+        // after it.
         CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
-            "it is a CA certificate, not a node certificate; pin its fingerprint, or reissue it with basicConstraints=CA:FALSE".to_owned()
+            "it is a CA certificate, not a node certificate; pin its fingerprint, or reissue it with \
+             basicConstraints=CA:FALSE"
+                .to_owned()
         }
         other => Error::InvalidCertificate(other.clone()).to_string(),
     }

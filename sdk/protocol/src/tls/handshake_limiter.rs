@@ -1,18 +1,18 @@
-//! Turns for the work of handshakes. After a change of leader, all clients of a node may come back at once. Their handshakes take the
-//! processors for a while, and the other tasks of the node must not stand in line behind all of them.
+//! A concurrency limit for TLS handshakes. After a leader change, all clients of a node may reconnect simultaneously.
+//! Their handshakes are CPU-intensive, and the node's other tasks must not queue behind all of them.
 
 use std::{io, thread::available_parallelism};
 
 use tokio::{sync::Semaphore, task::yield_now};
 
-/// Handshakes that are worked on at the same time, for each core.
+/// The number of concurrent handshakes per core.
 const PER_CORE: usize = 4;
 
-/// Lets a few handshakes be worked on at a time. The others wait in the order in which they came.
+/// Limits the number of concurrent handshakes. The others wait in FIFO order.
 #[derive(Debug)]
-pub(super) struct Turns(Semaphore);
+pub(super) struct HandshakeLimiter(Semaphore);
 
-impl Turns {
+impl HandshakeLimiter {
     pub(super) fn new() -> Self {
         Self::of(PER_CORE * available_parallelism().map_or(1, usize::from))
     }
@@ -21,13 +21,14 @@ impl Turns {
         Self(Semaphore::new(count))
     }
 
-    /// Does the work in its turn. The turn ends with it: a client that takes its time for what comes next holds up nobody.
+    /// Runs the work under a permit. The permit is released immediately afterward, so a slow client does not delay
+    /// others.
     ///
     /// # Errors
-    /// Never, as long as the turns exist.
+    /// Never fails, because the semaphore is never closed.
     pub(super) async fn work<T>(&self, work: impl FnOnce() -> T) -> io::Result<T> {
         let _turn = self.0.acquire().await.map_err(io::Error::other)?;
-        // Lets those tasks go first that are ready by now. Without that, the next handshake would begin at once.
+        // Yield to tasks that have become ready. Otherwise the next handshake would start immediately.
         yield_now().await;
         Ok(work())
     }
@@ -51,7 +52,7 @@ mod tests {
     #[tokio::test]
     async fn other_tasks_wait_for_a_few_handshakes_and_not_for_all() {
         const HANDSHAKES: usize = 1_000;
-        let (turns, done) = (Arc::new(Turns::of(8)), Arc::new(AtomicUsize::new(0)));
+        let (turns, done) = (Arc::new(HandshakeLimiter::of(8)), Arc::new(AtomicUsize::new(0)));
         for _ in 0..HANDSHAKES {
             let (turns, done) = (turns.clone(), done.clone());
             tokio::spawn(async move { turns.work(|| done.fetch_add(1, Relaxed)).await.unwrap() });

@@ -1,8 +1,10 @@
-//! TLS between clients and nodes, and between nodes (`peer.rs`). It lies below everything else: the protocols inside are the same as without it.
+//! TLS between clients and nodes, and between nodes (`peer.rs`). TLS is the lowest layer: the protocols on top of it
+//! are the same as without it.
 //!
-//! Every configuration names its cryptography, ring. A default of the process would be disputed by programs that use rustls, too.
+//! Every configuration selects its crypto provider (ring) explicitly. A process-wide default would conflict with
+//! applications that also use rustls.
 //!
-//! Not here: making certificates, which is the node's.
+//! Certificates are issued by the node, not by this crate.
 
 mod certificate;
 mod client;
@@ -37,11 +39,11 @@ pub use probe::shown_authority;
 pub use server::{ServerStream, ShownCertificate, TlsServer, is_tls};
 pub use trust::{Fingerprint, FingerprintError, Tls};
 
-/// Every certificate that a cluster makes for its nodes has this name. No public authority signs names below `internal`, which
-/// belongs to private networks.
+/// The name in every node certificate that the built-in CA issues. No public CA signs names under `internal`, which is
+/// reserved for private networks.
 pub const NODE_NAME: &str = "node.quorate.internal";
 
-/// The label of the bytes that belong to one connection alone (RFC 9266).
+/// The exporter label for channel binding (RFC 9266).
 const BINDING_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 
 #[expect(
@@ -58,15 +60,16 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..ring() })
 }
 
-/// For nodes. Of what a client offers, the library always takes the strongest. P-384 would take ten times as long as the others, on both
-/// ends of each new connection, and a thousand clients may come at once. So nodes have it only `for_rare` clients, which know no other.
+/// The provider for nodes. The library always picks the strongest group that a client offers. P-384 would take ten
+/// times as long as the others, on both ends of each new connection, and a thousand clients may connect simultaneously.
+/// Nodes therefore offer it only `for_rare` clients that support nothing else.
 fn node_provider(for_rare: bool) -> Arc<CryptoProvider> {
     let kx_groups = if for_rare { vec![SECP384R1] } else { vec![X25519, SECP256R1] };
     Arc::new(CryptoProvider { kx_groups, ..ring() })
 }
 
-/// The bytes that both ends of a connection know, and that no other connection has. A login that includes them cannot be passed on
-/// by somebody in between.
+/// Returns the channel binding: bytes that are shared by both ends and unique to this connection. A login that includes
+/// them cannot be relayed by a man in the middle.
 fn binding<Data>(connection: &ConnectionCommon<Data>) -> io::Result<[u8; 32]> {
     connection.export_keying_material([0; 32], BINDING_LABEL, Some(&[])).map_err(io::Error::other)
 }

@@ -1,7 +1,7 @@
-//! TLS between nodes: each side shows a key, and the caller decides whether it knows that key.
+//! Mutual TLS between nodes: each side presents a key, and the caller decides whether to trust it.
 //!
-//! The certificates only carry the keys. Whatever else they say counts for nothing: there is no authority, no name and no time. So
-//! neither a wrong clock nor a certificate that has expired keeps nodes from each other.
+//! The certificates only carry the keys. Their issuer, names and validity period are ignored, so neither a wrong clock
+//! nor an expired certificate prevents nodes from connecting.
 
 use std::{io, sync::Arc};
 
@@ -26,19 +26,18 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{
     ClientStream, NODE_NAME, NodeCertificate, ServerStream, TlsError, node_provider, provider,
-    verifier::{Judge, Judged},
+    verifier::{CertificatePolicy, PolicyVerifier},
 };
 
-/// The label of the bytes that belong to one connection between nodes alone.
+/// The exporter label for channel binding between nodes.
 const BINDING_LABEL: &[u8] = b"EXPORTER-Quorate-Peers";
 
-/// What both ends of a connection between nodes know.
+/// The result of a TLS handshake between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Secured {
     /// The key that the other side has proved to have. Whether it belongs to a node of the cluster is another question.
     pub peer_key: NodeKey,
-    /// Bytes that both ends have and no other connection has. A secret that is proved together with them cannot be passed on by
-    /// somebody in between.
+    /// The channel binding. A proof that includes it cannot be relayed by a man in the middle.
     pub binding: [u8; 32],
 }
 
@@ -54,11 +53,12 @@ impl PeerTls {
     /// Shows the key of this certificate, on both sides.
     ///
     /// # Errors
-    /// If the certificate holds no key that can be read.
+    /// Fails if the certificate holds no key that can be read.
     pub fn new(certificate: &NodeCertificate) -> Result<Self, TlsError> {
         let failed = |error: Error| TlsError::Other(error.to_string());
         let own_key = key_of(certificate.chain().next().unwrap_or_default()).map_err(failed)?;
-        let (shown, any_key) = (Arc::new(SingleCertAndKey::from(certificate.key())), Arc::new(Judged::by(AnyKey)));
+        let (shown, any_key) =
+            (Arc::new(SingleCertAndKey::from(certificate.key())), Arc::new(PolicyVerifier::by(AnyKey)));
         let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
         let client = client.map_err(failed)?.dangerous().with_custom_certificate_verifier(any_key.clone());
         let mut client = client.with_client_cert_resolver(shown.clone());
@@ -71,16 +71,16 @@ impl PeerTls {
         Ok(Self { own_key, client: Arc::new(client), server: Arc::new(server) })
     }
 
-    /// The key that this node shows.
+    /// The key that this node presents.
     #[must_use]
     pub fn own_key(&self) -> NodeKey {
         self.own_key
     }
 
-    /// Shakes hands as the side that connected. The caller sets the deadline, and decides about the key.
+    /// Performs the handshake as the side that connected. The caller sets the deadline, and decides about the key.
     ///
     /// # Errors
-    /// If the other side does not speak TLS or has no key.
+    /// Fails if the other side does not speak TLS or has no key.
     pub async fn connect<S>(&self, stream: S) -> io::Result<(ClientStream<S>, Secured)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -92,10 +92,10 @@ impl PeerTls {
         Ok((stream, secured))
     }
 
-    /// Shakes hands as the side that listens. The caller sets the deadline, and decides about the key.
+    /// Performs the handshake as the side that listens. The caller sets the deadline, and decides about the key.
     ///
     /// # Errors
-    /// If the other side does not speak TLS or has no key.
+    /// Fails if the other side does not speak TLS or has no key.
     pub async fn accept<S>(&self, stream: S) -> io::Result<(ServerStream<S>, Secured)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -123,11 +123,11 @@ pub(super) fn key_of(certificate: &[u8]) -> Result<NodeKey, Error> {
     Ok(NodeKey(key))
 }
 
-/// Accepts any key. That the other side has its private half is checked as ever.
+/// Accepts any key. Possession of the private key is still verified.
 #[derive(Debug)]
 pub(super) struct AnyKey;
 
-impl Judge for AnyKey {
+impl CertificatePolicy for AnyKey {
     fn judge(
         &self,
         _: &CertificateDer<'_>,
@@ -139,7 +139,7 @@ impl Judge for AnyKey {
     }
 }
 
-impl ClientCertVerifier for Judged<AnyKey> {
+impl ClientCertVerifier for PolicyVerifier<AnyKey> {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -202,7 +202,7 @@ mod tests {
             assert_eq!((ours.peer_key, theirs.peer_key), (other.own_key(), one.own_key()));
             assert_eq!(ours.binding, theirs.binding);
             bindings.push(ours.binding);
-            // Nothing comes unasked, not even a ticket: strangers get no byte.
+            // Nothing is sent unprompted, not even a ticket: unauthenticated peers receive no data.
             near.write_all(b"hello").await.unwrap();
             near.flush().await.unwrap();
             let mut read = [0; 5];
@@ -217,13 +217,13 @@ mod tests {
     async fn who_shows_no_key_or_speaks_no_tls_is_refused() {
         let node = node();
         let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).unwrap();
-        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(Judged::by(AnyKey)));
+        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PolicyVerifier::by(AnyKey)));
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
         let (near, far) = duplex(4 << 10);
         let name = ServerName::try_from(NODE_NAME).unwrap();
         let (near, far) = tokio::join!(connector.connect(name, near), node.accept(far));
         assert!(far.is_err());
-        // With TLS 1.3 a client hears of that only when it reads.
+        // With TLS 1.3 a client learns of that only when it reads.
         assert!(near.unwrap().read_u8().await.is_err());
 
         let (mut near, far): (DuplexStream, _) = duplex(4 << 10);

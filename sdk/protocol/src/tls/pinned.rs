@@ -1,4 +1,4 @@
-//! Accepts certificates by the fingerprint of one of them.
+//! Certificate pinning by fingerprint.
 
 use rustls::{
     CertificateError, Error, RootCertStore,
@@ -7,16 +7,16 @@ use rustls::{
     server::ParsedCertificate,
 };
 
-use super::{Fingerprint, NODE_NAME, provider, verifier::Judge};
+use super::{Fingerprint, NODE_NAME, provider, verifier::CertificatePolicy};
 
 /// Accepts a node whose own certificate has the fingerprint, whatever it says: the node has proved to have its key.
 ///
-/// Also accepts a node whose certificate was signed by the one with the fingerprint, if it names the address, or is one that a
-/// cluster makes for its nodes. A company's authority signs for many servers, so there the address counts.
+/// Also accepts a node whose certificate was signed by the one with the fingerprint, if it names the address, or is one
+/// that a cluster makes for its nodes. A corporate CA signs for many servers, so there the address counts.
 #[derive(Debug)]
 pub(super) struct Pinned(pub(super) Fingerprint);
 
-impl Judge for Pinned {
+impl CertificatePolicy for Pinned {
     fn judge(
         &self,
         end_entity: &CertificateDer<'_>,

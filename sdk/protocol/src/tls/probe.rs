@@ -1,4 +1,5 @@
-//! Finds out what a node shows, before anything is trusted. A person then compares it with what an administrator says.
+//! Retrieves a node's CA fingerprint without trusting it, so that the user can compare it with the one from an
+//! administrator.
 
 use std::sync::Arc;
 
@@ -15,16 +16,16 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     Fingerprint, NODE_NAME, Tls, TlsError, provider,
-    verifier::{Judge, Judged},
+    verifier::{CertificatePolicy, PolicyVerifier},
 };
 
-/// Accepts any certificate, and remembers that of its authority if it is the one that the cluster keeps by itself.
+/// Accepts any certificate, and records the fingerprint of its CA if that is the cluster's built-in CA.
 #[derive(Debug, Default)]
-struct Curious(Mutex<Option<Fingerprint>>);
+struct RecordingPolicy(Mutex<Option<Fingerprint>>);
 
-/// The fingerprint of the cluster's own authority, whose certificate the node at the other end shows. That of another authority would
-/// count only until the node gets its next certificate. Whoever is in between can show another one, so nothing must be sent before
-/// somebody has compared it.
+/// Returns the fingerprint of the built-in CA that the node presents. The fingerprint of another CA would be valid only
+/// until the node gets its next certificate. A man in the middle can present a different CA, so nothing must be sent
+/// until the user has verified the fingerprint.
 ///
 /// # Errors
 /// See [`TlsError`]. The caller sets the deadline.
@@ -33,7 +34,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let failed = |error: &dyn std::fmt::Display| TlsError::Other(error.to_string());
-    let curious = Arc::new(Judged::by(Curious::default()));
+    let curious = Arc::new(PolicyVerifier::by(RecordingPolicy::default()));
     let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| failed(&error))?;
     let config = builder.dangerous().with_custom_certificate_verifier(curious.clone()).with_no_client_auth();
@@ -41,11 +42,12 @@ where
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     connected.map_err(|error| TlsError::of_handshake(&error, &Tls::system(), NODE_NAME))?;
     let authority = *curious.judge.0.lock();
-    let why = "the node's certificate was not issued by the cluster's built-in CA; specify the CA that signed it with --ca FILE or --ca system";
+    let why = "the node's certificate was not issued by the cluster's built-in CA; specify the CA that signed it \
+        with --ca FILE or --ca system";
     authority.ok_or_else(|| TlsError::Untrusted(why.to_owned()))
 }
 
-impl Judge for Curious {
+impl CertificatePolicy for RecordingPolicy {
     fn judge(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -1,4 +1,4 @@
-//! The node's side.
+//! The server side of TLS.
 
 use std::{io, sync::Arc};
 
@@ -13,7 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
-    NodeCertificate, TlsError, binding, client_certificate::AnyClient, handshake_limiter::Turns, node_provider,
+    NodeCertificate, TlsError, binding, client_certificate::AnyClient, handshake_limiter::HandshakeLimiter,
+    node_provider,
 };
 
 /// The exchanges of keys that nodes prefer.
@@ -22,17 +23,17 @@ const FAST: [NamedGroup; 2] = [NamedGroup::X25519, NamedGroup::secp256r1];
 /// The node's end of a TLS connection.
 pub type ServerStream<S> = tokio_rustls::server::TlsStream<S>;
 
-/// The certificate that a node shows to new connections. Until there is one, they are refused.
+/// The certificate that a node presents to new connections. Until it is set, TLS connections are rejected.
 #[derive(Debug, Default)]
 pub struct ShownCertificate(RwLock<Option<NodeCertificate>>);
 
 impl ShownCertificate {
-    /// Shows this certificate from now on. Connections go on with the one they began with.
+    /// Presents this certificate from now on. Existing connections are not affected.
     pub fn set(&self, certificate: NodeCertificate) {
         *self.0.write() = Some(certificate);
     }
 
-    /// The certificate that is shown now.
+    /// The certificate that is currently presented.
     #[must_use]
     pub fn get(&self) -> Option<NodeCertificate> {
         self.0.read().clone()
@@ -51,10 +52,10 @@ pub struct TlsServer {
     config: Arc<ServerConfig>,
     /// For clients that know only a slow exchange of keys.
     rare: Arc<ServerConfig>,
-    turns: Turns,
+    turns: HandshakeLimiter,
 }
 
-/// Whether a connection that begins with this byte wants TLS. None of the protocols inside of it begins so.
+/// Returns true if a connection that begins with this byte wants TLS. None of the protocols inside it begins so.
 #[must_use]
 pub fn is_tls(first: u8) -> bool {
     first == 0x16
@@ -64,7 +65,7 @@ impl TlsServer {
     /// `protocols` are the names that clients may ask for (ALPN). Without any, what they ask for is ignored.
     ///
     /// # Errors
-    /// If the operating system gives no random numbers.
+    /// Fails if the operating system gives no random numbers.
     pub fn new(certificate: Arc<ShownCertificate>, protocols: &[&str]) -> Result<Self, TlsError> {
         let failed = |error: rustls::Error| TlsError::Other(error.to_string());
         // Clients keep the sessions themselves, so that any number of them can resume.
@@ -80,14 +81,15 @@ impl TlsServer {
             config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
             Ok(Arc::new(config))
         };
-        Ok(Self { config: config(false)?, rare: config(true)?, turns: Turns::new() })
+        Ok(Self { config: config(false)?, rare: config(true)?, turns: HandshakeLimiter::new() })
     }
 
-    /// Shakes hands with a client. Returns also the 32 bytes to which a login is bound (`tls-exporter`, RFC 9266).
-    /// [`ClientCertificate::of`](super::ClientCertificate::of) tells which certificate the client has shown.
+    /// Performs the TLS handshake with a client. Also returns the 32-byte channel binding (`tls-exporter`, RFC 9266).
+    /// [`ClientCertificate::of`](super::ClientCertificate::of) returns the certificate that the client presented.
     ///
     /// # Errors
-    /// If the client gives up, or wants what this node does not offer. The caller sets the deadline.
+    /// Fails if the client aborts, or requires parameters that this node does not support. The caller sets the
+    /// deadline.
     pub async fn accept<S>(&self, stream: S) -> io::Result<(ServerStream<S>, [u8; 32])>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -96,7 +98,7 @@ impl TlsServer {
         let is_rare =
             hello.client_hello().named_groups().is_some_and(|groups| !groups.iter().any(|group| FAST.contains(group)));
         let config = if is_rare { &self.rare } else { &self.config };
-        // This signs the answer to the hello. What is left to do is little, or waits for the client.
+        // This signs the response to the hello. What is left to do is little, or waits for the client.
         let stream = self.turns.work(|| hello.into_stream(config.clone())).await?.await?;
         let binding = binding(stream.get_ref().1)?;
         Ok((stream, binding))

@@ -1,4 +1,4 @@
-//! Handshakes without a network, with certificates made for each test.
+//! In-memory TLS handshake tests, with certificates generated for each test.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{io, sync::Arc};
@@ -13,7 +13,7 @@ use rustls::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio_rustls::TlsConnector;
 
-use super::{pinned::Pinned, verifier::Judged, *};
+use super::{pinned::Pinned, verifier::PolicyVerifier, *};
 
 struct Authority {
     certificate: Vec<u8>,
@@ -67,7 +67,7 @@ async fn shake_hands(client: &TlsClient, server: &TlsServer) -> Both {
     tokio::join!(client.connect(&address, near), server.accept(far))
 }
 
-/// What a client with these settings says about a node with this certificate.
+/// Returns the handshake result for a client with these settings and a node with this certificate.
 async fn outcome(tls: Tls, shown: Option<NodeCertificate>) -> Result<(), TlsError> {
     shake_hands(&TlsClient::new(tls), &server(shown)).await.0.map(|_| ())
 }
@@ -134,7 +134,7 @@ async fn a_client_with_tls_1_2_has_the_binding_too() {
     let authority = Authority::new("ours");
     let (near, far) = duplex(4 << 10);
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS12]).unwrap();
-    let verifier = Arc::new(Judged::by(Pinned(authority.fingerprint())));
+    let verifier = Arc::new(PolicyVerifier::by(Pinned(authority.fingerprint())));
     let config = config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     let server = server(Some(authority.sign(&[NODE_NAME])));
     let connector = TlsConnector::from(Arc::new(config));
@@ -149,7 +149,7 @@ async fn nodes_take_a_slow_exchange_of_keys_only_if_a_client_knows_no_other() {
     for (known, expected) in [(provider(), NamedGroup::X25519), (node_provider(true), NamedGroup::secp384r1)] {
         for versions in [&[&TLS12], &[&TLS13]] {
             let config = ClientConfig::builder_with_provider(known.clone()).with_protocol_versions(versions).unwrap();
-            let verifier = Arc::new(Judged::by(Pinned(authority.fingerprint())));
+            let verifier = Arc::new(PolicyVerifier::by(Pinned(authority.fingerprint())));
             let config = config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
             let (near, far) = duplex(4 << 10);
             let connector = TlsConnector::from(Arc::new(config));
@@ -166,11 +166,11 @@ async fn a_pinned_authority_of_a_cluster_is_enough_and_one_of_many_servers_is_no
     let pinned = Tls::pinned(ours.fingerprint());
     assert_eq!(outcome(pinned.clone(), Some(ours.sign(&["elsewhere", NODE_NAME]))).await, Ok(()));
     let refused = outcome(pinned, Some(company.sign(&["node1.example", NODE_NAME]))).await.unwrap_err();
-    assert!(refused.to_string().contains("neither it nor one of its authorities is sha256:"), "{refused}");
+    assert!(refused.to_string().contains("no certificate in its chain has the fingerprint sha256:"), "{refused}");
     let pinned = Tls::pinned(company.fingerprint());
     assert_eq!(outcome(pinned.clone(), Some(company.sign(&["node1.example"]))).await, Ok(()));
     let refused = outcome(pinned, Some(company.sign(&["mail.example"]))).await.unwrap_err();
-    assert!(refused.to_string().contains("it does not name node1.example"), "{refused}");
+    assert!(refused.to_string().contains("it is not valid for node1.example"), "{refused}");
 }
 
 #[tokio::test]
@@ -181,7 +181,7 @@ async fn a_pinned_certificate_of_a_node_is_accepted_whatever_it_says() {
 }
 
 #[tokio::test]
-async fn a_file_of_authorities_is_read_anew_for_each_connection() {
+async fn a_file_of_authorities_is_reread_for_each_connection() {
     let (old, new) = (Authority::new("old"), Authority::new("new"));
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("ca.pem");
@@ -190,7 +190,10 @@ async fn a_file_of_authorities_is_read_anew_for_each_connection() {
     assert!(matches!(missing, TlsError::CaFile { .. }), "{missing}");
     std::fs::write(&path, pem(&old)).unwrap();
     let refused = shake_hands(&client, &server).await.0.map(|_| ()).unwrap_err();
-    assert!(refused.to_string().contains("ca.pem has signed it"), "{refused}");
+    assert!(
+        refused.to_string().contains("it is not signed by a CA in") && refused.to_string().contains("ca.pem"),
+        "{refused}"
+    );
     std::fs::write(&path, pem(&old) + &pem(&new)).unwrap();
     shake_hands(&client, &server).await.0.unwrap();
 }
@@ -217,7 +220,7 @@ async fn clients_are_told_that_a_node_has_no_certificate_yet_or_does_not_know_tl
     let tls = Tls::pinned(Authority::new("ours").fingerprint());
     assert_eq!(outcome(tls.clone(), None).await, Err(TlsError::NoCertificate));
     let (near, mut far) = duplex(4 << 10);
-    // What a node of an older build does: it reads sixteen bytes and hangs up.
+    // Behave like an older node: read sixteen bytes and close the connection.
     let older = async move { far.read_exact(&mut [0; 16]).await.map(|_| drop(far)) };
     let (client, address) = (TlsClient::new(tls), address());
     let (refused, _) = tokio::join!(client.connect(&address, near), older);

@@ -1,4 +1,4 @@
-//! Which certificates a client accepts.
+//! Certificate fingerprints and the client's trust settings.
 
 use std::{
     fmt,
@@ -11,17 +11,19 @@ use serde::{Deserialize, Serialize};
 
 const ALGORITHM: &str = "sha256:";
 
-/// The SHA-256 of a certificate. As text `sha256:` and 64 hexadecimal digits.
+/// The SHA-256 fingerprint of a certificate. Its text form is `sha256:` followed by 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Fingerprint([u8; 32]);
 
-/// A text that is no fingerprint.
+/// The error for a string that is not a valid fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a valid fingerprint: expected sha256: followed by 64 hexadecimal digits; see `quorate tls status`")]
+#[error(
+    "{0:?} is not a valid fingerprint: expected sha256: followed by 64 hexadecimal digits; see `quorate tls status`"
+)]
 pub struct FingerprintError(String);
 
 impl Fingerprint {
-    /// The fingerprint of a certificate in DER.
+    /// Computes the fingerprint of a DER-encoded certificate.
     #[must_use]
     pub fn of(certificate: &[u8]) -> Self {
         let mut bytes = [0; 32];
@@ -29,13 +31,13 @@ impl Fingerprint {
         Self(bytes)
     }
 
-    /// The fingerprint with these bytes.
+    /// Creates a fingerprint from its bytes.
     #[must_use]
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// Returns the fingerprint's bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
@@ -52,7 +54,7 @@ impl fmt::Display for Fingerprint {
 impl FromStr for Fingerprint {
     type Err = FingerprintError;
 
-    /// Also takes what `openssl x509 -fingerprint -sha256` prints: capitals, and colons between the bytes.
+    /// Also accepts the output format of `openssl x509 -fingerprint -sha256`: uppercase, with colons between the bytes.
     fn from_str(text: &str) -> Result<Self, FingerprintError> {
         let error = || FingerprintError(text.to_owned());
         let digits = text.strip_prefix(ALGORITHM).unwrap_or(text).bytes().filter(|byte| *byte != b':');
@@ -66,9 +68,9 @@ impl FromStr for Fingerprint {
     }
 }
 
-/// That a client uses TLS, and which certificates it accepts.
+/// A client's TLS configuration, which determines the certificates that it trusts.
 ///
-/// As text it is a fingerprint, the path of a file, or `system`.
+/// Its text form is a fingerprint, the path of a CA file, or `system`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls(pub(super) Trust);
 
@@ -80,23 +82,24 @@ pub(super) enum Trust {
 }
 
 impl Tls {
-    /// Accepts a node that shows the certificate with this fingerprint: its own, or that of the authority that signed it.
+    /// Trusts a node that presents the certificate with this fingerprint, either as its own certificate or as the CA
+    /// that signed it.
     ///
-    /// Certificates of the authority that a cluster keeps by itself need not name the address of the node, because only nodes
-    /// of the cluster have them. So this also works through forwarded ports.
+    /// Certificates issued by the cluster's built-in CA do not need to match the node's address, because only the
+    /// cluster's nodes have them. Pinning therefore also works through port forwarding.
     #[must_use]
     pub fn pinned(fingerprint: Fingerprint) -> Self {
         Self(Trust::Pinned(fingerprint))
     }
 
-    /// Accepts a node whose certificate was signed by an authority in this PEM file, and names the address of the node. The file
-    /// is read for each new connection.
+    /// Trusts a node whose certificate is signed by a CA in this PEM file and matches the node's address. The file is
+    /// read for each new connection.
     #[must_use]
     pub fn ca_file(path: impl Into<PathBuf>) -> Self {
         Self(Trust::CaFile(path.into()))
     }
 
-    /// Accepts a node whose certificate was signed by an authority that this computer trusts, and names the address of the node.
+    /// Trusts a node whose certificate is signed by a CA in the system trust store and matches the node's address.
     #[must_use]
     pub fn system() -> Self {
         Self(Trust::System)

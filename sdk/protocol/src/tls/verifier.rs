@@ -1,4 +1,4 @@
-//! Verifies nodes by a judgement of our own about their certificates. That a node has the key of its certificate is checked as ever.
+//! A rustls verifier with a custom policy for node certificates. Possession of the private key is still verified.
 
 use std::fmt::Debug;
 
@@ -12,7 +12,7 @@ use rustls::{
 use super::provider;
 
 /// Decides which certificates are accepted.
-pub(super) trait Judge: Debug + Send + Sync {
+pub(super) trait CertificatePolicy: Debug + Send + Sync {
     fn judge(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -23,18 +23,18 @@ pub(super) trait Judge: Debug + Send + Sync {
 }
 
 #[derive(Debug)]
-pub(super) struct Judged<J> {
+pub(super) struct PolicyVerifier<J> {
     pub(super) judge: J,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl<J> Judged<J> {
+impl<J> PolicyVerifier<J> {
     pub(super) fn by(judge: J) -> Self {
         Self { judge, algorithms: provider().signature_verification_algorithms }
     }
 }
 
-impl<J: Judge> ServerCertVerifier for Judged<J> {
+impl<J: CertificatePolicy> ServerCertVerifier for PolicyVerifier<J> {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

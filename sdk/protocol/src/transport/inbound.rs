@@ -1,5 +1,5 @@
-//! The long messages of clients: a node claims memory for them before it reads them, and does not keep it for those who
-//! send too slowly.
+//! Memory accounting for large inbound messages. A node reserves memory before it reads one, and disconnects clients
+//! that send too slowly.
 
 use std::{
     any::Any,
@@ -24,26 +24,26 @@ pub trait ArrivalMemory: fmt::Debug + Send + Sync {
     /// Claims memory for a message and the payload beside it, and waits until there is some.
     ///
     /// # Errors
-    /// If there is none for too long. The connection then ends.
+    /// Fails if there is none for too long. The connection then ends.
     fn claim(&self, message_bytes: usize, payload_bytes: usize) -> BoxFuture<'static, io::Result<MemoryClaim>>;
 }
 
-/// The message that arrives.
-pub(super) struct Arriving {
+/// The message that is being received.
+pub(super) struct InboundMessage {
     memory: Option<Arc<dyn ArrivalMemory>>,
     claiming: Option<BoxFuture<'static, io::Result<MemoryClaim>>>,
     claim: Option<MemoryClaim>,
     pub(super) timer: Timer,
 }
 
-impl fmt::Debug for Arriving {
+impl fmt::Debug for InboundMessage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (waits, is_claimed) = (self.claiming.is_some(), self.claim.is_some());
         formatter.debug_struct("Arriving").field("waits", &waits).field("is_claimed", &is_claimed).finish()
     }
 }
 
-impl Arriving {
+impl InboundMessage {
     /// Without a memory, messages are read without a claim, however slowly they come.
     pub(super) fn new(memory: Option<Arc<dyn ArrivalMemory>>) -> Self {
         Self { memory, claiming: None, claim: None, timer: Timer::new(Pace::of_clients()) }

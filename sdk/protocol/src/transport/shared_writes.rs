@@ -1,4 +1,4 @@
-//! How often a connection with many small messages at a time is written to.
+//! Tests that concurrent small messages are coalesced into few writes.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{

@@ -1,4 +1,4 @@
-//! What a node does about clients that take their answers, or send their requests, too slowly.
+//! Tests for clients that read responses or send requests too slowly.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{sync::Arc, time::Duration};
@@ -20,7 +20,7 @@ type Down = Response<QuorateApiResponse>;
 type Node<S> = MessageTransport<S, Up, Down>;
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
-const PATIENCE: Duration = Duration::from_millis(300);
+const STALL_MAX: Duration = Duration::from_millis(300);
 /// Longer than any of these tests may take.
 const LONG: Duration = Duration::from_secs(20);
 
@@ -42,7 +42,7 @@ fn node<S>(stream: S, permits: usize) -> (Node<S>, Arc<Semaphore>) {
 
 /// A pace that is over sooner than that of real clients.
 fn strict() -> Timer {
-    Timer::new(Pace::new(PATIENCE, Some(1_000_000)))
+    Timer::new(Pace::new(STALL_MAX, Some(1_000_000)))
 }
 
 fn append(size: usize) -> Up {
@@ -63,10 +63,10 @@ async fn a_client_that_goes_on_taking_a_little_is_given_up() {
     let (mut node, _) = node(near, 0);
     node.taking = strict();
     let dribbles = async {
-        // At this pace, the answer would take minutes.
+        // At this pace, the response would take minutes.
         let mut bytes = [0; 100];
         while client.read_exact(&mut bytes).await.is_ok() {
-            tokio::time::sleep(PATIENCE / 30).await;
+            tokio::time::sleep(STALL_MAX / 30).await;
         }
     };
     let sending = async {
@@ -78,7 +78,7 @@ async fn a_client_that_goes_on_taking_a_little_is_given_up() {
     assert_eq!(sent.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
 }
 
-/// Takes everything into a buffer that nobody empties, as a stream does that encrypts.
+/// Accepts all writes into a buffer that is never drained, like an encrypting stream.
 struct Buffered;
 
 impl AsyncWrite for Buffered {

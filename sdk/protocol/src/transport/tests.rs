@@ -157,7 +157,7 @@ async fn an_answer_that_does_not_fit_is_an_error_for_its_request_alone() {
     let first = client.next().await.unwrap().unwrap();
     let Err(error) = first.message else { panic!("{first:?}") };
     assert_eq!((first.request_id, error.kind), (1, io::ErrorKind::InvalidData));
-    assert!(error.detail.contains("more than the 1048576 of a message"), "{error}");
+    assert!(error.detail.contains("exceed the message size limit of 1048576"), "{error}");
     let second = client.next().await.unwrap().unwrap();
     assert!(matches!(&second.message, Ok(QuorateApiResponse::Fetch(Err(error))) if error.code == ErrorCode::TooLarge));
     let third = client.next().await.unwrap().unwrap();
@@ -269,7 +269,7 @@ async fn what_arrives_holds_on_to_no_memory_but_its_own() {
         assert!(node.next().await.unwrap().is_ok() && payload.len() == size && payload.is_unique());
         assert_eq!(payload.try_into_mut().unwrap().capacity(), size);
     }
-    // A long message, and a short one behind it.
+    // A long message, and a short one after it.
     let refusal = ApiError::new(ErrorCode::Overloaded, "x".repeat(500_000));
     let long = Response { request_id: 1, message: Ok(QuorateApiResponse::Fetch(Err(refusal))) };
     let (sent, received) = tokio::join!(node.send(long), client.next());

@@ -1,4 +1,4 @@
-//! A [`Pace`] that wakes the task once the other side has used up its time.
+//! A timer that wakes the task when the remote end has used up its [`Pace`] budget.
 
 use std::{
     future::Future,
@@ -15,7 +15,7 @@ use crate::Pace;
 pub struct Timer {
     pace: Pace,
     sleep: Option<Pin<Box<Sleep>>>,
-    /// Whether the other side has done nothing since it was last waited for.
+    /// True if the other side has done nothing since it was last waited for.
     is_blocked: bool,
 }
 
@@ -30,7 +30,7 @@ impl Timer {
         self.is_blocked
     }
 
-    /// Waits for the other side. Ready once it is to be given up.
+    /// Waits for the remote end. Ready once it has timed out.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         self.is_blocked = true;
         loop {
@@ -45,13 +45,13 @@ impl Timer {
         }
     }
 
-    /// The other side has taken or sent so many bytes.
+    /// Records that the remote end has read or written this many bytes.
     pub fn moved(&mut self, bytes: usize) {
         self.is_blocked = false;
         self.pace.moved(bytes, Instant::now);
     }
 
-    /// The other side has done all that it had to do.
+    /// Stops waiting, because the remote end has nothing left to transfer.
     pub fn rest(&mut self) {
         self.is_blocked = false;
         self.pace.rest();

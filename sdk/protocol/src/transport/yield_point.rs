@@ -1,4 +1,4 @@
-//! The end of a turn: every task that was ready has run.
+//! A yield point that completes after every ready task has run.
 
 use std::{
     pin::pin,
@@ -11,9 +11,9 @@ use std::{
 
 use futures::task::AtomicWaker;
 
-/// Lets a task wait for the end of the turn, however often it is woken meanwhile.
+/// Lets a task wait until all other ready tasks have run, even if it is woken in the meantime.
 #[derive(Debug, Default)]
-pub(super) struct Turn {
+pub(super) struct YieldPoint {
     bell: Arc<Bell>,
     waits: bool,
 }
@@ -31,14 +31,14 @@ impl Wake for Bell {
     }
 }
 
-impl Turn {
-    /// Ready at the end of the turn in which it was polled first; on an idle runtime that is at once.
+impl YieldPoint {
+    /// Ready once the tasks that were ready at the first poll have run; immediately on an idle runtime.
     pub(super) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
         self.bell.task.register(context.waker());
         if !self.waits {
             self.bell.rung.store(false, SeqCst);
             // The first poll hands the waker to tokio, which wakes it when no task is ready, or after some dozens of
-            // polls. Outside of tokio it wakes it at once.
+            // polls. Outside tokio, it is woken immediately.
             let waker = Waker::from(self.bell.clone());
             self.waits = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&waker)).is_pending();
         }

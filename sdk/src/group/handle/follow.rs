@@ -1,4 +1,4 @@
-//! Follows the coordinator's assignment: gives up partitions and starts new ones.
+//! Applies the coordinator's assignment: releases revoked partitions and starts reading new ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,12 +19,12 @@ use crate::{
     error::Error,
 };
 
-/// The pause between two tries to start reading a partition.
+/// The pause between two attempts to start reading a partition.
 const TAKE_UP_PAUSE: Duration = Duration::from_millis(500);
 
 impl GroupConsumer {
-    /// Follows the current assignment: gives up partitions and starts new ones. `true` if it has started any, also in
-    /// an earlier call that was dropped midway.
+    /// Applies the current assignment. Returns `true` if any partitions were started, including by an earlier call that
+    /// was canceled.
     pub(super) async fn follow(&mut self) -> Result<bool, Error> {
         let shared = Arc::clone(self.shared());
         loop {
@@ -64,13 +64,15 @@ impl GroupConsumer {
             // The partitions already started are read meanwhile.
             match taken_up {
                 Err(error) if self.engine.partitions().next().is_none() => return Err(error),
-                Err(error) => tracing::warn!(group = %shared.group, %error, "cannot start reading an assigned partition yet"),
+                Err(error) => {
+                    tracing::warn!(group = %shared.group, %error, "cannot start reading an assigned partition yet")
+                }
                 Ok(()) => {}
             }
         }
     }
 
-    /// Drops all partitions. Nothing of them can be committed any more.
+    /// Drops all partitions. Their offsets can no longer be committed.
     fn lose_all(&mut self) {
         let lost = self.assignment();
         lost.iter().for_each(|partition| self.engine.remove(*partition));
@@ -81,7 +83,7 @@ impl GroupConsumer {
         self.tell(RebalanceEvent::Lost(lost));
     }
 
-    /// Gives up partitions that are not assigned any more, and commits their processed records.
+    /// Releases partitions that are no longer assigned, and commits the offsets of their processed records.
     async fn give_up(&mut self, assigned: &BTreeMap<PartitionId, Arc<TopicName>>) {
         let revoked: Vec<PartitionId> = self.engine.partitions().filter(|id| !assigned.contains_key(id)).collect();
         if !revoked.is_empty() {
@@ -145,8 +147,8 @@ impl GroupConsumer {
             .buffer_unordered(OFFSETS_IN_FLIGHT_MAX)
             .collect()
             .await;
-        // The offset of a time or of the end cannot be found again later. So it is committed in every commit mode:
-        // another member must not start behind it.
+        // The offset for a time or for the end cannot be reproduced later, so it is committed in every commit mode:
+        // another member must not start at a higher offset.
         let moves = !matches!(from, Position::First | Position::Offset(_));
         let begun = starts.iter().filter(|(id, _)| moves && !committed.contains_key(id));
         let begun: Vec<(PartitionId, u64)> =

@@ -1,4 +1,4 @@
-//! Tells a partition that it can forget the producer.
+//! Releases a producer's state on a partition when the producer closes.
 
 use std::time::{Duration, Instant};
 
@@ -8,13 +8,13 @@ use super::{PartitionTask, ProducerState};
 
 /// The first version of the client protocol with this request.
 const SINCE: u16 = 8;
-/// How long the answer is awaited. Nothing depends on the answer, but a program that exits too soon drops the unsent
+/// The response timeout. Nothing depends on the response, but a process that exits too early would drop the unsent
 /// request.
 pub(in crate::producer) const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl PartitionTask {
-    /// Tells the partition to forget this producer. A partition remembers a limited number of producers, each for at
-    /// least half an hour, because a batch may be sent again for so long. This request frees the entry at once.
+    /// Releases this producer's entry on the partition. A partition tracks a limited number of producers, each for at
+    /// least 30 minutes, because a batch may be retried for that long. This request frees the entry immediately.
     ///
     /// Not sent if a copy of a batch may still reach the partition. Once the partition has forgotten the producer, it
     /// would append that copy a second time.
