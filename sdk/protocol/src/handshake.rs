@@ -60,7 +60,7 @@ pub enum HandshakeError {
     TooManyConnections,
     /// Clients must log in.
     #[error(
-        "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save credentials with `quorate \
+        "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save a login with `quorate \
          context add`"
     )]
     LoginNeeded,
