@@ -1,9 +1,10 @@
-//! Raft groups: the only crate that knows openraft.
+//! Raft groups. This is the only crate that depends on openraft.
 //!
-//! The log of a Raft group is a segment log of the log engine; small keyed state is in RocksDB; the network is a trait. The outcome
-//! of a partition's entry is decided when it is appended (`partition`), that of a metadata command when it is applied (`metadata`).
+//! The log of a Raft group is a segment log of the log engine, small key-value state is in RocksDB, and the network is
+//! a trait. The outcome of a partition entry is decided when it is appended (`partition`); the outcome of a metadata
+//! command is decided when it is applied (`metadata`).
 //!
-//! Not here: sockets, clients, and which replicas a node should run.
+//! Out of scope: sockets, clients, and deciding which replicas a node runs.
 
 mod append_session;
 mod catch_up;
@@ -33,9 +34,9 @@ mod runtime;
 mod snapshots;
 mod state_machine;
 mod store;
-mod survivor;
 mod transport;
 mod types;
+mod unsafe_recovery;
 
 pub use append_session::Answers;
 pub use catch_up::CatchUp;
@@ -59,6 +60,6 @@ pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};
 pub use store::{
     FAMILY_NODE, KvBatch, KvError, KvStore, MemoryStore, ReplicaPhase, ReplicaRecord, ReplicaRecords, RocksStore,
 };
-pub use survivor::{MetadataRemains, go_on_alone, metadata_go_on_alone, metadata_remains};
 pub use transport::{BoxFuture, Lane, PeerTransport, PeerUnreachable, Route, Session, SessionSender};
 pub use types::{Applied, Claim, Members, Proposal, Queue, Queued};
+pub use unsafe_recovery::{MetadataRemains, go_on_alone, metadata_go_on_alone, metadata_remains};

@@ -3,7 +3,7 @@
 //! ```sh
 //! cargo run -p quorate --example discover -- --server 127.0.0.1:7102
 //! ```
-//! The address may be that of any node: the answer is the same. `QUORATE_SERVER` works in place of `--server`.
+//! You can pass the address of any node; the result is the same. `QUORATE_SERVER` can be used instead of `--server`.
 
 mod common;
 
@@ -11,7 +11,7 @@ mod common;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = common::connect().await?;
     let cluster = client.cluster_info().await?;
-    println!("cluster {}, answered by node {}", cluster.cluster_id, cluster.answered_by);
+    println!("cluster {}, as reported by node {}", cluster.cluster_id, cluster.answered_by);
     for node in &cluster.nodes {
         println!(
             "node {} at {}: {:?}, leads {} partitions",

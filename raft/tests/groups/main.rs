@@ -9,12 +9,12 @@ mod kafka_clients;
 mod lone_replica;
 mod lying_disk;
 mod metadata_log;
-mod newcomers;
+mod new_producers;
 mod quarantine;
 mod retention;
 mod scripts;
 mod support;
-mod survivor;
+mod unsafe_recovery;
 
 use std::sync::Arc;
 
@@ -203,7 +203,7 @@ async fn create(cluster: &TestCluster, leader: NodeId, name: &str) {
 
 async fn equal(cluster: &TestCluster, expected: &Arc<MetadataState>, index: u64) {
     for node in cluster.all() {
-        assert!(cluster.metadata(node).wait_applied(index, support::cluster::PATIENCE).await);
+        assert!(cluster.metadata(node).wait_applied(index, support::cluster::WAIT_TIMEOUT).await);
         assert_eq!(cluster.metadata(node).state(), *expected, "node {node}");
     }
 }

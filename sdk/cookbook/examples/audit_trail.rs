@@ -1,5 +1,5 @@
 //! `audit_trail` writes some entries and verifies them. `audit_trail append TEXT` only writes an entry, and
-//! `audit_trail verify [OFFSET HASH]` only verifies: with a hash, against that one.
+//! `audit_trail verify [OFFSET HASH]` only verifies the trail, optionally against a saved hash.
 
 use quorate::{Client, TopicName};
 use quorate_cookbook::{
@@ -40,7 +40,7 @@ async fn write(client: &Client, topic: &TopicName, entry: &str) -> Result<(), Er
 async fn check(client: &Client, topic: &TopicName, known: Option<Known>) -> Result<(), Error> {
     match verify(client, topic, known).await? {
         Verified::Intact { entries, last } => println!("intact: {entries} entries, the last is {}", hex(&last)),
-        Verified::Replaced => return Err("the trail does not hold the entry that was kept".into()),
+        Verified::Replaced => return Err("the trail does not contain the entry with the saved hash".into()),
         Verified::Broken { offset } => return Err(format!("broken at offset {offset}").into()),
     }
     Ok(())

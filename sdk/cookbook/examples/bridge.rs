@@ -1,4 +1,4 @@
-//! Copies a topic to another one, twice: the second time there is nothing left to copy.
+//! Copies one topic to another, twice. The second run finds nothing left to copy.
 
 use quorate::{Record, TopicName};
 use quorate_cookbook::{Error, bridge::Bridge, create_topic, setup, unix_time_ms};
@@ -17,7 +17,7 @@ async fn main() -> Result<(), Error> {
     }
     producer.close().await?;
     let bridge = Bridge { source: (setup.client.clone(), from), destination: (setup.client.clone(), to) };
-    for round in ["at first", "again"] {
+    for round in ["first run", "second run"] {
         for partition in 0..2 {
             println!("{round}: {} records of partition {partition} copied", bridge.copy(partition).await?);
         }

@@ -1,4 +1,4 @@
-//! Counts records by key in an SQLite database, which also stores the offsets to continue from: `pipeline [FILE]`.
+//! Counts records by key in an SQLite database, which also stores the offsets to resume from: `pipeline [FILE]`.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -28,7 +28,7 @@ async fn main() -> Result<(), Error> {
             records => taken += records,
         }
     }
-    println!("{taken} records taken in, in {}", path.display());
+    println!("{taken} records processed, results in {}", path.display());
     for key in ["home", "search", "cart"] {
         println!("{key}: {}", pipeline.count(key)?);
     }

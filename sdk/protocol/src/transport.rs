@@ -1,28 +1,28 @@
-//! Carries tarpc's messages, encoded with bincode, and beside each the byte string it owns, its payload.
+//! The framed transport for tarpc: each frame has a bincode-encoded message, followed by its payload.
 //!
 //! ```text
 //!  0  message bytes u32    4  payload bytes u32    8  CRC-32C of the message    12  CRC-32C of the payload
 //! 16  CRC-32C of all before    20  the message   then the payload                                  (little-endian)
 //! ```
-//! TCP's checksums miss one in some millions of damaged segments. A wrong checksum ends the connection, because the
-//! next message cannot be found any more.
+//! TCP's checksum misses one in several million corrupt segments. A checksum mismatch closes the connection, because
+//! the start of the next frame can no longer be found.
 //!
-//! A payload is written without a copy, and read into memory of exactly its size. So bincode does not see it, and
-//! keeping a payload keeps nothing else in memory. Only the part that was read ahead, at most 8 KiB, is copied.
+//! A payload is written without copying and read into a buffer of exactly its size. It bypasses bincode, and holding on
+//! to it keeps no other memory alive. Only the part that was read ahead, at most 8 KiB, is copied.
 //!
-//! An answer that does not fit into a message is replaced by an error, so that other requests can go on using the
-//! connection.
+//! A response that exceeds the message size limit is replaced with an error, so that the connection remains usable for
+//! other requests.
 //!
-//! Small messages wait for the end of the turn, when every task that was ready has run. So requests and answers that
-//! are ready together share one write. If nothing else is ready, they leave at once.
+//! Small messages are held until every ready task has run, so that requests and responses that are ready together share
+//! one write. If no other task is ready, they are sent immediately.
 //!
-//! A connection that takes no byte for ten seconds is given up: answers that wait for a stalled reader count in the
-//! node's memory budget, and other requests wait for room in it. So a node also gives up clients that are too slow
-//! ([`MessageTransport::for_clients`]).
+//! A connection that accepts no bytes for ten seconds is closed, because responses queued for a stalled reader count
+//! against the node's memory budget and block other requests. For the same reason, a node also disconnects clients that
+//! are too slow ([`MessageTransport::for_clients`]).
 
-mod arriving;
+mod inbound;
 mod timer;
-mod turn;
+mod yield_point;
 
 use std::{
     collections::VecDeque,
@@ -41,9 +41,9 @@ use quorate_cluster_config::limits::CLIENT_STALLED_MAX;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use self::{arriving::Arriving, turn::Turn};
+use self::{inbound::InboundMessage, yield_point::YieldPoint};
 pub use self::{
-    arriving::{ArrivalMemory, MemoryClaim},
+    inbound::{ArrivalMemory, MemoryClaim},
     timer::Timer,
 };
 use crate::{Carrier, Pace, Payload, decode, encode};
@@ -51,7 +51,7 @@ use crate::{Carrier, Pace, Payload, decode, encode};
 const PREFIX: usize = 20;
 /// The position of the prefix's own checksum: nothing must wait for a message of a wrong size.
 const CHECKSUM_AT: usize = 16;
-/// Bytes read at once while a message, or the beginning of a payload, is read.
+/// The size of each read while a message, or the beginning of a payload, is read.
 const READ_AHEAD: usize = 8 << 10;
 /// With more unwritten bytes than this, no further message is taken, and a write does not wait for one.
 const UNWRITTEN_MAX: usize = 64 << 10;
@@ -64,15 +64,15 @@ const SLICES_MAX: usize = 256;
 pub struct MessageTransport<S, Item, SinkItem> {
     stream: S,
     frame_bytes_max: usize,
-    /// What was read ahead.
+    /// The read-ahead buffer.
     buffer: BytesMut,
     incoming: Option<Incoming<Item>>,
-    arriving: Arriving,
-    /// What is to be written, with its size.
+    arriving: InboundMessage,
+    /// The write queue and its size.
     outgoing: VecDeque<Bytes>,
     unwritten: usize,
-    turn: Turn,
-    /// Runs while the other side has to take something.
+    turn: YieldPoint,
+    /// Runs while the remote end has data left to read.
     taking: Timer,
     sends: PhantomData<fn(SinkItem)>,
 }
@@ -88,45 +88,45 @@ struct Incoming<Item> {
 }
 
 impl<S, Item, SinkItem> MessageTransport<S, Item, SinkItem> {
-    /// Refuses messages that take more than `frame_bytes_max` bytes with their payload, in both directions.
+    /// Rejects messages that take more than `frame_bytes_max` bytes with their payload, in both directions.
     pub fn new(stream: S, frame_bytes_max: usize) -> Self {
         Self {
             stream,
             frame_bytes_max,
             buffer: BytesMut::new(),
             incoming: None,
-            arriving: Arriving::new(None),
+            arriving: InboundMessage::new(None),
             outgoing: VecDeque::new(),
             unwritten: 0,
-            turn: Turn::default(),
+            turn: YieldPoint::default(),
             taking: Timer::new(Pace::any(CLIENT_STALLED_MAX)),
             sends: PhantomData,
         }
     }
 
-    /// For the clients of a node. Memory for their long messages is claimed before they are read, and clients that send
-    /// those, or take their answers, more slowly than [`Pace::of_clients`] allows are given up.
+    /// Configures the transport for a node's clients. Memory for large messages is reserved before they are read, and
+    /// clients that send them, or read their responses, more slowly than [`Pace::of_clients`] allows are disconnected.
     #[must_use]
     pub fn for_clients(self, memory: Arc<dyn ArrivalMemory>) -> Self {
-        Self { arriving: Arriving::new(Some(memory)), taking: Timer::new(Pace::of_clients()), ..self }
+        Self { arriving: InboundMessage::new(Some(memory)), taking: Timer::new(Pace::of_clients()), ..self }
     }
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a message was damaged on its way")
+    io::Error::new(io::ErrorKind::InvalidData, "a message was corrupted in transit")
 }
 
 fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("malformed message: {what}"))
 }
 
-/// Reads into a buffer, at most `bytes_max` bytes. Nothing is lost between two polls: each asks the stream anew.
+/// Reads at most `bytes_max` bytes into a buffer. Cancel-safe: each poll starts a new read.
 fn poll_read<S: AsyncRead + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,
     buffer: &mut BytesMut,
     bytes_max: usize,
-    arriving: &mut Arriving,
+    arriving: &mut InboundMessage,
 ) -> Poll<io::Result<usize>> {
     let mut room = buffer.limit(bytes_max);
     match pin!(stream.read_buf(&mut room)).poll(context) {
@@ -182,16 +182,16 @@ where
             return Poll::Ready(Err(damaged()));
         }
         if !Item::is_plausible(encoded) {
-            return Poll::Ready(Err(malformed("a deadline beyond all bounds")));
+            return Poll::Ready(Err(malformed("the deadline is out of range")));
         }
         let found = decode(encoded);
         self.buffer.advance(PREFIX + message);
         let mut message: Item = found.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if !message.take().is_empty() {
-            return Poll::Ready(Err(malformed("a payload within the message and not beside it")));
+            return Poll::Ready(Err(malformed("the payload is inline instead of following the message")));
         }
         if size > 0 && !message.put(Bytes::new()) {
-            return Poll::Ready(Err(malformed("a payload beside a message that has none")));
+            return Poll::Ready(Err(malformed("unexpected payload for this message type")));
         }
         let mut payload = BytesMut::with_capacity(size);
         let ahead = self.buffer.len().min(size);
@@ -245,7 +245,7 @@ where
     /// Waits until the other side takes more. Fails if that takes too long.
     fn poll_untaken(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.taking.poll(context));
-        let what = format!("it takes what it is sent too slowly, or not at all; {} bytes are left", self.unwritten);
+        let what = format!("the remote end reads too slowly, or not at all; {} bytes are unsent", self.unwritten);
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, what)))
     }
 
@@ -270,7 +270,7 @@ where
                 if !part.is_empty() {
                     break;
                 }
-                // Frees the memory of this part at once, however long the others take.
+                // Frees the memory of this part immediately, however long the others take.
                 self.outgoing.pop_front();
             }
         }
@@ -297,7 +297,7 @@ where
         let mut size = message.len() + payload.len();
         if size > this.frame_bytes_max {
             let why =
-                format!("{size} bytes are more than the {} of a message: ask for less at once", this.frame_bytes_max);
+                format!("{size} bytes exceed the message size limit of {}: request less data", this.frame_bytes_max);
             if !item.refuse(&why) {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
             }
@@ -327,7 +327,7 @@ where
             ready!(this.turn.poll_end(context));
         }
         ready!(this.poll_write(context, 0))?;
-        // A stream that encrypts has a buffer of its own, which the other side has to take as well.
+        // An encrypting stream has its own buffer, which the remote end must also drain.
         match Pin::new(&mut this.stream).poll_flush(context) {
             Poll::Ready(flushed) => {
                 this.taking.rest();

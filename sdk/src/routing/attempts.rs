@@ -1,4 +1,4 @@
-//! The tries of one call: their pauses, their deadline, and what is known of their effects.
+//! Retry state for one operation: backoff, deadline, and whether an attempt may have taken effect.
 
 use std::time::{Duration, Instant};
 
@@ -6,9 +6,10 @@ use quorate_cluster_config::NodeId;
 use quorate_protocol::ApiError;
 
 use super::Call;
-use crate::{awake, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
+use crate::{active_clock, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
 
-/// How long one try may take, within a call that may take `timeout`: short enough to leave time for other nodes.
+/// Returns the timeout of one attempt, given the operation's `timeout`. It is short enough to leave time for other
+/// nodes.
 pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
     (timeout / 3).clamp(Duration::from_millis(250), Duration::from_secs(4))
 }
@@ -17,7 +18,7 @@ pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
 pub(crate) struct Attempts {
     action: String,
     place: Box<Place>,
-    /// By the `awake` clock: while the program was stopped, nothing was tried.
+    /// Measured by `active_clock`, because no attempts are made while the process is suspended.
     started: Instant,
     timeout: Duration,
     backoff: Backoff,
@@ -28,30 +29,37 @@ impl Attempts {
     pub(crate) fn new(call: Call) -> Self {
         let Call { action, place, timeout, .. } = call;
         let place = place.unwrap_or_default();
-        Self { action, place, started: awake::now(), timeout, backoff: Backoff::default(), outcome_unknown: false }
+        Self {
+            action,
+            place,
+            started: active_clock::now(),
+            timeout,
+            backoff: Backoff::default(),
+            outcome_unknown: false,
+        }
     }
 
-    /// Remembers which node the next try is sent to.
+    /// Remembers which node the next attempt is sent to.
     pub(crate) fn ask(&mut self, node: Option<NodeId>) {
         self.place.node = node.or(self.place.node);
     }
 
     /// The deadline of the whole call.
     pub(crate) fn deadline(&self) -> Instant {
-        awake::timer(self.started + self.timeout)
+        active_clock::timer(self.started + self.timeout)
     }
 
-    /// The deadline of a try that starts now. `wait` is how long the node may hold the request.
+    /// The deadline of an attempt that starts now. `wait` is how long the node may hold the request.
     pub(crate) fn attempt_deadline(&self, wait: Duration) -> Instant {
         (Instant::now() + wait + attempt_timeout(self.timeout)).min(self.deadline())
     }
 
-    /// Whether an earlier try may have taken effect.
+    /// Returns true if an earlier attempt may have taken effect.
     pub(crate) fn outcome_unknown(&self) -> bool {
         self.outcome_unknown
     }
 
-    /// The error of a call that was refused for good.
+    /// The error of a call that was rejected permanently.
     pub(crate) fn refused(&self, refusal: ApiError) -> Error {
         Error::Refused {
             action: self.action.clone(),
@@ -62,9 +70,9 @@ impl Attempts {
         }
     }
 
-    /// Judges a failed try: pauses if another one makes sense, else returns the call's error.
+    /// Handles a failed attempt: backs off if a retry may succeed, and otherwise returns the operation's error.
     ///
-    /// What the try may have done is noted at once, not by the future: that may be dropped before it runs.
+    /// The attempt's possible effects are recorded immediately, not by the future, which may be dropped before it runs.
     pub(crate) fn pause(
         &mut self,
         failure: &CallFailure,
@@ -79,7 +87,7 @@ impl Attempts {
             }
             let pause = self.backoff.next();
             if Instant::now() + pause < self.deadline() {
-                tracing::debug!(action = self.action, ?failure, ?pause, "trying again");
+                tracing::debug!(action = self.action, ?failure, ?pause, "retrying");
                 tokio::time::sleep(pause).await;
                 return Ok(());
             }
@@ -140,7 +148,7 @@ mod tests {
     #[tokio::test]
     async fn time_in_which_the_program_was_stopped_is_not_taken_from_a_call() {
         let mut attempts = Attempts::new(Call::new("do it", Duration::from_secs(1)));
-        crate::awake::pretend_stop(Duration::from_secs(2));
+        crate::active_clock::pretend_stop(Duration::from_secs(2));
         attempts.started -= Duration::from_secs(2);
         let left = attempts.deadline().saturating_duration_since(Instant::now());
         assert!(left > Duration::from_millis(500), "{left:?} of 1 s are left");

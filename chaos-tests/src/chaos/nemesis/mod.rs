@@ -1,19 +1,19 @@
-//! Faults: their kinds, when they come, which nodes they hit, and how they are injected and healed.
+//! Faults: their kinds, schedule and targets, and their injection and healing.
 //!
-//! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector carries
-//! out their results and decides nothing.
+//! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector
+//! executes their results and makes no decisions.
 
-mod aim;
 mod injector;
 mod journal;
 mod kind;
 mod observer;
 mod plan;
+mod targets;
 
-pub use aim::{Action, Roles, aim};
 pub(super) use injector::{Injected, Injector};
 pub(super) use journal::in_force;
 pub use journal::{Entry, State};
 pub use kind::{NemesisKind, Role};
 pub(super) use observer::Observer;
 pub use plan::{Pace, Step, plan};
+pub use targets::{Action, Roles, aim};

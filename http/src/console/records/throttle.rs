@@ -1,0 +1,57 @@
+//! Rate and concurrency limits for searches, so that consumers take priority.
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The combined read rate of all searches on a node.
+const BYTES_PER_SECOND: u64 = 32 << 20;
+/// The maximum number of concurrent searches on a node. Further searches wait.
+const SEARCHES_MAX: usize = 2;
+
+/// The limits shared by all searches on a node.
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    /// The time at which the bytes read so far are within the rate limit.
+    free_at: Mutex<Instant>,
+    turns: Semaphore,
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        Self { free_at: Mutex::new(Instant::now()), turns: Semaphore::new(SEARCHES_MAX) }
+    }
+}
+
+impl Throttle {
+    /// Waits at most `wait_max` for a search slot.
+    pub(super) async fn turn(&self, wait_max: Duration) -> Option<SemaphorePermit<'_>> {
+        tokio::time::timeout(wait_max, self.turns.acquire()).await.ok()?.ok()
+    }
+
+    /// Accounts for bytes that were read, and sleeps as long as the rate limit requires.
+    pub(super) async fn pay(&self, bytes: u64) {
+        tokio::time::sleep(self.debt(bytes, Instant::now())).await;
+    }
+
+    fn debt(&self, bytes: u64, now: Instant) -> Duration {
+        let mut free_at = self.free_at.lock();
+        *free_at = (*free_at).max(now) + Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND as f64);
+        free_at.saturating_duration_since(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_searches_share_one_pace() {
+        let (throttle, second) = (Throttle::default(), Duration::from_secs(1));
+        let now = Instant::now() + second;
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now), second);
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now), 2 * second);
+        assert_eq!(throttle.debt(BYTES_PER_SECOND, now + 9 * second), second, "what was not used is gone");
+    }
+}

@@ -1,0 +1,68 @@
+//! A snapshot of the cluster state that is visible to the user.
+
+use std::collections::BTreeMap;
+
+use quorate::{ClusterInfo, Condition, NodeId, NodeState, PartitionInfo, ReplicaRole, TopicInfo};
+
+use super::rights::Rights;
+use crate::{Machine, Shared, asker::Asker, problem::Problem};
+
+/// The data from which a page is rendered.
+#[derive(Clone, Debug)]
+pub(super) struct Snapshot {
+    pub(super) rights: Rights,
+    pub(super) info: ClusterInfo,
+    pub(super) topics: Vec<TopicInfo>,
+    /// The conditions that nodes report. Only for users with the monitor permission.
+    pub(super) conditions: Vec<Condition>,
+    /// The version and free disk space of each node. Only for the same users.
+    pub(super) machines: BTreeMap<NodeId, Machine>,
+}
+
+/// Takes a snapshot for a page.
+///
+/// Users with the monitor permission get this node's local state. That is cheaper than client requests, and pages poll
+/// every two seconds.
+pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Snapshot, Problem> {
+    let rights = Rights::of(asker).await?;
+    if rights.may_monitor() {
+        let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
+        drop_leaders_without_majority(&sight.info, &mut sight.topics);
+        return Ok(Snapshot {
+            rights,
+            info: sight.info,
+            topics: sight.topics,
+            conditions: sight.conditions,
+            machines: sight.machines,
+        });
+    }
+    let (info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+    drop_leaders_without_majority(&info, &mut topics);
+    Ok(Snapshot { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
+}
+
+/// A leader that has lost its majority keeps its role, but commits nothing. Pages show its partition without a leader, as nodes count it.
+pub(super) fn drop_leaders_without_majority(info: &ClusterInfo, topics: &mut [TopicInfo]) {
+    let down: Vec<_> = info.nodes.iter().filter(|node| node.state == NodeState::Down).map(|node| node.id).collect();
+    for topic in topics {
+        for partition in &mut topic.partitions {
+            let voter_count = partition.replicas.len().min(topic.config.replication_factor as usize);
+            if !partition.has_majority(voter_count, |node| !down.contains(&node)) {
+                partition.leader = None;
+            }
+        }
+    }
+}
+
+/// Returns true if a leader reports the partition's end offset. None does for a moment after a leader change.
+pub(super) fn has_leader(partition: &PartitionInfo) -> bool {
+    partition.replicas.iter().any(|replica| replica.role == ReplicaRole::Leader)
+}
+
+/// Returns the last reported end offset of a partition; without a leader, that of the longest replica.
+pub(super) fn end(partition: &PartitionInfo) -> u64 {
+    if has_leader(partition) {
+        return partition.high_watermark;
+    }
+    partition.replicas.iter().map(|replica| replica.log_end_offset).max().unwrap_or(partition.high_watermark)
+}
