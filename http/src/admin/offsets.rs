@@ -3,8 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
-use quorate::{Client, ErrorCode, PartitionId, PartitionIndex, TopicInfo};
-use quorate_views::{ResetPartitionView, ResetView};
+use quorate::{Client, PartitionIndex, TopicInfo};
+use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     PartialSchema, ToSchema,
@@ -107,21 +107,9 @@ pub(super) async fn put(
     let (to, topic) = (to.position(SystemTime::now())?, client.topic(&query::topic(&topic)?).await?);
     let partitions = partitions.unwrap_or_else(|| (0..topic.config.partitions).collect());
     let offsets = offsets(client, &topic, partitions, to).await?;
-    let committed = match client.group(&group).await {
-        Ok(info) => info.committed,
-        Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
-    let id = |index| PartitionId { topic: topic.id, index };
-    let before = |id| committed.iter().find(|(of, _)| *of == id).map(|(_, committed)| committed.offset);
-    let reset: Vec<_> = offsets.iter().map(|(index, offset)| (id(*index), Some(*offset))).collect();
-    client.reset_group(&group, &reset).await?;
-    let partitions = offsets.into_iter().map(|(partition, now)| ResetPartitionView {
-        partition,
-        before: before(id(partition)),
-        now,
-    });
-    Ok(Line(ResetView { group: group.to_string(), topic: topic.name.to_string(), partitions: partitions.collect() }))
+    let committed = committed_offsets(client, &group).await?;
+    apply_reset(client, &group, &topic, &offsets).await?;
+    Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
 }
 
 /// The offset that a position means in each of these partitions. They hold it, or end there.
@@ -130,29 +118,37 @@ async fn offsets(
     topic: &TopicInfo,
     mut partitions: Vec<PartitionIndex>,
     position: Position,
-) -> Result<Vec<(PartitionIndex, u64)>, Problem> {
+) -> Result<ResetOffsets, Problem> {
     partitions.sort_unstable();
     partitions.dedup();
     if let Some(unknown) = partitions.iter().find(|partition| **partition >= topic.config.partitions) {
         return Err(records::unknown_partition(topic, *unknown));
     }
-    let find = |position| records::resolve(client, topic, &partitions, position);
-    let may_be_beyond = matches!(position, Position::Offset(_) | Position::After(_));
-    let found = find(position).await?;
-    if may_be_beyond {
-        let (first, end) = (find(Position::First).await?, find(Position::Last).await?);
-        for &partition in &partitions {
-            let (offset, first, end) = (found.get(partition), first.get(partition), end.get(partition));
-            if offset < first || offset > end {
-                let [offset, first, end] = [offset, first, end].map(Option::unwrap_or_default);
-                return Err(Problem::malformed(format!(
-                    "partition {partition} of topic {} holds offsets from {first} to before {end}, not {offset}: use one up to {end}",
-                    topic.name
-                )));
+    let everywhere = |position| partitions.iter().map(|&partition| (partition, position)).collect();
+    let positions = match position {
+        Position::First => everywhere(quorate::Position::First),
+        Position::Last => everywhere(quorate::Position::Last),
+        Position::Offset(offset) => everywhere(quorate::Position::Offset(offset)),
+        Position::AtTime(ms) => everywhere(quorate::Position::AtTime { ms }),
+        // These forms exist only over HTTP, and stand for a different offset in each partition.
+        Position::Newest(_) | Position::After(_) => {
+            let is_in_range = matches!(position, Position::Newest(_));
+            let cursor = records::resolve(client, topic, &partitions, position).await?;
+            let offsets = partitions.iter().filter_map(|&partition| Some((partition, cursor.get(partition)?)));
+            if is_in_range {
+                return Ok(offsets.collect());
             }
+            offsets.map(|(partition, offset)| (partition, quorate::Position::Offset(offset))).collect()
         }
-    }
-    Ok(partitions.into_iter().filter_map(|partition| Some((partition, found.get(partition)?))).collect())
+    };
+    let planned = plan_reset(positions, |partition, query| client.offset(&topic.name, partition, query)).await;
+    planned.map_err(|error| match error {
+        ResetError::Lookup(error) => error.into(),
+        ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
+            "partition {partition} of topic {} holds offsets from {first} to before {end}, not {offset}: use one up to {end}",
+            topic.name
+        )),
+    })
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::{CommittedOffset, GroupInfo, GroupSummary, Lag, MemberInfo, PartitionId, TopicId, TopicName};
+use quorate::{
+    CommittedOffset, GroupInfo, GroupSummary, Lag, MemberInfo, Name, PartitionId, PartitionIndex, TopicId, TopicInfo,
+    TopicName,
+};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -135,6 +138,24 @@ impl GroupView {
             members: group.members.iter().map(MemberView::new).collect(),
             partitions: partitions.collect(),
         }
+    }
+}
+
+impl ResetView {
+    /// Creates the view of a reset from the `committed` offsets to the new `offsets`.
+    #[must_use]
+    pub fn new(
+        group: &Name,
+        topic: &TopicInfo,
+        committed: &[(PartitionId, CommittedOffset)],
+        offsets: &[(PartitionIndex, u64)],
+    ) -> Self {
+        let committed: BTreeMap<PartitionId, CommittedOffset> = committed.iter().copied().collect();
+        let partitions = offsets.iter().map(|&(partition, now)| {
+            let before = committed.get(&PartitionId { topic: topic.id, index: partition });
+            ResetPartitionView { partition, before: before.map(|committed| committed.offset), now }
+        });
+        Self { group: group.to_string(), topic: topic.name.to_string(), partitions: partitions.collect() }
     }
 }
 

@@ -9,6 +9,7 @@ mod health;
 mod node;
 mod recovery;
 mod replica;
+mod reset;
 mod tasks;
 mod topic;
 
@@ -24,6 +25,7 @@ pub use health::{ConditionView, Health, Trouble};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use recovery::{OutlookView, RecoverView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
+pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
 pub use tasks::{CancelledView, LeavingView, MoveView, RebalanceView, TasksView};
 pub use topic::{
     AlteredView, CreatedView, PartitionView, RecoveryView, TopicDeletedView, TopicSummaryView, TopicView, TrimmedView,

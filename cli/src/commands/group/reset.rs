@@ -3,9 +3,8 @@
 use std::time::SystemTime;
 
 use clap::Args;
-use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, PartitionId, TopicName};
-use quorate_views::{ResetPartitionView, ResetView};
+use quorate::{Position, TopicName};
+use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset};
 
 use super::GroupArg;
 use crate::commands::consume::From;
@@ -13,9 +12,6 @@ use crate::context::Context;
 use crate::error::{Failure, note};
 use crate::output::{Columns, View, time};
 use crate::{confirm, moment};
-
-/// How many partitions are asked for their offsets at once.
-const PARTITIONS_ASKED_MAX: usize = 64;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -60,36 +56,26 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     let client = context.connect().await?;
     let info = context.within("asking for the topic", client.topic(&topic)).await?;
     let partitions = crate::commands::consume::partitions(&info, &partition)?;
-    let asked = async {
-        stream::iter(partitions)
-            .map(|index| offset(&client, &topic, index, to, &not_done))
-            .buffered(PARTITIONS_ASKED_MAX)
-            .try_collect::<Vec<Found>>()
-            .await
+    let plan = async |position: Position| {
+        let positions = partitions.iter().map(|&partition| (partition, position)).collect();
+        let planned = plan_reset(positions, |partition, query| client.offset(&topic, partition, query)).await;
+        planned.map_err(|error| match error {
+            ResetError::Lookup(error) => error.into(),
+            ResetError::OutOfRange { partition, first, end, .. } => Failure::message(format!(
+                "{not_done}, partition {partition} holds offsets from {first} to before {end}, use --partition and one of them"
+            )),
+        })
     };
-    let offsets = context.within("asking for the offsets", asked).await?;
-    // Resetting a group that does not exist creates it.
-    let committed = match context.within("asking for the group", client.group(&group)).await {
-        Ok(info) => info.committed,
-        Err(error) if error.is(quorate::ErrorCode::UnknownGroup) => Vec::new(),
-        Err(error) => return Err(error),
+    // Needed only to detect a time that precedes all retained records.
+    let first_offsets = match to {
+        From::AtTime(_) => context.within("asking for the offsets", plan(Position::First)).await?,
+        From::First | From::Last | From::Offset(_) => Vec::new(),
     };
-    let before = |id: PartitionId| committed.iter().find(|(of, _)| *of == id).map(|(_, committed)| committed.offset);
-    let id = |index: u32| PartitionId { topic: info.id, index };
-    let view = ResetView {
-        group: group.to_string(),
-        topic: topic.to_string(),
-        partitions: offsets
-            .iter()
-            .map(|found| ResetPartitionView {
-                partition: found.partition,
-                before: before(id(found.partition)),
-                now: found.offset,
-            })
-            .collect(),
-    };
+    let offsets = context.within("asking for the offsets", plan(to.into())).await?;
+    let committed = context.within("asking for the group", committed_offsets(&client, &group)).await?;
+    let view = ResetView::new(&group, &info, &committed, &offsets);
     if let From::AtTime(ms) = to
-        && offsets.iter().all(|found| found.is_first)
+        && offsets.iter().zip(&first_offsets).all(|((_, offset), (_, first))| offset <= first)
     {
         let before = time(ms);
         note(&format!("topic {topic} holds no record from before {before}: group {group} goes on at its first one"));
@@ -97,44 +83,9 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     if !yes {
         confirm::ask(&format!("{}\nHave group {group} go on there?", view.text()), &not_done)?;
     }
-    let offsets: Vec<(PartitionId, Option<u64>)> =
-        offsets.into_iter().map(|found| (id(found.partition), Some(found.offset))).collect();
     let context = context.renewed();
-    context.within("resetting the group", client.reset_group(&group, &offsets)).await?;
+    context.within("resetting the group", apply_reset(&client, &group, &info, &offsets)).await?;
     context.show(&view)
-}
-
-/// The new position of the group in a partition.
-struct Found {
-    partition: u32,
-    offset: u64,
-    /// Whether this is the first offset that the partition holds.
-    is_first: bool,
-}
-
-async fn offset(
-    client: &Client,
-    topic: &TopicName,
-    partition: u32,
-    to: From,
-    not_done: &str,
-) -> Result<Found, Failure> {
-    let first = client.offset(topic, partition, OffsetQuery::First).await?;
-    let offset = match to {
-        From::First => first,
-        From::Last => client.offset(topic, partition, OffsetQuery::Last).await?,
-        From::AtTime(ms) => client.offset(topic, partition, OffsetQuery::AtTime { ms }).await?,
-        From::Offset(offset) => {
-            let end = client.offset(topic, partition, OffsetQuery::Last).await?;
-            if !(first..=end).contains(&offset) {
-                return Err(Failure::message(format!(
-                    "{not_done}, partition {partition} holds offsets from {first} to before {end}, use --partition and one of them"
-                )));
-            }
-            offset
-        }
-    };
-    Ok(Found { partition, offset, is_first: offset <= first })
 }
 
 impl View for ResetView {

@@ -1,10 +1,9 @@
 //! Another position for a group. The page shows each partition's offset before and after, and exactly those are sent.
 
-use std::collections::BTreeMap;
-
 use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
-use quorate::{GroupInfo, GroupState, OffsetQuery, PartitionId, PartitionIndex, TopicInfo, TopicName};
+use quorate::{GroupInfo, GroupState, PartitionIndex, Position, TopicInfo, TopicName};
+use quorate_views::{ResetError, ResetOffsets, ResetPartitionView, ResetView, apply_reset, plan_reset};
 
 use super::{address, group::seen, named};
 use crate::{
@@ -13,24 +12,12 @@ use crate::{
         confirm::Danger,
         fields::Fields,
         layout::{self, Section},
-        records::{Cursor, Search, offsets, parse_search},
+        records::{Cursor, Search, in_time, parse_search},
         shown::{now_ms, number},
         text::text,
     },
     problem::Problem,
 };
-
-/// Where the group shall go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum To {
-    First,
-    Last,
-    Offset(u64),
-    Time(i64),
-}
-
-/// The new offsets of the partitions of a topic.
-type Offsets = Vec<(PartitionIndex, u64)>;
 
 pub(super) async fn show(asker: Asker, Path(group): Path<String>, fields: Fields) -> Response {
     let page = page(&asker, &group, &fields).await;
@@ -65,7 +52,7 @@ async fn reset(
     asker: &Asker,
     group: &GroupInfo,
     topic: &TopicInfo,
-    offsets: Offsets,
+    offsets: ResetOffsets,
     fields: &Fields,
 ) -> Result<Response, Problem> {
     let sent = Cursor { places: offsets.clone(), ..Cursor::default() };
@@ -81,14 +68,12 @@ async fn reset(
     if let Some(page) = danger.ask(asker, Section::Groups, fields) {
         return Ok(page);
     }
-    let id = |index| PartitionId { topic: topic.id, index };
-    let offsets: Vec<_> = offsets.into_iter().map(|(partition, offset)| (id(partition), Some(offset))).collect();
-    asker.client.reset_group(&group.name, &offsets).await?;
+    apply_reset(&asker.client, &group.name, topic, &offsets).await?;
     Ok(layout::go_to(&address(&group.name)))
 }
 
 /// The offsets that a page has shown, or else those of the position that was asked for.
-async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, Offsets), Problem> {
+async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, ResetOffsets), Problem> {
     let topic = TopicName::parse(topic).map_err(|error| Problem::malformed(error.to_string()))?;
     let topic = asker.client.topic(&topic).await?;
     let has = |partition: PartitionIndex| partition < topic.config.partitions;
@@ -99,7 +84,7 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
             shown.ok_or_else(|| Problem::malformed("the offsets of the form are damaged: begin anew"))?;
         return Ok((topic, places));
     }
-    let partitions = match fields.get("partition") {
+    let partitions: Vec<PartitionIndex> = match fields.get("partition") {
         "" => (0..topic.config.partitions).collect(),
         one => {
             let one = one.parse().ok().filter(|partition| has(*partition));
@@ -109,60 +94,35 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
         }
     };
     let to = read(fields.get("to"), now_ms()).map_err(Problem::malformed)?;
-    let found = find(asker, &topic, partitions, to).await?;
-    Ok((topic, found))
+    let positions = partitions.into_iter().map(|partition| (partition, to)).collect();
+    let planned = plan_reset(positions, |partition, query| in_time(asker.client.offset(&topic.name, partition, query)));
+    let offsets = planned.await.map_err(|error| match error {
+        ResetError::Lookup(why) => Problem::not_ready(why),
+        ResetError::OutOfRange { partition, first, end, .. } => Problem::malformed(format!(
+            "partition {partition} holds offsets from {first} to before {end}: choose one of them, or one partition"
+        )),
+    })?;
+    Ok((topic, offsets))
 }
 
-fn read(to: &str, now_ms: i64) -> Result<To, String> {
+fn read(to: &str, now_ms: i64) -> Result<Position, String> {
     match to {
-        "first" => return Ok(To::First),
-        "last" => return Ok(To::Last),
+        "first" => return Ok(Position::First),
+        "last" => return Ok(Position::Last),
         _ => {}
     }
     match parse_search(to, now_ms)? {
-        Search::Offset { partition: None, offset } => Ok(To::Offset(offset)),
+        Search::Offset { partition: None, offset } => Ok(Position::Offset(offset)),
         Search::Time { ms } if ms > now_ms => {
             Err("this time is still to come: all records would be skipped".to_owned())
         }
-        Search::Time { ms } => Ok(To::Time(ms)),
+        Search::Time { ms } => Ok(Position::AtTime { ms }),
         _ => Err("Position: write first, last, an offset, or a time such as @-1h or 2026-01-31 12:00".to_owned()),
     }
 }
 
-async fn find(asker: &Asker, topic: &TopicInfo, partitions: Vec<PartitionIndex>, to: To) -> Result<Offsets, Problem> {
-    match to {
-        To::First => ask(asker, topic, &partitions, OffsetQuery::First).await,
-        To::Last => ask(asker, topic, &partitions, OffsetQuery::Last).await,
-        To::Time(ms) => ask(asker, topic, &partitions, OffsetQuery::AtTime { ms }).await,
-        To::Offset(offset) => {
-            let first = ask(asker, topic, &partitions, OffsetQuery::First).await?;
-            let last = ask(asker, topic, &partitions, OffsetQuery::Last).await?;
-            for ((partition, first), (_, end)) in first.iter().zip(&last) {
-                if !(*first..=*end).contains(&offset) {
-                    return Err(Problem::malformed(format!(
-                        "partition {partition} holds offsets from {first} to before {end}: choose one of them, or one partition"
-                    )));
-                }
-            }
-            Ok(partitions.into_iter().map(|partition| (partition, offset)).collect())
-        }
-    }
-}
-
-/// The offsets of all these partitions. Without one of them, there is no reset.
-async fn ask(
-    asker: &Asker,
-    topic: &TopicInfo,
-    partitions: &[PartitionIndex],
-    query: OffsetQuery,
-) -> Result<Offsets, Problem> {
-    let found = offsets(&asker.client, topic, partitions.to_vec(), query).await;
-    found.into_iter().map(|(partition, offset)| Ok((partition, offset.map_err(Problem::not_ready)?))).collect()
-}
-
-fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &Offsets) -> Markup {
-    let committed: BTreeMap<PartitionId, u64> =
-        group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
+fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &ResetOffsets) -> Markup {
+    let view = ResetView::new(&group.name, topic, &group.committed, offsets);
     html! {
         p { "The group goes on at these offsets of topic " (text(&topic.name.to_string())) ":" }
         div.scroll.tall tabindex="0" role="region" aria-label="Offsets" {
@@ -170,13 +130,12 @@ fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &Offsets) -> Markup {
                 caption { "Offsets" }
                 thead { tr { th scope="col" { "Partition" } th.n scope="col" { "Before" } th.n scope="col" { "After" } th scope="col" { "The group" } } }
                 tbody {
-                    @for (partition, after) in offsets {
-                        @let before = committed.get(&PartitionId { topic: topic.id, index: *partition }).copied();
+                    @for ResetPartitionView { partition, before, now } in view.partitions {
                         tr {
                             th scope="row" { (partition) }
                             td.n { @match before { Some(before) => (number(before)), None => "–" } }
-                            td.n { strong { (number(*after)) } }
-                            td { (effect(before, *after)) }
+                            td.n { strong { (number(now)) } }
+                            td { (effect(before, now)) }
                         }
                     }
                 }
@@ -238,11 +197,11 @@ mod tests {
     fn positions_are_those_of_the_command_line_and_of_the_search() {
         let now_ms = 1_700_000_000_000;
         for (text, to) in [
-            ("first", To::First),
-            ("last", To::Last),
-            ("42", To::Offset(42)),
-            ("@-1h", To::Time(now_ms - 3_600_000)),
-            ("2023-11-14", To::Time(1_699_920_000_000)),
+            ("first", Position::First),
+            ("last", Position::Last),
+            ("42", Position::Offset(42)),
+            ("@-1h", Position::AtTime { ms: now_ms - 3_600_000 }),
+            ("2023-11-14", Position::AtTime { ms: 1_699_920_000_000 }),
         ] {
             assert_eq!(read(text, now_ms), Ok(to), "{text}");
         }

@@ -29,7 +29,7 @@ pub(crate) use pace::Pace;
 pub(super) use {
     cursor::Cursor,
     line::{Search, parse as parse_search},
-    plan::offsets,
+    plan::{in_time, offsets},
     write::FORM_BYTES_MAX,
 };
 

@@ -189,7 +189,7 @@ pub(in crate::console) async fn offsets(
 }
 
 /// An answer, or why there is none.
-async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+pub(in crate::console) async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
     match tokio::time::timeout(ANSWER_TIME, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) => Err(format!("no leader answers within {ANSWER_TIME:?}")),
