@@ -6,7 +6,6 @@
 //! itself, since the node may be down.
 
 mod args;
-mod base64;
 mod cli;
 mod commands;
 mod confirm;

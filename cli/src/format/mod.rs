@@ -3,28 +3,15 @@
 //! The letters such as `%v` are those of kcat and rpk.
 
 mod escape;
-mod json;
 
 use std::io::{self, Write};
 use std::str::FromStr;
 
 use quorate_cluster_config::visible_bytes;
+use quorate_views::RecordView;
 
 pub(crate) use self::escape::{EscapeError, separator};
-use self::json::JsonRecord;
 use crate::output::readable_json;
-
-/// The parts of a record that a format can contain.
-#[derive(Clone, Debug)]
-pub(crate) struct RecordView<'a> {
-    pub(crate) topic: &'a str,
-    pub(crate) partition: u32,
-    pub(crate) offset: u64,
-    pub(crate) timestamp_ms: i64,
-    pub(crate) key: Option<&'a [u8]>,
-    pub(crate) value: Option<&'a [u8]>,
-    pub(crate) headers: Vec<(&'a str, Option<&'a [u8]>)>,
-}
 
 /// A parsed format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +59,7 @@ impl RecordFormat {
         match self {
             Self::Text(pieces) => pieces.iter().try_for_each(|piece| piece.write(record, out)),
             Self::Json => {
-                serde_json::to_writer(&mut *out, &JsonRecord::new(record))?;
+                serde_json::to_writer(&mut *out, record)?;
                 out.write_all(b"\n")
             }
         }
@@ -82,7 +69,7 @@ impl RecordFormat {
     /// line breaks. Those of the format itself stay, so that a format can have colours.
     pub(crate) fn write_readable(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
         let Self::Text(pieces) = self else {
-            let line = serde_json::to_string(&JsonRecord::new(record))?;
+            let line = serde_json::to_string(record)?;
             return writeln!(out, "{}", readable_json(&line));
         };
         pieces.iter().try_for_each(|piece| {
@@ -143,21 +130,22 @@ impl Piece {
         }
     }
 
-    fn write(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
+    fn write(&self, view: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
+        let RecordView { topic, partition, offset, record } = view;
         match self {
             Self::Literal(bytes) => out.write_all(bytes),
-            Self::Topic => out.write_all(record.topic.as_bytes()),
-            Self::Partition => write!(out, "{}", record.partition),
-            Self::Offset => write!(out, "{}", record.offset),
-            Self::Key => out.write_all(record.key.unwrap_or_default()),
-            Self::Value => out.write_all(record.value.unwrap_or_default()),
+            Self::Topic => out.write_all(topic.as_bytes()),
+            Self::Partition => write!(out, "{partition}"),
+            Self::Offset => write!(out, "{offset}"),
+            Self::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
+            Self::Value => out.write_all(record.value.as_deref().unwrap_or_default()),
             Self::Timestamp => write!(out, "{}", record.timestamp_ms),
             Self::Headers => {
-                for (position, (key, value)) in record.headers.iter().enumerate() {
+                for (position, header) in record.headers.iter().enumerate() {
                     out.write_all(if position == 0 { b"" } else { b"," })?;
-                    out.write_all(key.as_bytes())?;
+                    out.write_all(header.key.as_bytes())?;
                     out.write_all(b"=")?;
-                    out.write_all(value.unwrap_or_default())?;
+                    out.write_all(header.value.as_deref().unwrap_or_default())?;
                 }
                 Ok(())
             }
@@ -168,23 +156,28 @@ impl Piece {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use bytes::Bytes;
+    use quorate::{Header, Record};
+
     use super::*;
 
-    fn record<'a>() -> RecordView<'a> {
-        RecordView {
-            topic: "orders",
-            partition: 2,
-            offset: 42,
-            timestamp_ms: 1_700_000_000_000,
-            key: Some(b"key"),
-            value: Some(b"value"),
-            headers: vec![("a", Some(b"1")), ("a", None)],
-        }
+    fn record() -> Record {
+        let header = |value| Header { key: "a".to_owned(), value };
+        let headers = vec![header(bytes(b"1")), header(None)];
+        Record { key: bytes(b"key"), value: bytes(b"value"), headers, timestamp_ms: 1_700_000_000_000 }
     }
 
-    fn written(format: &str, record: &RecordView<'_>) -> Vec<u8> {
+    fn bytes(bytes: &[u8]) -> Option<Bytes> {
+        Some(Bytes::copy_from_slice(bytes))
+    }
+
+    fn view(record: &Record) -> RecordView<'_> {
+        RecordView { topic: "orders", partition: 2, offset: 42, record }
+    }
+
+    fn written(format: &str, record: &Record) -> Vec<u8> {
         let mut out = Vec::new();
-        format.parse::<RecordFormat>().unwrap().write(record, &mut out).unwrap();
+        format.parse::<RecordFormat>().unwrap().write(&view(record), &mut out).unwrap();
         out
     }
 
@@ -216,8 +209,8 @@ mod tests {
     #[test]
     fn the_default_passes_any_bytes_and_ends_the_line() {
         let mut out = Vec::new();
-        RecordFormat::values().write(&RecordView { value: Some(b"\xff\r\0"), ..record() }, &mut out).unwrap();
-        RecordFormat::values().write(&RecordView { value: None, ..record() }, &mut out).unwrap();
+        RecordFormat::values().write(&view(&Record { value: bytes(b"\xff\r\0"), ..record() }), &mut out).unwrap();
+        RecordFormat::values().write(&view(&Record { value: None, ..record() }), &mut out).unwrap();
         assert_eq!(out, b"\xff\r\0\n\n");
     }
 
@@ -225,8 +218,8 @@ mod tests {
     fn on_a_terminal_text_stays_text_and_everything_else_is_written_out() {
         let readable = |format: &str, value: &[u8]| {
             let mut out = Vec::new();
-            let record = RecordView { key: Some(b"\x1b[2J"), value: Some(value), ..record() };
-            format.parse::<RecordFormat>().unwrap().write_readable(&record, &mut out).unwrap();
+            let record = Record { key: bytes(b"\x1b[2J"), value: bytes(value), ..record() };
+            format.parse::<RecordFormat>().unwrap().write_readable(&view(&record), &mut out).unwrap();
             String::from_utf8(out).unwrap()
         };
         let text = "{\"Größe\":\t\"世界\"}\r\n\tnext line";
@@ -244,10 +237,10 @@ mod tests {
             "{\"topic\":\"orders\",\"partition\":2,\"offset\":42,\"timestamp_ms\":1700000000000,\"key\":\"key\",\
              \"value\":\"value\",\"headers\":[{\"key\":\"a\",\"value\":\"1\"},{\"key\":\"a\",\"value\":null}]}\n"
         );
-        let odd = RecordView { key: Some(b""), value: Some(b"\xff\xfe\xfd"), headers: vec![], ..record() };
+        let odd = Record { key: bytes(b""), value: bytes(b"\xff\xfe\xfd"), headers: vec![], ..record() };
         let odd = String::from_utf8(written("json", &odd)).unwrap();
         assert!(odd.contains("\"key\":\"\",\"value_base64\":\"//79\",\"headers\":[]"), "{odd}");
-        let null = RecordView { key: None, value: None, headers: vec![], ..record() };
+        let null = Record { key: None, value: None, headers: vec![], ..record() };
         let null = String::from_utf8(written("json", &null)).unwrap();
         assert!(null.contains("\"key\":null,\"value\":null"), "{null}");
     }

@@ -1,17 +1,10 @@
-//! Records as JSON: the objects that `quorate consume --format json` prints, one a line.
-//!
-//! The command line has a writer of its own: the only crates that both could share know nothing of JSON, and each is a page long. A test
-//! here holds a line that it printed.
+//! Encoding of records as JSON lines, in the same format as `quorate consume --format json`.
 
 use std::borrow::Borrow;
 
-use base64::{display::Base64Display, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use quorate::{Header, PartitionIndex, Record};
-use serde::{
-    Serialize, Serializer,
-    ser::{SerializeMap, SerializeSeq},
-};
+use quorate::{PartitionIndex, Record};
+use quorate_views::RecordView;
 
 use crate::budget::ReadersClaim;
 
@@ -39,7 +32,7 @@ impl Lines {
         for (offset, record) in (first..).zip(records) {
             let record: &Record = record.borrow();
             // Only the memory could fail, and it does not return.
-            let written = serde_json::to_writer(&mut text, &Json { topic, partition, offset, record });
+            let written = serde_json::to_writer(&mut text, &RecordView { topic, partition, offset, record });
             debug_assert!(written.is_ok(), "{written:?}");
             text.push(b'\n');
             ends.push(text.len());
@@ -96,72 +89,11 @@ impl Lines {
     }
 }
 
-struct Json<'a> {
-    topic: &'a str,
-    partition: PartitionIndex,
-    offset: u64,
-    record: &'a Record,
-}
-
-impl Serialize for Json<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { topic, partition, offset, record } = self;
-        let mut object = serializer.serialize_map(None)?;
-        object.serialize_entry("topic", topic)?;
-        object.serialize_entry("partition", partition)?;
-        object.serialize_entry("offset", offset)?;
-        object.serialize_entry("timestamp_ms", &record.timestamp_ms)?;
-        bytes(&mut object, ["key", "key_base64"], record.key.as_deref())?;
-        bytes(&mut object, ["value", "value_base64"], record.value.as_deref())?;
-        object.serialize_entry("headers", &Headers(&record.headers))?;
-        object.end()
-    }
-}
-
-struct Headers<'a>(&'a [Header]);
-
-impl Serialize for Headers<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(Some(self.0.len()))?;
-        self.0.iter().try_for_each(|header| list.serialize_element(&OneHeader(header)))?;
-        list.end()
-    }
-}
-
-struct OneHeader<'a>(&'a Header);
-
-impl Serialize for OneHeader<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut object = serializer.serialize_map(None)?;
-        object.serialize_entry("key", &self.0.key)?;
-        bytes(&mut object, ["value", "value_base64"], self.0.value.as_deref())?;
-        object.end()
-    }
-}
-
-/// Bytes under the first name if they are text or null, else in base64 under the second.
-fn bytes<M: SerializeMap>(
-    object: &mut M,
-    [name, name_base64]: [&str; 2],
-    bytes: Option<&[u8]>,
-) -> Result<(), M::Error> {
-    match bytes.map(str::from_utf8).transpose() {
-        Ok(text) => object.serialize_entry(name, &text),
-        Err(_) => object.serialize_entry(name_base64, &Base64(bytes.unwrap_or_default())),
-    }
-}
-
-struct Base64<'a>(&'a [u8]);
-
-impl Serialize for Base64<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&Base64Display::new(self.0, &BASE64_STANDARD))
-    }
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use quorate::Header;
+
     use super::*;
 
     fn lines() -> Lines {

@@ -7,6 +7,7 @@ mod cluster;
 mod group;
 mod health;
 mod node;
+mod record;
 mod recovery;
 mod replica;
 mod reset;
@@ -23,6 +24,7 @@ pub use group::{
 };
 pub use health::{ConditionView, Health, Trouble};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
+pub use record::RecordView;
 pub use recovery::{OutlookView, RecoverView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};

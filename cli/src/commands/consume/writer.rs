@@ -3,9 +3,10 @@
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 
 use quorate::ConsumedRecord;
+use quorate_views::RecordView;
 
 use crate::error::Failure;
-use crate::format::{RecordFormat, RecordView};
+use crate::format::RecordFormat;
 
 const BUFFER_BYTES: usize = 256 * 1024;
 
@@ -39,17 +40,8 @@ impl RecordWriter {
     }
 
     pub(super) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
-        let record = &consumed.record;
-        let headers = record.headers.iter().map(|header| (header.key.as_str(), header.value.as_deref()));
-        let view = RecordView {
-            topic: &self.topic,
-            partition: consumed.partition,
-            offset: consumed.offset,
-            timestamp_ms: record.timestamp_ms,
-            key: record.key.as_deref(),
-            value: record.value.as_deref(),
-            headers: headers.collect(),
-        };
+        let ConsumedRecord { partition, offset, ref record, .. } = *consumed;
+        let view = RecordView { topic: &self.topic, partition, offset, record };
         let written = match self.is_terminal {
             true => self.format.write_readable(&view, &mut self.out),
             false => self.format.write(&view, &mut self.out),
