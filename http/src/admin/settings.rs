@@ -60,38 +60,54 @@ pub(super) fn new(given: &Fields<TopicSettings>, nodes: usize) -> Result<TopicCo
 
 /// Whether a topic that exists has the settings that are given. Those that are not given do not matter.
 pub(super) fn agree(given: &Fields<TopicSettings>, topic: &TopicInfo) -> Result<(), Problem> {
-    let (asked, is): (TopicConfig, _) = (given.in_bytes("segment_bytes")?.parsed()?, &topic.config);
-    let differs = |name: &&str| match *name {
-        "partitions" => asked.partitions != is.partitions,
-        "replication_factor" => asked.replication_factor != is.replication_factor,
-        "segment_bytes" => asked.segment_bytes != is.segment_bytes,
-        "retention_time" => asked.retention_time != is.retention_time,
-        _ => asked.retention_bytes != is.retention_bytes,
-    };
-    match given.names().find(differs) {
-        None => Ok(()),
-        Some(name) => Err(Problem::new(
-            axum::http::StatusCode::CONFLICT,
-            "topic-exists",
-            format!("topic {} exists with another {name}: change it with PATCH, or choose another name", topic.name),
-        )),
+    // No `..` in the pattern: a new setting must not compile until it is handled here.
+    let TopicConfig { partitions, replication_factor, segment_bytes, retention_time, retention_bytes } =
+        given.in_bytes("segment_bytes")?.parsed()?;
+    for name in given.names() {
+        let is_equal = match name {
+            "partitions" => partitions == topic.config.partitions,
+            "replication_factor" => replication_factor == topic.config.replication_factor,
+            "segment_bytes" => segment_bytes == topic.config.segment_bytes,
+            "retention_time" => retention_time == topic.config.retention_time,
+            "retention_bytes" => retention_bytes == topic.config.retention_bytes,
+            other => return Err(unhandled(other)),
+        };
+        if !is_equal {
+            return Err(Problem::new(
+                axum::http::StatusCode::CONFLICT,
+                "topic-exists",
+                format!(
+                    "topic {} exists with another {name}: change it with PATCH, or choose another name",
+                    topic.name
+                ),
+            ));
+        }
     }
+    Ok(())
 }
 
 /// The change that the given settings are.
 pub(super) fn change(given: &Fields<TopicChange>) -> Result<TopicAlteration, Problem> {
     let to: TopicConfig = given.parsed()?;
     to.validate().map_err(|error| Problem::malformed(error.to_string()))?;
-    let change = given.names().fold(TopicAlteration::default(), |change, name| match name {
-        "partitions" => change.partitions(to.partitions),
-        "replication_factor" => change.replication_factor(to.replication_factor),
-        "retention_time" => change.retention_time(to.retention_time),
-        _ => change.retention_bytes(to.retention_bytes),
-    });
+    // No `..` in the pattern, as in `agree`. The segment size cannot be changed.
+    let TopicConfig { partitions, replication_factor, segment_bytes: _, retention_time, retention_bytes } = to;
+    let change = given.names().try_fold(TopicAlteration::default(), |change, name| match name {
+        "partitions" => Ok(change.partitions(partitions)),
+        "replication_factor" => Ok(change.replication_factor(replication_factor)),
+        "retention_time" => Ok(change.retention_time(retention_time)),
+        "retention_bytes" => Ok(change.retention_bytes(retention_bytes)),
+        other => Err(unhandled(other)),
+    })?;
     if change == TopicAlteration::default() {
         return Err(Problem::malformed("nothing is to be changed: say what, as in {\"retention_time\": \"30d\"}"));
     }
     Ok(change)
+}
+
+/// The error for a field that is in the schema but has no match arm. [`Fields`] has already rejected all other names.
+fn unhandled(name: &str) -> Problem {
+    Problem::internal(format!("the topic setting {name} is not implemented"))
 }
 
 #[cfg(test)]
@@ -146,6 +162,10 @@ mod tests {
         assert_eq!(
             change(&given(r#"{"retention_time": "30d"}"#)),
             Ok(TopicAlteration::default().retention_time(days(30)))
+        );
+        assert_eq!(
+            change(&given(r#"{"retention_bytes": "1GiB"}"#)),
+            Ok(TopicAlteration::default().retention_bytes(Some(1 << 30)))
         );
         assert_eq!(change(&given("{}")).unwrap_err().status, 400);
     }
