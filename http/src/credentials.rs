@@ -1,9 +1,9 @@
-//! The login in a header `Authorization`.
+//! Parsing of the `Authorization` header.
 
 use axum::http::HeaderValue;
 use base64::{Engine, prelude::BASE64_STANDARD};
 
-/// The name and the secret, as curl sends them (`Basic`), or as one text `NAME:SECRET` (`Bearer`).
+/// Returns the name and secret from `Basic` credentials, or from a `Bearer` token of the form `NAME:SECRET`.
 #[must_use]
 pub fn credentials(header: &HeaderValue) -> Option<(String, String)> {
     let (scheme, value) = header.to_str().ok()?.split_once(' ')?;

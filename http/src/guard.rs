@@ -1,9 +1,15 @@
-//! Pages of others: they can neither read nor write, although a browser would send their requests from inside of the network.
+//! Cross-origin protection. Pages from other sites can neither read nor write, even though the browser sends their
+//! requests from inside the network.
 //!
-//! * *Origin:* browsers name the page that asks whenever it could do harm. Only the node's own pages and the origins of the settings pass.
-//! * *Host:* a page of `evil.example` may give its own name the address of this node (DNS rebinding). Then it is of the same origin, and
-//!   only the name tells. An address is no name, so it always passes. A request with a login in its header passes, too: a browser does not
-//!   send it for other names, and a page that makes one up is refused as a wrong login.
+//! * *Origin:* browsers send this header with every request that could do harm. Only the node's own origin and those in
+//!   `http.cors_origins` are allowed.
+//! * *Host:* a page on `evil.example` can point its own host name at this node (DNS rebinding). Its requests are then
+//!   same-origin, and only the host name reveals the attack. IP addresses cannot be rebound, so they are always
+//!   allowed. So are requests with an `Authorization` header: a browser does not send stored credentials to other host
+//!   names, and credentials that a page invents fail authentication.
+//!
+//! The `CorsLayer` of tower-http does not fit: it never rejects a request, and it responds to every `OPTIONS` request
+//! with 200, even without an `Origin` header.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -21,12 +27,12 @@ use quorate_cluster_config::visible;
 
 use crate::problem::Problem;
 
-/// What pages of other origins may send and see.
+/// The request headers, response headers and methods available to allowed cross-origin pages.
 const ALLOWED_HEADERS: &str = "authorization, content-encoding, content-type, last-event-id, if-match, idempotency-key";
 const EXPOSED_HEADERS: &str = "etag, link, quorate-next, retry-after";
 const ALLOWED_METHODS: &str = "GET, POST, PUT, PATCH, DELETE";
 
-/// Who may be served to browsers.
+/// The host names and origins that browsers may use.
 #[derive(Debug)]
 pub(crate) struct Guard {
     hosts: Vec<String>,
@@ -38,8 +44,9 @@ impl Guard {
         Self { hosts, origins }
     }
 
-    /// The origin to allow in the answer; `None` for requests of the node's own pages, and of programs.
-    fn judge(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Problem> {
+    /// Checks `Host` and `Origin`, and returns the origin to allow in the response. Returns `None` for same-origin
+    /// requests and requests without an `Origin` header.
+    fn allowed_origin(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Problem> {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
         if !headers.contains_key(AUTHORIZATION) {
             check_host(&self.hosts, host).map_err(Problem::forbidden)?;
@@ -54,16 +61,16 @@ impl Guard {
         }
         let text = visible(text, "");
         Err(Problem::forbidden(format!(
-            "pages of {text} may not use this node: add the origin to http.cors_origins in the settings of the node"
+            "cross-origin requests from {text} are not allowed: add the origin to http.cors_origins in the node's configuration"
         )))
     }
 }
 
-/// Checks that the header `Host` has an address, `localhost` or one of the `names` of the node. The port does not matter: a page cannot
-/// choose it for its own name.
+/// Checks that the `Host` header is an IP address, `localhost` or one of the node's `names`. The port is ignored,
+/// because only the name reveals DNS rebinding.
 ///
 /// # Errors
-/// Says that the node does not go by this name, and what to do.
+/// Returns a message that names the rejected host and explains how to allow it.
 pub fn check_host(names: &[String], host: &str) -> Result<(), String> {
     let name = without_port(host);
     let is_address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
@@ -73,7 +80,7 @@ pub fn check_host(names: &[String], host: &str) -> Result<(), String> {
     }
     let name = visible(name, "");
     Err(format!(
-        "this node does not go by the name {name}: use its address, or add the name to http.hosts in the settings of the node"
+        "host name {name} is not allowed: use the node's IP address, or add the name to http.hosts in the node's configuration"
     ))
 }
 
@@ -85,20 +92,20 @@ fn without_port(host: &str) -> &str {
 }
 
 pub(crate) async fn check(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
-    let origin = match guard.judge(request.headers()) {
+    let origin = match guard.allowed_origin(request.headers()) {
         Ok(origin) => origin,
         Err(problem) => return problem.into_response(),
     };
     let Some(origin) = origin else { return next.run(request).await };
-    // The browser asks first whether the page may.
-    let is_question = request.method() == Method::OPTIONS;
-    let mut response = if is_question { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
-    let mut say = |name: HeaderName, value: HeaderValue| drop(response.headers_mut().insert(name, value));
-    say(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    say(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
-    if is_question {
-        say(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
-        say(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(ALLOWED_METHODS));
+    // Browsers send a preflight request to check that a cross-origin request is allowed.
+    let is_preflight = request.method() == Method::OPTIONS;
+    let mut response = if is_preflight { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
+    let mut set = |name: HeaderName, value: HeaderValue| drop(response.headers_mut().insert(name, value));
+    set(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    set(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
+    if is_preflight {
+        set(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
+        set(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(ALLOWED_METHODS));
     }
     response.headers_mut().append(header::VARY, HeaderValue::from_static("origin"));
     response
@@ -109,26 +116,26 @@ pub(crate) async fn check(State(guard): State<Arc<Guard>>, request: Request, nex
 mod tests {
     use super::*;
 
-    fn judged(headers: &[(HeaderName, &'static str)]) -> Result<Option<HeaderValue>, Problem> {
+    fn checked(headers: &[(HeaderName, &'static str)]) -> Result<Option<HeaderValue>, Problem> {
         let guard = Guard::new(vec!["log.shop.example".to_owned()], vec!["https://shop.example".to_owned()]);
         let headers = headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value)));
-        guard.judge(&headers.collect())
+        guard.allowed_origin(&headers.collect())
     }
 
     #[test]
     fn the_node_has_its_addresses_and_the_names_of_the_settings() {
         for host in ["localhost:7301", "127.0.0.1:7301", "[::1]:7301", "[::1]", "10.0.0.1", "LOG.shop.example:7301"] {
-            assert_eq!(judged(&[(HOST, host)]), Ok(None), "{host}");
+            assert_eq!(checked(&[(HOST, host)]), Ok(None), "{host}");
         }
         for host in ["evil.example", "evil.example:7301", "localhost.evil.example", "shop.example", ""] {
-            assert_eq!(judged(&[(HOST, host)]).unwrap_err().status, 403, "{host}");
+            assert_eq!(checked(&[(HOST, host)]).unwrap_err().status, 403, "{host}");
         }
-        assert_eq!(judged(&[(HOST, "forwarded.example"), (AUTHORIZATION, "Bearer anna:hush")]), Ok(None));
+        assert_eq!(checked(&[(HOST, "forwarded.example"), (AUTHORIZATION, "Bearer anna:hush")]), Ok(None));
     }
 
     #[test]
-    fn pages_of_others_need_an_entry() {
-        let from = |origin| judged(&[(HOST, "localhost:7301"), (ORIGIN, origin)]);
+    fn other_origins_must_be_configured() {
+        let from = |origin| checked(&[(HOST, "localhost:7301"), (ORIGIN, origin)]);
         assert_eq!(from("http://localhost:7301"), Ok(None));
         assert_eq!(from("https://shop.example").unwrap().unwrap(), "https://shop.example");
         for origin in ["http://localhost:8080", "https://evil.example", "http://shop.example", "null", ""] {

@@ -1,9 +1,10 @@
-//! Logins of browsers: a cookie that every node accepts and none stores.
+//! Browser sessions: a signed cookie that every node accepts and no node stores.
 //!
 //! ```text
-//! quorate=NAME.EXPIRY.SIGNATURE     the name in base64url, seconds since 1970, HMAC-SHA-256 in base64url
+//! quorate=NAME.EXPIRY.SIGNATURE     the name in base64url, Unix time in seconds, HMAC-SHA-256 in base64url
 //! ```
-//! It is signed with what the nodes know of the secret, so it ends everywhere once the secret is changed or revoked.
+//! The signing key is derived from the stored form of the password or token, so changing or revoking that secret
+//! invalidates the session on all nodes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,48 +16,48 @@ use ring::hmac;
 use crate::host::{Host, Visitor};
 
 const NAME: &str = "quorate";
-/// How long a session lasts.
+/// The lifetime of a session.
 pub(crate) const LASTS: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// The user of the session that the cookies name, if it is valid.
+/// Returns the user of the session cookie, if the session is valid.
 pub(crate) fn user(host: &dyn Host, headers: &HeaderMap) -> Option<LoginName> {
     let cookies = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
     let mut cookies = cookies.flat_map(|cookies| cookies.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
     cookies.find(|(name, _)| *name == NAME).and_then(|(_, value)| check(host, value, now()))
 }
 
-/// The header `Set-Cookie` that begins a session. `None` if the login was revoked meanwhile.
+/// Returns the `Set-Cookie` value that starts a session, or `None` if the credentials were revoked in the meantime.
 pub(crate) fn begin(host: &dyn Host, login: &LoginName, visitor: &Visitor) -> Option<HeaderValue> {
     let value = sign(host, login, now() + LASTS.as_secs())?;
     cookie(&value, LASTS.as_secs(), visitor)
 }
 
-/// The header `Set-Cookie` that ends a session.
+/// Returns the `Set-Cookie` value that ends a session.
 pub(crate) fn end(visitor: &Visitor) -> Option<HeaderValue> {
     cookie("", 0, visitor)
 }
 
 fn cookie(value: &str, max_age: u64, visitor: &Visitor) -> Option<HeaderValue> {
     let secure = if visitor.is_encrypted { "; Secure" } else { "" };
-    // Not Strict: a link to a search that a colleague has sent would lead to the login. No GET changes anything.
+    // With Strict, a link from another site would open the login page. Lax is safe: GET requests change nothing.
     let text = format!("{NAME}={value}; Path=/; Max-Age={max_age}; HttpOnly; SameSite=Lax{secure}");
     HeaderValue::from_str(&text).ok()
 }
 
 fn sign(host: &dyn Host, login: &LoginName, expiry: u64) -> Option<String> {
-    let said = format!("{}.{expiry}", BASE64_URL_SAFE_NO_PAD.encode(login.to_string()));
+    let payload = format!("{}.{expiry}", BASE64_URL_SAFE_NO_PAD.encode(login.to_string()));
     let key = hmac::Key::new(hmac::HMAC_SHA256, &host.session_key(login)?);
-    let signature = hmac::sign(&key, said.as_bytes());
-    Some(format!("{said}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature)))
+    let signature = hmac::sign(&key, payload.as_bytes());
+    Some(format!("{payload}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature)))
 }
 
 fn check(host: &dyn Host, value: &str, now: u64) -> Option<LoginName> {
-    let (said, signature) = value.rsplit_once('.')?;
-    let (name, expiry) = said.split_once('.')?;
+    let (payload, signature) = value.rsplit_once('.')?;
+    let (name, expiry) = payload.split_once('.')?;
     let name = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(name).ok()?).ok()?;
     let login = LoginName::parse(&name).ok()?;
     let key = hmac::Key::new(hmac::HMAC_SHA256, &host.session_key(&login)?);
-    hmac::verify(&key, said.as_bytes(), &BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
+    hmac::verify(&key, payload.as_bytes(), &BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
     (expiry.parse::<u64>().ok()? > now).then_some(login)
 }
 

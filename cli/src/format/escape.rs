@@ -1,19 +1,19 @@
-//! Escapes such as `\t` in formats and separators. Shells pass `'\t'` on as two characters.
+//! Escape sequences such as `\t` in formats and separators. Shells pass `'\t'` as two characters.
 
 use std::str::Chars;
 
-/// Why a text with escapes is invalid.
+/// An invalid escape sequence.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EscapeError {
     #[error("unknown escape \\{0}: use \\n, \\r, \\t, \\0, \\\\ or \\xHH")]
     Unknown(char),
     #[error("\\x needs two hexadecimal digits, such as \\x1f")]
     Hexadecimal,
-    #[error("it ends in a single \\: write \\\\ for one \\")]
+    #[error("incomplete escape at the end: use \\\\ for a literal \\")]
     End,
 }
 
-/// The byte for the characters after a `\`.
+/// Parses the characters after a `\` and returns the byte that they represent.
 pub(super) fn escaped(behind: &mut Chars<'_>) -> Result<u8, EscapeError> {
     match behind.next().ok_or(EscapeError::End)? {
         'n' => Ok(b'\n'),
@@ -30,7 +30,8 @@ pub(super) fn escaped(behind: &mut Chars<'_>) -> Result<u8, EscapeError> {
     }
 }
 
-/// The bytes of a separator, with its escapes replaced. A single `\` stands for itself, as it can mean nothing else.
+/// Returns the bytes of a separator, with escape sequences replaced. A lone `\` is unambiguous, so it is taken
+/// literally.
 pub(crate) fn separator(text: &str) -> Result<Vec<u8>, EscapeError> {
     if text == "\\" {
         return Ok(text.into());

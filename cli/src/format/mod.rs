@@ -1,6 +1,6 @@
-//! The formats in which `consume` writes records. A format is parsed once and then applied to each record.
+//! The output formats of `consume`. A format is parsed once and then applied to each record.
 //!
-//! The letters such as `%v` are those of kcat and rpk.
+//! The format specifiers, such as `%v`, are those of kcat and rpk.
 
 mod escape;
 
@@ -16,7 +16,7 @@ use crate::output::readable_json;
 /// A parsed format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RecordFormat {
-    /// Text with parts of the record in it. Nothing is added, not even a newline.
+    /// A template with fields of the record. Nothing is appended, not even a newline.
     Text(Vec<Piece>),
     /// One JSON object per line.
     Json,
@@ -35,16 +35,16 @@ pub(crate) enum Piece {
     Headers,
 }
 
-/// Why a text is no valid format.
+/// An invalid format string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FormatError {
     #[error(
-        "unknown letter %{0}: use %t topic, %p partition, %o offset, %k key, %v value, %d timestamp in ms, %h headers, %% for a percent sign"
+        "unknown format specifier %{0}: use %t topic, %p partition, %o offset, %k key, %v value, %d timestamp in ms, %h headers, %% for a percent sign"
     )]
     Letter(char),
     #[error(transparent)]
     Escape(#[from] EscapeError),
-    #[error("it ends in a single %: write %% for one %")]
+    #[error("incomplete format specifier at the end: use %% for a literal %")]
     End,
 }
 
@@ -65,8 +65,8 @@ impl RecordFormat {
         }
     }
 
-    /// Writes one record for a terminal. Control characters of its keys, values and headers are written out, except for tabs and
-    /// line breaks. Those of the format itself stay, so that a format can have colours.
+    /// Writes one record to a terminal. Control characters in keys, values and headers are escaped, except for tabs and
+    /// line breaks. Those in the format itself are preserved, so that a format can use colors.
     pub(crate) fn write_readable(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
         let Self::Text(pieces) = self else {
             let line = serde_json::to_string(record)?;

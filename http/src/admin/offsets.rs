@@ -1,4 +1,4 @@
-//! Where a consumer group goes on, set from outside while it has no members.
+//! The endpoint that resets the offsets of a consumer group with no active members.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -40,7 +40,7 @@ impl PartialSchema for TextOrNumber {
 impl ToSchema for TextOrNumber {}
 
 impl TextOrNumber {
-    /// The position. A time in the future can only be a mistake: it would stand for the end.
+    /// Parses the position. A time in the future is rejected as a mistake, because it would resolve to the end offset.
     pub(super) fn position(self, now: SystemTime) -> Result<Position, Problem> {
         let text = match self {
             Self::Number(offset) => return Ok(Position::Offset(offset)),
@@ -49,14 +49,14 @@ impl TextOrNumber {
         let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         match text.parse().map_err(Problem::malformed)? {
             Position::AtTime(ms) if u128::try_from(ms).is_ok_and(|ms| ms > now_ms) => {
-                Err(Problem::malformed(format!("{text} lies in the future: write last for the end")))
+                Err(Problem::malformed(format!("{text} is in the future: use last for the end offset")))
             }
             position => Ok(position),
         }
     }
 }
 
-/// Where a consumer group is to go on.
+/// The new position of a consumer group.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Reset {
@@ -68,16 +68,17 @@ pub(super) struct Reset {
         example = "orders"
     )]
     topic: Option<String>,
-    /// These partitions only; all if they are not given.
+    /// The partitions to reset. Default: all partitions.
     partitions: Option<Vec<PartitionIndex>>,
-    /// `first`, `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, or where a reader was (`Quorate-Next`).
+    /// `first`, `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, or a cursor from
+    /// `Quorate-Next`.
     #[schema(required, nullable = false)]
     to: Option<TextOrNumber>,
 }
 
-/// Set where a consumer group goes on
+/// Reset the offsets of a consumer group
 ///
-/// The group must have no members. If there is no such group, this creates it.
+/// The group must have no active members. If the group does not exist, it is created.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/offsets",
@@ -85,9 +86,9 @@ pub(super) struct Reset {
     params(OfGroup),
     request_body = Reset,
     responses(
-        (status = 200, description = "The group goes on there", body = ResetView),
-        (status = 404, description = "There is no such topic or partition"),
-        (status = 409, description = "The group has members: stop them first"),
+        (status = 200, description = "The offsets were reset", body = ResetView),
+        (status = 404, description = "The topic or partition does not exist"),
+        (status = 409, description = "The group has active members: stop them first"),
     ),
 )]
 pub(super) async fn put(
@@ -101,7 +102,7 @@ pub(super) async fn put(
     let Reset { topic, partitions, to } = given.parsed()?;
     let (Some(topic), Some(to)) = (topic, to) else {
         return Err(Problem::malformed(
-            "say which topic and where to go on, as in {\"topic\": \"orders\", \"to\": \"@-1h\"}",
+            "the fields topic and to are required, for example {\"topic\": \"orders\", \"to\": \"@-1h\"}",
         ));
     };
     let (to, topic) = (to.position(SystemTime::now())?, client.topic(&query::topic(&topic)?).await?);
@@ -112,7 +113,7 @@ pub(super) async fn put(
     Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
 }
 
-/// The offset that a position means in each of these partitions. They hold it, or end there.
+/// Resolves a position in each of `partitions` to an offset between the first retained offset and the end offset.
 async fn offsets(
     client: &Client,
     topic: &TopicInfo,
@@ -145,7 +146,7 @@ async fn offsets(
     planned.map_err(|error| match error {
         ResetError::Lookup(error) => error.into(),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
-            "partition {partition} of topic {} holds offsets from {first} to before {end}, not {offset}: use one up to {end}",
+            "offset {offset} is out of range for partition {partition} of topic {}: use an offset between {first} and {end}",
             topic.name
         )),
     })
@@ -169,6 +170,6 @@ mod tests {
         assert_eq!(read("@1700000000"), Ok(Position::AtTime(1_700_000_000_000)));
         let why = |text| read(text).unwrap_err().detail;
         assert!(why("newest").contains("first, last, an offset") && why("@soon").contains("@-1h"));
-        assert!(why("@2100-01-01T00:00:00Z").contains("lies in the future"));
+        assert!(why("@2100-01-01T00:00:00Z").contains("is in the future"));
     }
 }

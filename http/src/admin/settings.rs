@@ -1,4 +1,4 @@
-//! The settings of a topic, as they are sent. Pure: what a new topic gets, and what a change is.
+//! Topic settings in request bodies, and their conversion to a topic configuration or an alteration.
 
 use quorate::{TopicAlteration, TopicConfig, TopicInfo};
 use utoipa::ToSchema;
@@ -6,51 +6,52 @@ use utoipa::ToSchema;
 use super::fields::Fields;
 use crate::problem::Problem;
 
-/// The settings of a new topic. All of them may be left out.
+/// The settings of a new topic. All fields are optional.
 #[derive(ToSchema)]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "describes what `TopicConfig` reads")]
 pub(super) struct TopicSettings {
-    /// The number of partitions; 1 if it is not given.
+    /// The number of partitions. Default: 1.
     #[schema(required = false, minimum = 1, maximum = 1000, example = 4)]
     partitions: u32,
-    /// The number of nodes that hold each partition; 3 if it is not given, and 1 on fewer than 3 nodes.
+    /// The number of replicas of each partition. Default: 3, or 1 if the cluster has fewer than 3 nodes.
     #[schema(required = false, minimum = 1, maximum = 7, example = 1)]
     replication_factor: u32,
-    /// The size at which a new segment file begins, from 1 MiB to 4 GiB; `256MiB` if it is not given.
+    /// The size at which the active segment is sealed, between 1 MiB and 4 GiB. Default: `256MiB`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,2}MiB|[1-4]GiB)$", example = "256MiB")]
     segment_bytes: String,
-    /// How long records are kept: a duration or `unlimited`; `7d` if it is not given.
+    /// The retention time: a duration or `unlimited`. Default: `7d`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(s|m|h|d)|unlimited)$", example = "7d")]
     retention_time: String,
-    /// How much each partition keeps, on every node that holds it: a size or `unlimited`; `10GiB` if it is not given.
+    /// The retention size of each partition, on each of its replicas: a size or `unlimited`. Default: `10GiB`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(MiB|GiB|TiB)|unlimited)$", example = "10GiB")]
     retention_bytes: String,
 }
 
-/// New settings of a topic. Those that are not given stay as they are.
+/// Changes to the settings of a topic. Omitted settings are unchanged.
 #[derive(ToSchema)]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "describes what `TopicConfig` reads")]
 pub(super) struct TopicChange {
-    /// The number of partitions, which can only grow. New records of a key may then go to another partition than old ones.
+    /// The number of partitions, which can only be increased. New records may then go to a different partition than
+    /// earlier records with the same key.
     #[schema(required = false, minimum = 1, maximum = 1000, example = 4)]
     partitions: u32,
-    /// The number of nodes that hold each partition.
+    /// The number of replicas of each partition.
     #[schema(required = false, minimum = 1, maximum = 7, example = 1)]
     replication_factor: u32,
-    /// How long records are kept: a duration or `unlimited`.
+    /// The retention time: a duration or `unlimited`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(s|m|h|d)|unlimited)$", example = "30d")]
     retention_time: String,
-    /// How much each partition keeps, on every node that holds it: a size or `unlimited`.
+    /// The retention size of each partition, on each of its replicas: a size or `unlimited`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(MiB|GiB|TiB)|unlimited)$", example = "10GiB")]
     retention_bytes: String,
 }
 
-/// The settings of a new topic in a cluster of so many nodes.
+/// Returns the configuration of a new topic in a cluster of `nodes` nodes.
 pub(super) fn new(given: &Fields<TopicSettings>, nodes: usize) -> Result<TopicConfig, Problem> {
     let mut config: TopicConfig = given.in_bytes("segment_bytes")?.parsed()?;
-    // With the usual default, a newcomer could not create a topic on a single node.
+    // With the usual default of 3, creating a topic on a smaller cluster would fail.
     if nodes < 3 && !given.names().any(|name| name == "replication_factor") {
         config.replication_factor = 1;
     }
@@ -58,7 +59,7 @@ pub(super) fn new(given: &Fields<TopicSettings>, nodes: usize) -> Result<TopicCo
     Ok(config)
 }
 
-/// Whether a topic that exists has the settings that are given. Those that are not given do not matter.
+/// Checks that an existing topic has the given settings. Omitted settings are ignored.
 pub(super) fn agree(given: &Fields<TopicSettings>, topic: &TopicInfo) -> Result<(), Problem> {
     // No `..` in the pattern: a new setting must not compile until it is handled here.
     let TopicConfig { partitions, replication_factor, segment_bytes, retention_time, retention_bytes } =
@@ -77,7 +78,7 @@ pub(super) fn agree(given: &Fields<TopicSettings>, topic: &TopicInfo) -> Result<
                 axum::http::StatusCode::CONFLICT,
                 "topic-exists",
                 format!(
-                    "topic {} exists with another {name}: change it with PATCH, or choose another name",
+                    "topic {} already exists with a different value for {name}: change it with PATCH, or choose another name",
                     topic.name
                 ),
             ));
@@ -86,7 +87,7 @@ pub(super) fn agree(given: &Fields<TopicSettings>, topic: &TopicInfo) -> Result<
     Ok(())
 }
 
-/// The change that the given settings are.
+/// Converts the given settings to an alteration.
 pub(super) fn change(given: &Fields<TopicChange>) -> Result<TopicAlteration, Problem> {
     let to: TopicConfig = given.parsed()?;
     to.validate().map_err(|error| Problem::malformed(error.to_string()))?;
@@ -100,7 +101,9 @@ pub(super) fn change(given: &Fields<TopicChange>) -> Result<TopicAlteration, Pro
         other => Err(unhandled(other)),
     })?;
     if change == TopicAlteration::default() {
-        return Err(Problem::malformed("nothing is to be changed: say what, as in {\"retention_time\": \"30d\"}"));
+        return Err(Problem::malformed(
+            "no settings to change: specify at least one, for example {\"retention_time\": \"30d\"}",
+        ));
     }
     Ok(change)
 }
@@ -153,7 +156,7 @@ mod tests {
         assert_eq!(agree(&given(""), &topic), Ok(()));
         assert_eq!(agree(&given(r#"{"partitions": 4, "retention_time": "168h"}"#), &topic), Ok(()));
         let differs = agree(&given(r#"{"partitions": 5}"#), &topic).unwrap_err();
-        assert!(differs.status == 409 && differs.detail.contains("another partitions"), "{differs:?}");
+        assert!(differs.status == 409 && differs.detail.contains("value for partitions"), "{differs:?}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `POST` of records.
+//! The endpoint that appends records.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -30,14 +30,14 @@ use crate::{
     query::{self, InPath, Query},
 };
 
-/// The most records of a request: each takes memory besides its bytes.
+/// The maximum number of records in a request. Each record uses memory in addition to its bytes.
 const RECORDS_MAX: usize = 100_000;
-/// The memory for a record besides its bytes.
+/// The memory that a record uses in addition to its bytes.
 const RECORD_OVERHEAD: usize = 128;
-/// The longest key of a request, in bytes.
+/// The maximum length of an idempotency key, in bytes.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1_024;
 
-/// What was appended: one entry for each partition.
+/// The result of an append, with one entry per partition.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Answer {
     appended: Vec<Part>,
@@ -45,31 +45,31 @@ pub(super) struct Answer {
 
 /// Append records
 ///
-/// A body of type `application/x-ndjson` has one record a line, as a JSON object. A body of any other type is one record as it is, or, with
-/// `?split=lines`, each of its lines is one. All records for one partition are appended together, or none. The answer comes once they are
-/// on the disks of a majority.
+/// A body of type `application/x-ndjson` contains one record per line, as a JSON object. A body of any other type is
+/// stored unchanged as one record, or as one record per line with `?split=lines`. The records for each partition are
+/// appended atomically. The response is sent once they are on disk on a majority of the replicas.
 #[utoipa::path(
     post,
     path = "/v1/topics/{topic}/records",
     tag = "records",
     params(
-        ("topic" = String, Path, description = "The topic, as in `orders`, or `shop:orders` with its stream"),
-        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: by their keys"),
+        ("topic" = String, Path, description = "The topic, such as `orders`, or `shop:orders` to include its stream"),
+        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by each record's key"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is a record"),
-        ("If-Match" = Option<String>, Header, description = "Append only if the partition ends at this offset, as in `\"42\"`"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Any text. The same request with the same key appends once"),
+        ("If-Match" = Option<String>, Header, description = "Append only if this is the end offset of the partition, for example `\"42\"`"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
     ),
-    request_body(content_type = "application/octet-stream", description = "One record, or several"),
+    request_body(content_type = "application/octet-stream", description = "One or more records"),
     responses(
-        (status = 200, description = "The records are appended", body = Answer),
-        (status = 400, description = "The request is not understood", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "There is no such topic or partition", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Some partitions have their records and some do not: see `partitions`", body = Problem, content_type = "application/problem+json"),
-        (status = 412, description = "The partition has another end, which the header `ETag` names", body = Problem, content_type = "application/problem+json"),
-        (status = 413, description = "More than one request may have", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "The key was used for other records", body = Problem, content_type = "application/problem+json"),
-        (status = "default", description = "Another problem", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "The records were appended", body = Answer),
+        (status = 400, description = "The request is invalid", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The append succeeded in only some of the partitions: see `partitions`", body = Problem, content_type = "application/problem+json"),
+        (status = 412, description = "The partition has a different end offset, which is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
+        (status = 413, description = "The request is too large", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "The idempotency key was already used for different records", body = Problem, content_type = "application/problem+json"),
+        (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
 pub(super) async fn append(
@@ -82,14 +82,14 @@ pub(super) async fn append(
 ) -> Result<Response, Problem> {
     let topic = query::topic(&topic)?;
     let query = Query::read(&uri, &["partition", "key", "split"])?;
-    let partition = query.parsed("partition", "the number of a partition, from 0 on")?;
+    let partition = query.parsed("partition", "a partition number, starting at 0")?;
     let wishes =
         Wishes { partition, expected_end: expected_end(&headers)?, idempotency_key: idempotency_key(&headers)? };
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
     let bytes_max = if form == Form::One { RECORD_BYTES_MAX } else { BATCH_BYTES_MAX };
     let too_large = || too_large(form, &uri);
-    // Who may not is told so before the body takes any memory.
+    // Reject unauthorized requests before the body uses any memory.
     let partition_count = asker.client.topic(&topic).await?.config.partitions;
     let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
     let bytes = std::mem::take(&mut received.bytes);
@@ -111,11 +111,11 @@ pub(super) async fn append(
         Form::One | Form::Lines => lines(&bytes, key.as_ref(), now_ms()),
     };
     if records.is_empty() {
-        return Err(Problem::malformed("the body has no record: send one at least"));
+        return Err(Problem::malformed("the body contains no records: send at least one"));
     }
     let appended =
         distribute(&asker.client, (&topic, partition_count), &wishes, records).await.map_err(|mut problem| {
-            // Each record takes some bytes more in a batch than in a file.
+            // A record is a few bytes larger in a batch than in the request body.
             if problem.status == StatusCode::PAYLOAD_TOO_LARGE {
                 problem.detail = format!("{}; {}", problem.detail, in_parts(&uri));
             }
@@ -124,14 +124,14 @@ pub(super) async fn append(
     json(&Answer { appended })
 }
 
-/// What a body holds.
+/// The format of a request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
-    /// One record as it is.
+    /// The whole body is one record.
     One,
-    /// A record a line.
+    /// One record per line.
     Lines,
-    /// A record a line, as JSON.
+    /// One JSON record per line.
     Json,
 }
 
@@ -143,33 +143,38 @@ impl Form {
         match query.text("split")? {
             Some("lines") if !is_json => Ok(Self::Lines),
             Some("lines") | None if is_json && query.bytes("key").is_some() => {
-                Err(Problem::malformed("records in NDJSON have keys of their own: leave out ?key"))
+                Err(Problem::malformed("NDJSON records have their own keys: omit ?key"))
             }
             Some("lines") | None => Ok(if is_json { Self::Json } else { Self::One }),
-            Some(_) => Err(Problem::malformed("split takes lines: each line of the body is then a record")),
+            Some(_) => Err(Problem::malformed(
+                "the only valid value for split is lines, which makes each line of the body a record",
+            )),
         }
     }
 }
 
-/// Says how to send more than a request may have.
+/// Returns the error for an oversized request, with advice on how to split it.
 fn too_large(form: Form, uri: &Uri) -> Problem {
     let path = uri.path();
     if form == Form::One {
         return Problem::too_large(format!(
-            "a record has at most {RECORD_BYTES_MAX} bytes: split it or store a reference; if each line of the body is a record, post it to {path}?split=lines"
+            "a record is limited to {RECORD_BYTES_MAX} bytes: split it or store a reference; if each line of the body is a record, post it to {path}?split=lines"
         ));
     }
-    let bounds = format!("a request has at most {RECORDS_MAX} records and {BATCH_BYTES_MAX} bytes, unpacked");
+    let bounds = format!("a request is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes");
     Problem::too_large(format!("{bounds}; {}", in_parts(uri)))
 }
 
-/// The command that sends a file in parts.
+/// Returns advice with a command that sends a file in several requests.
 fn in_parts(uri: &Uri) -> String {
     let address = uri.path_and_query().map_or("", |address| address.as_str());
-    format!("send a file in parts, as in split -l 10000 --filter=\"curl --data-binary @- 'http://…{address}'\" FILE")
+    format!(
+        "send the file in several requests, for example with split -l 10000 --filter=\"curl --data-binary @- 'http://…{address}'\" FILE"
+    )
 }
 
-/// A file of lines as `quorate produce` reads it: without a byte-order mark, and UTF-16 as UTF-8. Unmarked bytes stay as they are.
+/// Decodes text as `quorate produce` does: removes a byte-order mark and converts UTF-16 to UTF-8. Input without a
+/// byte-order mark is unchanged.
 fn text(body: Bytes) -> Result<Bytes, Problem> {
     match Encoding::of(&body, true).unwrap_or(Encoding::Unmarked) {
         encoding @ (Encoding::Unmarked | Encoding::Utf8) => Ok(body.slice(encoding.mark_bytes()..)),
@@ -179,7 +184,7 @@ fn text(body: Bytes) -> Result<Bytes, Problem> {
     }
 }
 
-/// The lines of a text as records, without their ends. A break at the end of the text begins no further line.
+/// Splits text into one record per line, without line terminators. A trailing newline does not start another line.
 fn lines(text: &Bytes, key: Option<&Bytes>, now_ms: i64) -> Vec<Parsed> {
     if text.is_empty() {
         return Vec::new();
@@ -191,7 +196,7 @@ fn lines(text: &Bytes, key: Option<&Bytes>, now_ms: i64) -> Vec<Parsed> {
     text_lines.map(|line| Parsed { record: record(line), partition: None }).collect()
 }
 
-/// The offset of `If-Match: "42"`. `*` matches any end.
+/// Parses the offset in `If-Match: "42"`. The quotes are optional, and `*` matches any end offset.
 fn expected_end(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let Some(value) = headers.get(IF_MATCH) else { return Ok(None) };
     let text = value.to_str().unwrap_or_default().trim();
@@ -201,7 +206,7 @@ fn expected_end(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let unquoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
     let offset = unquoted.bytes().all(|byte| byte.is_ascii_digit()).then(|| unquoted.parse().ok()).flatten();
     offset.map(Some).ok_or_else(|| {
-        Problem::malformed("If-Match takes the offset at which the partition must end, as in If-Match: \"42\"")
+        Problem::malformed("If-Match must be the expected end offset of the partition, for example If-Match: \"42\"")
     })
 }
 
@@ -210,7 +215,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Problem> {
     if (1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
         return Ok(Some(key.as_bytes().to_vec()));
     }
-    Err(Problem::malformed(format!("Idempotency-Key takes 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes")))
+    Err(Problem::malformed(format!("Idempotency-Key must be between 1 and {IDEMPOTENCY_KEY_BYTES_MAX} bytes long")))
 }
 
 fn now_ms() -> i64 {

@@ -8,19 +8,19 @@ use quorate_views::RecordView;
 
 use crate::budget::ReadersClaim;
 
-/// Records of one partition, one after the other, as text: a JSON object and a line break each.
+/// Consecutive records of one partition, as one JSON object per line.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
     pub(super) partition: PartitionIndex,
     /// The offset of the first record.
     pub(super) first: u64,
     text: Bytes,
-    /// Where each line ends in the text, its break included.
+    /// The end of each line in `text`, including its newline.
     ends: Vec<usize>,
 }
 
 impl Lines {
-    /// Writes records of one partition whose offsets follow each other, until there are so many bytes of text.
+    /// Encodes consecutive records of one partition, and stops once the text reaches `text_bytes_max`.
     pub(super) fn write<R: Borrow<Record>>(
         topic: &str,
         partition: PartitionIndex,
@@ -31,7 +31,7 @@ impl Lines {
         let (mut text, mut ends) = (Vec::new(), Vec::new());
         for (offset, record) in (first..).zip(records) {
             let record: &Record = record.borrow();
-            // Only the memory could fail, and it does not return.
+            // Writing to a `Vec` cannot return an error.
             let written = serde_json::to_writer(&mut text, &RecordView { topic, partition, offset, record });
             debug_assert!(written.is_ok(), "{written:?}");
             text.push(b'\n');
@@ -43,12 +43,12 @@ impl Lines {
         Self { partition, first, text: text.into(), ends }
     }
 
-    /// Keeps a claim on memory for as long as any part of the text is needed.
+    /// Holds a memory reservation for as long as any part of the text is in use.
     pub(super) fn held(self, claim: ReadersClaim) -> Self {
         Self { text: claim.hold(self.text), ..self }
     }
 
-    /// Stands for records that are not here.
+    /// Returns an empty placeholder for records that are not available here.
     pub(super) fn missing(partition: PartitionIndex, next_offset: u64) -> Self {
         Self { partition, first: next_offset, ..Self::default() }
     }
@@ -62,19 +62,19 @@ impl Lines {
         self.ends.len()
     }
 
-    /// The whole text.
+    /// Returns the whole text.
     pub(super) fn text(&self) -> &Bytes {
         &self.text
     }
 
-    /// Each record with its offset, without the line break.
+    /// Returns each record with its offset, without the newline.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Bytes)> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         let lines = starts.zip(&self.ends).map(|(start, end)| self.text.slice(start..end - 1));
         (self.first..).zip(lines)
     }
 
-    /// The records from an offset on, at most so many.
+    /// Returns at most `count` records, starting at offset `from`.
     pub(super) fn part(&self, from: u64, count: usize) -> Self {
         let skipped = (from.saturating_sub(self.first) as usize).min(self.ends.len());
         let kept = skipped.saturating_add(count).min(self.ends.len());

@@ -1,49 +1,49 @@
-//! `quorate cluster info`
+//! The view for `quorate cluster info`.
 
 use quorate::{ClusterInfo, MetadataRecoveryInfo, NodeState};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A cluster as one of its nodes sees it.
+/// The state of a cluster, as seen by one of its nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ClusterView {
-    /// The identity of the cluster.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// The node that answers.
+    /// The node that responded.
     pub answered_by: u64,
-    /// The node that leads the metadata, if one does.
+    /// The metadata leader, if there is one.
     pub metadata_leader: Option<u64>,
-    /// The last change of the metadata that the node knows.
+    /// The index of the latest metadata change known to the node.
     pub metadata_index: u64,
     /// The number of nodes.
     pub nodes: usize,
-    /// How many of them answer.
+    /// The number of nodes that are up.
     pub nodes_up: usize,
-    /// The number of topics that the user may see.
+    /// The number of topics visible to the user.
     pub topics: u32,
-    /// The number of their partitions.
+    /// The number of partitions in those topics.
     pub partitions: u32,
-    /// The metadata level that all nodes understand.
+    /// The metadata level that all nodes support.
     pub metadata_level: u32,
-    /// Recoveries of the metadata, oldest first.
+    /// Past metadata recoveries, oldest first.
     pub metadata_recoveries: Vec<MetadataRecoveryView>,
 }
 
-/// A recovery of the metadata from one node, after the majority of its voters was lost for good.
+/// A recovery of the metadata from one node, after a majority of its voters was permanently lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct MetadataRecoveryView {
-    /// When it was decided, ms since 1970.
+    /// The time of the recovery decision, in milliseconds since the Unix epoch.
     pub decided_at_ms: i64,
-    /// The last change that was kept.
+    /// The index of the last metadata change that was preserved.
     pub metadata_index: u64,
-    /// The node that the metadata went on from.
+    /// The node from which the metadata was recovered.
     pub node: u64,
-    /// The nodes that were given up.
+    /// The nodes that were declared lost.
     pub lost_nodes: Vec<u64>,
 }
 
 impl ClusterView {
-    /// The view of an answer.
+    /// Creates the view from a response.
     #[must_use]
     pub fn new(info: &ClusterInfo) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! `quorate group …`
+//! The views for `quorate group …`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,102 +14,102 @@ use crate::milliseconds;
 /// A consumer group in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupSummaryView {
-    /// Its name.
+    /// The group name.
     pub name: String,
     /// `empty`, `stable` or `rebalancing`.
     pub state: String,
-    /// The number of its members.
+    /// The number of members.
     pub members: u32,
     /// The number of partitions with a committed offset.
     pub committed_partitions: u32,
 }
 
-/// A consumer group: who reads what, and how far behind.
+/// A consumer group with its members, assignments and lag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupView {
-    /// Its name.
+    /// The group name.
     pub name: String,
     /// `empty`, `stable` or `rebalancing`.
     pub state: String,
-    /// How often the assignment has changed.
+    /// The group epoch, which increases whenever the assignment changes.
     pub epoch: u64,
-    /// Its members.
+    /// The members of the group.
     pub members: Vec<MemberView>,
-    /// The partitions that it reads or has read.
+    /// The partitions that are assigned to a member or have a committed offset.
     pub partitions: Vec<GroupPartitionView>,
 }
 
 /// A member of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct MemberView {
-    /// Its id.
+    /// The member ID.
     pub id: String,
-    /// What the program calls itself.
+    /// The client name that the application reports.
     pub client: String,
-    /// The name under which it keeps its partitions when it starts again.
+    /// The instance name, which lets the member keep its partitions across restarts.
     pub instance: Option<String>,
-    /// The assignment that it knows.
+    /// The epoch of the latest assignment known to the member.
     pub epoch: u64,
-    /// The number of its partitions.
+    /// The number of partitions assigned to the member.
     pub partitions: usize,
-    /// How long it may be silent before it loses them.
+    /// The session timeout: the member loses its partitions if it is inactive for this long.
     pub session_timeout_ms: u64,
 }
 
-/// How far a consumer group is in a partition.
+/// The progress of a consumer group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupPartitionView {
-    /// The topic; `null` if it was deleted.
+    /// The topic name, or `null` if the topic was deleted.
     pub topic: Option<String>,
-    /// Its id.
+    /// The topic ID.
     pub topic_id: u64,
     /// The partition.
     pub partition: u32,
-    /// The member that reads it.
+    /// The member to which the partition is assigned.
     pub member: Option<String>,
-    /// Whether the member has been told to give it up and has not done so yet.
+    /// True if the partition is being revoked and the member has not released it yet.
     pub revoking: bool,
-    /// The offset from which the group goes on.
+    /// The committed offset, from which the group resumes.
     pub committed: Option<u64>,
-    /// When it was committed, ms since 1970.
+    /// The time of the commit, in milliseconds since the Unix epoch.
     pub committed_at_ms: Option<i64>,
-    /// Records that the group has not read; `null` if that is not known.
+    /// The number of records that the group has not consumed, or `null` if unknown.
     pub lag: Option<u64>,
-    /// The age of the first of them.
+    /// The age of the first unconsumed record.
     pub lag_ms: Option<u64>,
 }
 
-/// A consumer group that goes on elsewhere.
+/// The result of resetting the offsets of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ResetView {
     /// The group.
     pub group: String,
     /// The topic.
     pub topic: String,
-    /// Where it goes on.
+    /// The previous and new offset of each partition.
     pub partitions: Vec<ResetPartitionView>,
 }
 
-/// Where a consumer group goes on in a partition.
+/// The previous and new offset of a consumer group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ResetPartitionView {
     /// The partition.
     pub partition: u32,
-    /// The committed offset until now.
+    /// The committed offset before the reset.
     pub before: Option<u64>,
-    /// The committed offset from now on.
+    /// The committed offset after the reset.
     pub now: u64,
 }
 
 /// A consumer group that was deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupDeletedView {
-    /// Its name.
+    /// The group name.
     pub group: String,
 }
 
 impl GroupSummaryView {
-    /// The view of a group.
+    /// Creates the view of a group.
     #[must_use]
     pub fn new(group: &GroupSummary) -> Self {
         Self {
@@ -122,7 +122,7 @@ impl GroupSummaryView {
 }
 
 impl GroupView {
-    /// The view of a group. `names` are those of all topics; `lags` may lack some.
+    /// Creates the view of a group. `names` contains all topics; `lags` may omit partitions.
     #[must_use]
     pub fn new(group: &GroupInfo, names: &BTreeMap<TopicId, TopicName>, lags: &BTreeMap<PartitionId, Lag>) -> Self {
         let committed: BTreeMap<PartitionId, CommittedOffset> = group.committed.iter().copied().collect();

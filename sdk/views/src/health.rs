@@ -1,4 +1,4 @@
-//! Whether a cluster is well, and what helps if it is not.
+//! Cluster health: a summary, the current problems and their remedies.
 
 use quorate::{ClusterInfo, Condition, Departure, NodeInfo, NodeState, Problem};
 use serde::Serialize;
@@ -6,34 +6,34 @@ use utoipa::ToSchema;
 
 use crate::count;
 
-/// The kinds of conditions with which a node takes no records, so that nobody may claim that all partitions do.
-const TAKES_NO_RECORDS: [&str; 4] = ["disk_full", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
+/// Condition kinds under which a node rejects writes. The summary must then not report all partitions as writable.
+const BLOCKS_WRITES: [&str; 4] = ["disk_full", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
 
 /// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Health {
-    /// Whether clients can write and read, and still could after the loss of a node.
+    /// True if clients can read and write, and still could after the loss of one node.
     pub healthy: bool,
-    /// One sentence: that all is well, or the worst that is not.
+    /// A one-sentence summary: either that the cluster is healthy, or its most severe problem.
     pub summary: String,
-    /// Everything that is wrong, worst first.
+    /// All problems, most severe first.
     pub reasons: Vec<String>,
-    /// The same, each with what the cluster does by itself and what helps.
+    /// The same problems, each with the cluster's automatic response and a remedy.
     pub troubles: Vec<Trouble>,
-    /// The conditions that the nodes report, harmful or not.
+    /// All conditions that the nodes report, including those that do not affect health.
     pub conditions: Vec<ConditionView>,
 }
 
-/// Something that is wrong.
+/// A problem in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Trouble {
-    /// What is wrong.
+    /// A description of the problem.
     pub what: String,
-    /// What the cluster does about it by itself.
+    /// The behavior of the cluster while the problem lasts, including automatic recovery.
     pub meanwhile: Option<String>,
-    /// What an operator can do. If this is missing, `what` says it.
+    /// The recommended action. If this is `null`, `what` includes it.
     pub remedy: Option<String>,
-    /// The command for that.
+    /// The command for the recommended action.
     pub command: Option<String>,
 }
 
@@ -42,16 +42,16 @@ pub struct Trouble {
 pub struct ConditionView {
     /// The node.
     pub node: u64,
-    /// The kind, as in `disk_full`.
+    /// The kind of condition, such as `disk_full`.
     pub kind: String,
-    /// Whether the cluster is unhealthy because of it.
+    /// True if the condition makes the cluster unhealthy.
     pub unhealthy: bool,
-    /// What is wrong, why, and what to do.
+    /// The problem, its cause and the recommended action.
     pub message: String,
 }
 
 impl Health {
-    /// Judges what the nodes say.
+    /// Evaluates health from the cluster state and the conditions that the nodes report.
     #[must_use]
     pub fn new(info: &ClusterInfo, conditions: Vec<Condition>) -> Self {
         let conditions: Vec<_> = conditions.into_iter().map(ConditionView::from).collect();
@@ -62,7 +62,7 @@ impl Health {
         Self::of(summary, troubles, conditions)
     }
 
-    /// The health of a cluster that does not answer.
+    /// Returns the health of a cluster that does not respond.
     #[must_use]
     pub fn unknown(why: String) -> Self {
         let trouble = Trouble { what: why.clone(), meanwhile: None, remedy: None, command: None };
@@ -74,13 +74,13 @@ impl Health {
         Self { healthy: reasons.is_empty(), summary, reasons, troubles, conditions }
     }
 
-    /// Conditions that do not make the cluster unhealthy.
+    /// Returns the conditions that do not make the cluster unhealthy.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
         self.conditions.iter().filter(|condition| !condition.unhealthy).map(ConditionView::line).collect()
     }
 
-    /// Whether nothing has become better or worse, however many partitions and nodes there are by now.
+    /// Returns true if both have the same problems and conditions, regardless of the number of partitions and nodes.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
         self.reasons == other.reasons && self.conditions == other.conditions
@@ -92,7 +92,7 @@ impl ConditionView {
         format!("node {}: {}", self.node, self.message)
     }
 
-    /// Its message says what to do.
+    /// Converts the condition to a problem. Its message already includes the remedy.
     fn trouble(&self) -> Trouble {
         Trouble { what: self.line(), meanwhile: None, remedy: None, command: None }
     }
@@ -111,52 +111,52 @@ impl Trouble {
         let (meanwhile, remedy, command) = match problem {
             Problem::NoMetadataLeader => (
                 match all_have_leaders {
-                    true => {
-                        "records are written and read all the same, but no topic and no node can be changed".to_owned()
+                    true => "reads and writes continue, but topics and nodes cannot be changed".to_owned(),
+                    false => {
+                        "partitions with a leader remain available, but topics and nodes cannot be changed".to_owned()
                     }
-                    false => "partitions with a leader go on, but no topic and no node can be changed".to_owned(),
                 },
-                "start the nodes that are down: the metadata need a majority of their voters",
+                "start the nodes that are down: the metadata requires a majority of its voters",
                 "quorate node list".to_owned(),
             ),
             Problem::NodeDown { node, .. } => {
                 match info.nodes.iter().find(|info| info.id == *node).and_then(|info| info.leaving) {
                     Some(Departure::Dead) => (
-                        "its replicas are built anew on other nodes, and then the cluster forgets it".to_owned(),
-                        "wait until that is done",
+                        "its replicas are rebuilt on other nodes, and then the node is removed from the cluster".to_owned(),
+                        "wait for the removal to complete",
                         "quorate cluster tasks --watch".to_owned(),
                     ),
                     Some(Departure::Serving) | None => (
                         match all_have_leaders {
                             true => {
-                                "the other nodes lead its partitions; once it runs, it catches up by itself".to_owned()
+                                "other nodes lead its partitions; after a restart, it catches up automatically".to_owned()
                             }
-                            false => "partitions with a majority elsewhere go on; the others wait for it".to_owned(),
+                            false => "partitions with a majority on other nodes remain available; the others wait for this node".to_owned(),
                         },
-                        "start it again; only if it is gone for good, give it up",
+                        "restart the node; remove it as dead only if it is permanently lost",
                         format!("quorate node remove {node} --dead"),
                     ),
                 }
             }
             Problem::Leaderless { .. } => (
-                "they take records again once a majority of their replicas is up".to_owned(),
-                "start the nodes that are down; if they are gone for good, see what is left of a topic",
+                "they accept writes again once a majority of their replicas is up".to_owned(),
+                "start the nodes that are down; if they are permanently lost, check what can be recovered",
                 "quorate topic recover TOPIC".to_owned(),
             ),
             Problem::UnderReplicated { .. } => (
                 match all_have_leaders {
-                    true => "they take records; replicas that are up catch up by themselves".to_owned(),
+                    true => "they accept writes; running replicas catch up automatically".to_owned(),
                     false => {
-                        "those with a majority take records; replicas that are up catch up by themselves".to_owned()
+                        "partitions with a majority accept writes; running replicas catch up automatically".to_owned()
                     }
                 },
                 "wait, or start the nodes that are down",
                 "quorate cluster tasks --watch".to_owned(),
             ),
             Problem::FailedReplicas { .. } => (
-                "the other replicas of their partitions go on, and most of them are mended or replaced by themselves"
+                "the other replicas continue to run, and most failed replicas are repaired or replaced automatically"
                     .to_owned(),
-                "look at the reason, and restart the node once its cause is mended",
+                "check the reason for the failure, and restart the node after fixing the cause",
                 "quorate topic describe TOPIC".to_owned(),
             ),
         };
@@ -167,18 +167,19 @@ impl Trouble {
 
 fn summary(info: &ClusterInfo, problems: &[Problem], conditions: &[ConditionView]) -> String {
     let (all, leaderless) = (info.partition_count, info.leaderless_partition_count);
-    let taking = match all {
-        // There may be some that the user does not see.
+    let writable = match all {
+        // There may be partitions that are not visible to the user.
         0 => None,
-        1 => Some("the only partition takes records".to_owned()),
-        all => Some(format!("all {all} partitions take records")),
+        1 => Some("the only partition accepts writes".to_owned()),
+        all => Some(format!("all {all} partitions accept writes")),
     };
-    let with = |text: String, word: &str| taking.iter().fold(text, |text, taking| format!("{text}, {word} {taking}"));
+    let with =
+        |text: String, word: &str| writable.iter().fold(text, |text, writable| format!("{text}, {word} {writable}"));
     let harmful = |condition: &&ConditionView| condition.unhealthy;
-    let blocked = conditions.iter().filter(harmful).find(|of| TAKES_NO_RECORDS.contains(&of.kind.as_str()));
+    let blocked = conditions.iter().filter(harmful).find(|of| BLOCKS_WRITES.contains(&of.kind.as_str()));
     let sentence = if leaderless > 0 {
         let why = down(info).unwrap_or_else(|| "they have no leader".to_owned());
-        format!("{leaderless} of {all} partitions take no records: {why}")
+        format!("{leaderless} of {all} partitions are unavailable: {why}")
     } else if let Some(condition) = blocked {
         condition.line()
     } else if let Some(problem) = problems.first() {
@@ -189,13 +190,16 @@ fn summary(info: &ClusterInfo, problems: &[Problem], conditions: &[ConditionView
         condition.line()
     } else {
         let nodes = info.nodes.len() as u64;
-        with(format!("all is well: {} {} up", count(nodes, "node"), if nodes == 1 { "is" } else { "are" }), "and")
+        with(
+            format!("the cluster is healthy: {} {} up", count(nodes, "node"), if nodes == 1 { "is" } else { "are" }),
+            "and",
+        )
     };
     let mut characters = sentence.chars();
     characters.next().map_or_else(String::new, |first| format!("{}{}.", first.to_uppercase(), characters.as_str()))
 }
 
-/// The nodes that do not answer, if any.
+/// Describes the nodes that are down, if any.
 fn down(info: &ClusterInfo) -> Option<String> {
     let down: Vec<&NodeInfo> = info.nodes.iter().filter(|node| node.state == NodeState::Down).collect();
     match down[..] {

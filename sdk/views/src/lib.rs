@@ -1,7 +1,9 @@
-//! What a cluster tells its operators: the JSON of `quorate … --output json`, which the HTTP interface answers, too.
+//! The JSON types shared by `quorate … --output json` and the HTTP API.
 //!
-//! Everything here is a pure function of what the client library returns. How it looks as text or as a page is decided elsewhere.
-//! Programs read these fields, so they keep their names.
+//! The views are pure functions of SDK responses; the CLI and the console render them as text or HTML. Applications
+//! read these fields, so field names must not change.
+//!
+//! The functions for resetting a consumer group are the only ones here that send requests.
 
 mod cluster;
 mod group;
@@ -33,27 +35,27 @@ pub use topic::{
     AlteredView, CreatedView, PartitionView, RecoveryView, TopicDeletedView, TopicSummaryView, TopicView, TrimmedView,
 };
 
-/// `1 record`, `2 records`.
+/// Formats a number with a noun: `1 record`, `2 records`.
 #[must_use]
 pub fn count(number: u64, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
 
-/// Whole milliseconds, for JSON.
+/// Converts a duration to whole milliseconds, for JSON.
 #[must_use]
 pub fn milliseconds(duration: Duration) -> u64 {
     duration.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
-/// JSON in which all control characters are escaped. By itself, serde escapes only those that the standard demands.
+/// Escapes all control characters in a JSON document. serde escapes only those that the standard requires.
 #[must_use]
 pub fn readable_json(json: &str) -> String {
     let mut readable = String::with_capacity(json.len());
     for character in json.chars() {
         match character {
-            // Between the lines of the document. Those in its texts are escaped already.
+            // A line break between tokens. Line breaks inside strings are already escaped.
             '\n' => readable.push(character),
-            // None of them is beyond U+FFFF, where JSON would need two escapes.
+            // No control character is above U+FFFF, where JSON would need two escapes.
             _ if is_control(character) => readable.push_str(&format!("\\u{:04x}", u32::from(character))),
             _ => readable.push(character),
         }

@@ -1,4 +1,4 @@
-//! `quorate node …`
+//! The views for `quorate node …`.
 
 use quorate::{ClusterInfo, Departure, NodeId, NodeInfo, NodeState};
 use serde::Serialize;
@@ -7,57 +7,58 @@ use utoipa::ToSchema;
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct NodeView {
-    /// Its id.
+    /// The node ID.
     pub id: u64,
-    /// `up` if it answers, else `down`.
+    /// `up` if the node responds, otherwise `down`.
     pub state: &'static str,
-    /// Whether it is drained for maintenance, and so leads nothing.
+    /// True if the node is drained for maintenance, and therefore leads no partitions.
     pub drained: bool,
     /// `serving` or `dead` while the node is being removed.
     pub leaving: Option<&'static str>,
-    /// Its failure domain.
+    /// The rack (failure domain) of the node.
     pub rack: Option<String>,
-    /// Where clients reach it.
+    /// The address for client connections.
     pub client_address: String,
-    /// Where the other nodes reach it.
+    /// The address for connections from other nodes.
     pub peer_address: String,
-    /// Replicas placed on it.
+    /// The number of replicas placed on the node.
     pub replicas: u32,
-    /// Partitions that it leads.
+    /// The number of partitions that the node leads.
     pub leaders: u32,
-    /// Its replicas that were refused, have stopped or are damaged.
+    /// The number of replicas on the node that failed to start, have stopped or are damaged.
     pub failed_replicas: u32,
-    /// Whether it leads the metadata.
+    /// True if the node is the metadata leader.
     pub metadata_leader: bool,
-    /// Whether its copy of the metadata votes.
+    /// True if the node is a metadata voter.
     pub metadata_voter: bool,
-    /// The key by which other nodes know it, if that is asked for; `null` if the node has not registered one.
+    /// The key that identifies the node to other nodes. Present only on request; `null` if the node has not registered
+    /// a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub key: Option<Option<String>>,
 }
 
-/// A node that was drained, or is used again.
+/// The result of draining or undraining a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct DrainedView {
     /// The node.
     pub node: u64,
-    /// Whether it is to lead nothing.
+    /// True if the node is drained.
     pub drained: bool,
-    /// The partitions it still leads. Leadership of the metadata counts as one more.
+    /// The number of partitions that the node still leads. Metadata leadership counts as one more.
     pub leads: u32,
 }
 
 /// A node that was added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct AddedView {
-    /// Its id.
+    /// The node ID.
     pub node: u64,
-    /// Where the other nodes reach it.
+    /// The address for connections from other nodes.
     pub peer_address: String,
-    /// Replicas that the node holds.
+    /// The number of replicas on the node.
     pub replicas: u32,
-    /// Whether it has its share.
+    /// True if the node has received its share of the replicas.
     pub done: bool,
 }
 
@@ -66,13 +67,13 @@ pub struct AddedView {
 pub struct RemovedView {
     /// The node.
     pub node: u64,
-    /// Whether the node has left the cluster.
+    /// True if the node has left the cluster.
     pub removed: bool,
-    /// Moves still under way.
+    /// The number of reassignments still in progress.
     pub left: usize,
 }
 
-/// A node that stays after all.
+/// A node whose removal was canceled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct KeptView {
     /// The node.
@@ -82,7 +83,7 @@ pub struct KeptView {
 }
 
 impl DrainedView {
-    /// The view of a node that was drained, or is used again, in a cluster that looks like this.
+    /// Creates the view of a drained or undrained node from the cluster state.
     #[must_use]
     pub fn new(info: &ClusterInfo, node: NodeId, drained: bool) -> Self {
         let partitions = info.nodes.iter().find(|info| info.id == node).map_or(0, |info| info.leader_count);
@@ -91,7 +92,7 @@ impl DrainedView {
 }
 
 impl NodeView {
-    /// The view of a node in a cluster whose metadata it leads or not.
+    /// Creates the view of a node.
     #[must_use]
     pub fn new(node: &NodeInfo, metadata_leader: bool) -> Self {
         Self {

@@ -1,76 +1,76 @@
-//! `quorate topic recover`: what is left of partitions whose majority is gone.
+//! The views for `quorate topic recover`: the surviving replicas of partitions that have lost their majority.
 
 use quorate::{OutlookInfo, PartitionIndex, SurvivorInfo, TopicName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// What a recovery would do to the partitions of a topic, or has done.
+/// The plan or the result of recovering the partitions of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RecoverView {
     /// The topic.
     pub topic: String,
-    /// Its partitions.
+    /// The partitions of the topic.
     pub partitions: Vec<OutlookView>,
-    /// Whether anything was changed.
+    /// True if any partition was recovered.
     pub recovered: bool,
 }
 
-/// What is left of a partition.
+/// The recovery options for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct OutlookView {
     /// The partition.
     pub partition: PartitionIndex,
-    /// Whether it can go on.
+    /// The recoverability of the partition.
     #[serde(flatten)]
     pub verdict: Verdict,
     /// The nodes whose replicas are missing.
     pub missing_nodes: Vec<u64>,
 }
 
-/// Whether a partition can go on.
+/// The recoverability of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum Verdict {
     /// The partition has a majority of its replicas.
     Healthy,
-    /// The partition can go on from this replica, or already does if `recovered` is set.
+    /// The partition can be recovered from this replica, or already has been if `recovered` is true.
     Recoverable {
         /// The replica.
         replica: u64,
-        /// The node that holds it.
+        /// The node that hosts the replica.
         node: u64,
-        /// Records from this offset on that only the missing replicas had are lost.
+        /// The end offset of the replica. Records from this offset on, which only the missing replicas had, are lost.
         log_end_offset: u64,
-        /// Records from this offset on stay in the partition, although they may never have been acknowledged.
+        /// Records from this offset on remain in the partition, although they may never have been acknowledged.
         high_watermark: u64,
-        /// Whether its log is damaged.
+        /// True if the log of the replica is damaged.
         damaged: bool,
-        /// Whether the partition goes on from it.
+        /// True if the partition was recovered from this replica.
         recovered: bool,
-        /// The other replicas that are left.
+        /// The other surviving replicas.
         others: Vec<SurvivorView>,
     },
-    /// The partition has no replica left.
+    /// The partition has no surviving replica.
     Lost,
 }
 
-/// A replica that is left.
+/// A surviving replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct SurvivorView {
     /// The replica.
     pub replica: u64,
-    /// The node that holds it.
+    /// The node that hosts the replica.
     pub node: u64,
-    /// Where it ends.
+    /// The end offset of the replica.
     pub log_end_offset: u64,
-    /// From here on, its records may never have been acknowledged.
+    /// Records from this offset on may never have been acknowledged.
     pub high_watermark: u64,
-    /// Whether its log is damaged.
+    /// True if the log of the replica is damaged.
     pub damaged: bool,
 }
 
 impl RecoverView {
-    /// What a recovery would do.
+    /// Creates the view of a recovery that has not been performed yet.
     #[must_use]
     pub fn new(topic: &TopicName, outlooks: &[OutlookInfo]) -> Self {
         let partitions = outlooks.iter().map(OutlookView::new).collect();
@@ -79,7 +79,7 @@ impl RecoverView {
 }
 
 impl OutlookView {
-    /// The best replica that is left is the first one.
+    /// Creates the view of one partition. The first survivor is the best one to recover from.
     #[must_use]
     pub fn new(outlook: &OutlookInfo) -> Self {
         let verdict = match outlook.survivors.first() {
@@ -99,7 +99,7 @@ impl OutlookView {
         Self { partition: outlook.partition, verdict, missing_nodes }
     }
 
-    /// Notes that the partition goes on from its best replica.
+    /// Marks the partition as recovered from its best replica.
     pub fn note_recovery(&mut self) {
         if let Verdict::Recoverable { recovered, .. } = &mut self.verdict {
             *recovered = true;

@@ -1,4 +1,4 @@
-//! One replica of a partition, and whether it keeps up.
+//! The view of one replica and its replication state.
 
 use std::fmt;
 
@@ -6,49 +6,49 @@ use quorate::{PartitionInfo, ReplicaInfo, ReplicaRole};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A replica, as its node has reported it.
+/// A replica, as reported by its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ReplicaView {
-    /// Its id, which is never used again.
+    /// The replica ID, which is never reused.
     pub id: u64,
-    /// The node that holds it.
+    /// The node that hosts the replica.
     pub node: u64,
     /// `leader`, `follower`, `learner`, `candidate`, `unknown` or `failed`.
     pub role: &'static str,
-    /// Whether it holds all committed records.
+    /// The replication state.
     #[serde(flatten)]
     pub state: ReplicaState,
-    /// The first offset of its log.
+    /// The first offset in the log of the replica.
     pub log_start_offset: u64,
-    /// The end of its log on stable storage.
+    /// The end offset of the log on stable storage.
     pub log_end_offset: u64,
-    /// Records between the replica's end and the high watermark.
+    /// The number of records between the end offset of the replica and the high watermark.
     pub lag_records: u64,
-    /// The size of its log on disk.
+    /// The size of the log on disk.
     pub log_bytes: u64,
-    /// Why it failed or what is damaged.
+    /// The reason for the failure, or a description of the damage.
     pub failure: Option<String>,
 }
 
-/// Whether a replica holds all committed records.
+/// The replication state of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum ReplicaState {
-    /// It does.
+    /// The replica has all committed records.
     InSync,
-    /// It lacks some.
+    /// The replica is missing some committed records.
     CatchingUp {
-        /// The replica's share of the records that the partition retains, rounded down.
+        /// The percentage of the partition's retained records that the replica has, rounded down.
         caught_up_percent: u8,
     },
-    /// It was refused, has stopped or is damaged.
+    /// The replica failed to start, has stopped or is damaged.
     Failed,
-    /// Its node has not reported it.
+    /// The node has not reported on the replica.
     Unknown,
 }
 
 impl ReplicaView {
-    /// The view of a replica of this partition.
+    /// Creates the view of a replica of `partition`.
     #[must_use]
     pub fn new(partition: &PartitionInfo, info: &ReplicaInfo) -> Self {
         Self {

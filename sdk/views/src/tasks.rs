@@ -1,38 +1,38 @@
-//! `quorate cluster tasks` and `quorate cluster rebalance`
+//! The views for `quorate cluster tasks` and `quorate cluster rebalance`.
 
 use quorate::{Departure, LeavingInfo, MoveInfo, MoveState, Tasks};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The changes that a cluster makes by itself.
+/// The background operations in progress in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct TasksView {
-    /// Replicas on their way from one node to another.
+    /// Replica reassignments in progress.
     pub moves: Vec<MoveView>,
     /// Nodes that are being removed.
     pub leaving: Vec<LeavingView>,
-    /// Whether replicas are evened out over the nodes.
+    /// True while replicas are being rebalanced across the nodes.
     pub evening: bool,
-    /// Nodes that must answer before the rebalance can go on.
+    /// Nodes that must respond before the rebalance can continue.
     pub awaited: Vec<u64>,
 }
 
-/// A replica on its way.
+/// A replica reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct MoveView {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: u32,
-    /// The node that loses a replica, if one does.
+    /// The node that loses a replica, if any.
     pub from: Option<u64>,
-    /// The node that gets a replica, if one does.
+    /// The node that gains a replica, if any.
     pub to: Option<u64>,
     /// `adding`, `catching up`, `switching` or `taking back`.
     pub state: &'static str,
-    /// What has arrived so far.
+    /// The number of bytes copied so far.
     pub bytes_done: u64,
-    /// What is to arrive.
+    /// The total number of bytes to copy.
     pub bytes_total: u64,
 }
 
@@ -41,32 +41,32 @@ pub struct MoveView {
 pub struct LeavingView {
     /// The node.
     pub node: u64,
-    /// Whether it was given up as dead.
+    /// True if the node was declared dead.
     pub dead: bool,
-    /// Replicas that have not left the node yet.
+    /// The number of replicas still on the node.
     pub replicas: u32,
 }
 
-/// What a rebalance has done.
+/// The result of a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RebalanceView {
-    /// Replicas that were moved until the answer.
+    /// The number of replicas reassigned before the response was sent.
     pub moved: usize,
-    /// Moves still under way.
+    /// The number of reassignments still in progress.
     pub left: usize,
-    /// Whether all nodes hold equally many by now.
+    /// True if the replicas are now evenly distributed across the nodes.
     pub done: bool,
 }
 
-/// What became of moves that were cancelled.
+/// The result of canceling reassignments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct CancelledView {
-    /// How many moves are taken back.
+    /// The number of reassignments that are being rolled back.
     pub cancelled: u32,
 }
 
 impl TasksView {
-    /// The view of an answer.
+    /// Creates the view from a response.
     #[must_use]
     pub fn new(tasks: &Tasks) -> Self {
         Self {

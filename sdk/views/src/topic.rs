@@ -1,4 +1,4 @@
-//! `quorate topic …`, except for recoveries
+//! The views for `quorate topic …`, except for `topic recover`.
 
 use quorate::{PartitionInfo, RecoveryInfo, TopicInfo};
 use serde::Serialize;
@@ -9,118 +9,118 @@ use crate::{ReplicaView, milliseconds};
 /// A topic in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct TopicSummaryView {
-    /// Its name.
+    /// The topic name.
     #[schema(examples("orders", "shop/orders"))]
     pub name: String,
-    /// Its id. A topic of the same name that is created later has another one.
+    /// The topic ID. A topic that is created again with the same name has a different ID.
     pub id: u64,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partitions: u32,
-    /// The number of nodes that hold each partition.
+    /// The number of replicas of each partition.
     pub replication_factor: u32,
-    /// The size at which a new segment file begins.
+    /// The size at which the active segment is sealed and a new one is started.
     pub segment_bytes: u64,
-    /// Partitions that take no records, since they have no leader.
+    /// The number of partitions that have no leader and therefore accept no writes.
     pub leaderless_partitions: usize,
 }
 
 /// A topic with its partitions and their replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct TopicView {
-    /// Its name.
+    /// The topic name.
     #[schema(examples("orders", "shop/orders"))]
     pub name: String,
-    /// Its id.
+    /// The topic ID.
     pub id: u64,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partition_count: u32,
-    /// The number of nodes that hold each partition.
+    /// The number of replicas of each partition.
     pub replication_factor: u32,
-    /// The size at which a new segment file begins.
+    /// The size at which the active segment is sealed and a new one is started.
     pub segment_bytes: u64,
-    /// How long records are kept; `null` is unlimited.
+    /// The retention time, or `null` if unlimited.
     pub retention_time_ms: Option<u64>,
-    /// How much each partition keeps; `null` is unlimited.
+    /// The retention size of each partition, or `null` if unlimited.
     pub retention_bytes: Option<u64>,
-    /// The change of the metadata that created it.
+    /// The index of the metadata change that created the topic.
     pub created_at_metadata_index: u64,
-    /// Its partitions.
+    /// The partitions of the topic.
     pub partitions: Vec<PartitionView>,
-    /// Past recoveries of its partitions.
+    /// Past partition recoveries.
     pub recoveries: Vec<RecoveryView>,
 }
 
 /// A partition with its replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct PartitionView {
-    /// Its number, from 0.
+    /// The partition number, starting at 0.
     pub partition: u32,
-    /// The node that leads it, if one does.
+    /// The leader, if there is one.
     pub leader: Option<u64>,
-    /// How often the leader has changed, roughly: it only grows.
+    /// The leader epoch. It only increases, and approximates the number of leader changes.
     pub leader_epoch: u64,
-    /// The first offset that is not committed yet: the end for readers.
+    /// The first uncommitted offset, which is the end of the partition for consumers.
     pub high_watermark: u64,
-    /// Its replicas.
+    /// The replicas of the partition.
     pub replicas: Vec<ReplicaView>,
 }
 
-/// A recovery of a partition from one replica, after its majority was lost for good.
+/// A recovery of a partition from one replica, after a majority of its replicas was permanently lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RecoveryView {
     /// The partition.
     pub partition: u32,
-    /// When it was decided, ms since 1970.
+    /// The time of the recovery decision, in milliseconds since the Unix epoch.
     pub decided_at_ms: i64,
-    /// The change of the metadata that decided it.
+    /// The index of the metadata change that recorded the decision.
     pub metadata_index: u64,
-    /// The node that the partition went on from.
+    /// The node from which the partition was recovered.
     pub node: u64,
-    /// Where its replica ended: later records are lost.
+    /// The end offset of the surviving replica. Later records were lost.
     pub log_end_offset: u64,
-    /// From here on, records may never have been acknowledged.
+    /// Records from this offset on may never have been acknowledged.
     pub high_watermark: u64,
-    /// The nodes whose replicas were given up.
+    /// The nodes whose replicas were declared lost.
     pub lost_nodes: Vec<u64>,
 }
 
 /// A topic that was created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct CreatedView {
-    /// Its name.
+    /// The topic name.
     #[schema(examples("orders", "shop/orders"))]
     pub name: String,
-    /// Its id.
+    /// The topic ID.
     pub id: u64,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partitions: u32,
-    /// The number of nodes that hold each partition.
+    /// The number of replicas of each partition.
     pub replication_factor: u32,
-    /// The size at which a new segment file begins.
+    /// The size at which the active segment is sealed and a new one is started.
     pub segment_bytes: u64,
-    /// How long records are kept; `null` is unlimited.
+    /// The retention time, or `null` if unlimited.
     pub retention_time_ms: Option<u64>,
-    /// How much each partition keeps; `null` is unlimited.
+    /// The retention size of each partition, or `null` if unlimited.
     pub retention_bytes: Option<u64>,
-    /// Partitions that take no records yet, since they have no leader.
+    /// The number of partitions that have no leader yet and therefore accept no writes.
     pub leaderless_partitions: usize,
 }
 
 /// A topic whose settings were changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct AlteredView {
-    /// Its name.
+    /// The topic name.
     #[schema(examples("orders", "shop/orders"))]
     pub name: String,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partitions: u32,
-    /// The number of nodes that are to hold each partition.
+    /// The target number of replicas of each partition.
     pub replication_factor: u32,
-    /// How long records are kept; `null` is unlimited.
+    /// The retention time, or `null` if unlimited.
     pub retention_time_ms: Option<u64>,
-    /// How much each partition keeps; `null` is unlimited.
+    /// The retention size of each partition, or `null` if unlimited.
     pub retention_bytes: Option<u64>,
-    /// Whether all replicas have been added or removed.
+    /// True if all replica additions and removals have completed.
     pub done: bool,
 }
 
@@ -131,19 +131,19 @@ pub struct TrimmedView {
     pub topic: String,
     /// The partition.
     pub partition: u32,
-    /// The first offset that is left.
+    /// The first retained offset.
     pub log_start_offset: u64,
 }
 
 /// A topic that was deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct TopicDeletedView {
-    /// Its name.
+    /// The topic name.
     pub deleted: String,
 }
 
 impl TopicSummaryView {
-    /// The view of a topic.
+    /// Creates the view of a topic.
     #[must_use]
     pub fn new(info: &TopicInfo) -> Self {
         Self {
@@ -158,7 +158,7 @@ impl TopicSummaryView {
 }
 
 impl TopicView {
-    /// The view of a topic.
+    /// Creates the view of a topic.
     #[must_use]
     pub fn new(info: &TopicInfo) -> Self {
         Self {
@@ -203,7 +203,7 @@ impl RecoveryView {
 }
 
 impl CreatedView {
-    /// The view of a new topic.
+    /// Creates the view of a new topic.
     #[must_use]
     pub fn new(info: &TopicInfo) -> Self {
         Self {
@@ -220,7 +220,7 @@ impl CreatedView {
 }
 
 impl AlteredView {
-    /// The view of a topic after a change.
+    /// Creates the view of a topic after a change.
     #[must_use]
     pub fn new(info: &TopicInfo, done: bool) -> Self {
         Self {

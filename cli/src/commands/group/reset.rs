@@ -1,4 +1,4 @@
-//! `quorate group reset`
+//! The `quorate group reset` command.
 
 use std::time::SystemTime;
 
@@ -15,10 +15,10 @@ use crate::{confirm, moment};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The group must have no members. @TIMESTAMP is the time since 1970 in seconds, milliseconds, microseconds or nanoseconds \
-(@1700000000, told apart by their 10, 13, 16 or 19 digits), RFC 3339 (@2026-01-31T12:00:00Z) or a time before now (@-1h). The \
-group goes on with the first batch that the partition's leader received at that time or later. Offsets that the partition does \
-not hold and times in the future are refused.
+The group must have no active members. @TIMESTAMP is a Unix timestamp in seconds, milliseconds, microseconds or \
+nanoseconds (@1700000000; 10, 13, 16 or 19 digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time \
+(@-1h). The group resumes at the first batch that the partition's leader received at or after that time. Offsets that \
+are out of range and times in the future are rejected.
 
 Examples:
   quorate group reset billing --topic orders --to @-1h
@@ -35,7 +35,7 @@ pub(crate) struct ResetArgs {
     /// The new position of the group: first, last, an offset or a time
     #[arg(long, value_name = "first|last|OFFSET|@TIMESTAMP")]
     to: From,
-    /// Do not ask for confirmation; required if stdin is no terminal
+    /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
@@ -50,38 +50,40 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
         && let Some(ahead) = moment::ahead(ms, SystemTime::now())
     {
         return Err(Failure::Usage(format!(
-            "{not_done}, {ahead} and would skip all records, correct --to, or use --to last if you mean that"
+            "{not_done}, {ahead} and would skip all records, correct --to, or use --to last to skip them"
         )));
     }
     let client = context.connect().await?;
-    let info = context.within("asking for the topic", client.topic(&topic)).await?;
+    let info = context.within("fetching the topic", client.topic(&topic)).await?;
     let partitions = crate::commands::consume::partitions(&info, &partition)?;
     let plan = async |position: Position| {
         let positions = partitions.iter().map(|&partition| (partition, position)).collect();
         let planned = plan_reset(positions, |partition, query| client.offset(&topic, partition, query)).await;
         planned.map_err(|error| match error {
             ResetError::Lookup(error) => error.into(),
-            ResetError::OutOfRange { partition, first, end, .. } => Failure::message(format!(
-                "{not_done}, partition {partition} holds offsets from {first} to before {end}, use --partition and one of them"
+            ResetError::OutOfRange { partition, offset, first, end } => Failure::message(format!(
+                "{not_done}, offset {offset} is out of range for partition {partition}, use an offset between {first} and {end} or select partitions with --partition"
             )),
         })
     };
     // Needed only to detect a time that precedes all retained records.
     let first_offsets = match to {
-        From::AtTime(_) => context.within("asking for the offsets", plan(Position::First)).await?,
+        From::AtTime(_) => context.within("fetching the offsets", plan(Position::First)).await?,
         From::First | From::Last | From::Offset(_) => Vec::new(),
     };
-    let offsets = context.within("asking for the offsets", plan(to.into())).await?;
-    let committed = context.within("asking for the group", committed_offsets(&client, &group)).await?;
+    let offsets = context.within("fetching the offsets", plan(to.into())).await?;
+    let committed = context.within("fetching the group", committed_offsets(&client, &group)).await?;
     let view = ResetView::new(&group, &info, &committed, &offsets);
     if let From::AtTime(ms) = to
         && offsets.iter().zip(&first_offsets).all(|((_, offset), (_, first))| offset <= first)
     {
         let before = time(ms);
-        note(&format!("topic {topic} holds no record from before {before}: group {group} goes on at its first one"));
+        note(&format!(
+            "topic {topic} has no records from before {before}: group {group} will resume at the first record"
+        ));
     }
     if !yes {
-        confirm::ask(&format!("{}\nHave group {group} go on there?", view.text()), &not_done)?;
+        confirm::ask(&format!("{}\nReset group {group} to these offsets?", view.text()), &not_done)?;
     }
     let context = context.renewed();
     context.within("resetting the group", apply_reset(&client, &group, &info, &offsets)).await?;

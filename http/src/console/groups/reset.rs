@@ -1,4 +1,5 @@
-//! Another position for a group. The page shows each partition's offset before and after, and exactly those are sent.
+//! The page that resets the offsets of a consumer group. It shows the previous and new offset of each partition, and
+//! commits exactly the offsets shown.
 
 use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
@@ -29,7 +30,7 @@ async fn page(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, P
     let title = format!("Reset group {}", group.name);
     if group.state != GroupState::Empty {
         let content = html! {
-            p.problem role="alert" { "The group has members, which would go on where they are. Stop them first." }
+            p.problem role="alert" { "The group has active members, which would continue from their current offsets. Stop them first." }
             p { a href=(address(&group.name)) { "Back to the group" } }
         };
         return Ok(layout::page(asker, Section::Groups, &title, content));
@@ -47,7 +48,7 @@ async fn page(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, P
     }
 }
 
-/// Asks for a confirmation of these offsets, and sets them once it is there.
+/// Asks the user to confirm the offsets, and commits them once confirmed.
 async fn reset(
     asker: &Asker,
     group: &GroupInfo,
@@ -72,7 +73,7 @@ async fn reset(
     Ok(layout::go_to(&address(&group.name)))
 }
 
-/// The offsets that a page has shown, or else those of the position that was asked for.
+/// Returns the offsets that the confirmation page showed, or else resolves the requested position.
 async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, ResetOffsets), Problem> {
     let topic = TopicName::parse(topic).map_err(|error| Problem::malformed(error.to_string()))?;
     let topic = asker.client.topic(&topic).await?;
@@ -81,7 +82,7 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
         let shown =
             shown.parse::<Cursor>().ok().filter(|shown| shown.places.iter().all(|(partition, _)| has(*partition)));
         let Cursor { places, .. } =
-            shown.ok_or_else(|| Problem::malformed("the offsets of the form are damaged: begin anew"))?;
+            shown.ok_or_else(|| Problem::malformed("the offsets in the form are invalid: start again"))?;
         return Ok((topic, places));
     }
     let partitions: Vec<PartitionIndex> = match fields.get("partition") {
@@ -89,7 +90,7 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
         one => {
             let one = one.parse().ok().filter(|partition| has(*partition));
             vec![one.ok_or_else(|| {
-                Problem::malformed(format!("Partition: write a number from 0 to {}", topic.config.partitions - 1))
+                Problem::malformed(format!("Partition: enter a number between 0 and {}", topic.config.partitions - 1))
             })?]
         }
     };
@@ -98,8 +99,8 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
     let planned = plan_reset(positions, |partition, query| in_time(asker.client.offset(&topic.name, partition, query)));
     let offsets = planned.await.map_err(|error| match error {
         ResetError::Lookup(why) => Problem::not_ready(why),
-        ResetError::OutOfRange { partition, first, end, .. } => Problem::malformed(format!(
-            "partition {partition} holds offsets from {first} to before {end}: choose one of them, or one partition"
+        ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
+            "offset {offset} is out of range for partition {partition}: enter an offset between {first} and {end}, or select a single partition"
         )),
     })?;
     Ok((topic, offsets))
@@ -114,21 +115,21 @@ fn read(to: &str, now_ms: i64) -> Result<Position, String> {
     match parse_search(to, now_ms)? {
         Search::Offset { partition: None, offset } => Ok(Position::Offset(offset)),
         Search::Time { ms } if ms > now_ms => {
-            Err("this time is still to come: all records would be skipped".to_owned())
+            Err("this time is in the future: all records would be skipped".to_owned())
         }
         Search::Time { ms } => Ok(Position::AtTime { ms }),
-        _ => Err("Position: write first, last, an offset, or a time such as @-1h or 2026-01-31 12:00".to_owned()),
+        _ => Err("Position: enter first, last, an offset, or a time such as @-1h or 2026-01-31 12:00".to_owned()),
     }
 }
 
 fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &ResetOffsets) -> Markup {
     let view = ResetView::new(&group.name, topic, &group.committed, offsets);
     html! {
-        p { "The group goes on at these offsets of topic " (text(&topic.name.to_string())) ":" }
+        p { "The group will resume at these offsets in topic " (text(&topic.name.to_string())) ":" }
         div.scroll.tall tabindex="0" role="region" aria-label="Offsets" {
             table {
                 caption { "Offsets" }
-                thead { tr { th scope="col" { "Partition" } th.n scope="col" { "Before" } th.n scope="col" { "After" } th scope="col" { "The group" } } }
+                thead { tr { th scope="col" { "Partition" } th.n scope="col" { "Before" } th.n scope="col" { "After" } th scope="col" { "Effect" } } }
                 tbody {
                     @for ResetPartitionView { partition, before, now } in view.partitions {
                         tr {
@@ -146,10 +147,10 @@ fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &ResetOffsets) -> Mark
 
 fn effect(before: Option<u64>, after: u64) -> String {
     match before {
-        None => "begins there".to_owned(),
-        Some(before) if after < before => format!("reads {} again", number(before - after)),
+        None => "starts here".to_owned(),
+        Some(before) if after < before => format!("rereads {}", number(before - after)),
         Some(before) if after > before => format!("skips {}", number(after - before)),
-        Some(_) => "stays".to_owned(),
+        Some(_) => "unchanged".to_owned(),
     }
 }
 
@@ -169,7 +170,7 @@ fn form(group: &GroupInfo, topics: &[TopicInfo], fields: &Fields, problem: Optio
                 select name="topic" required {
                     @for topic in known { (option(topic)) }
                     @if !others.is_empty() {
-                        optgroup label="Not read by this group until now" { @for topic in others { (option(topic)) } }
+                        optgroup label="Not yet consumed by this group" { @for topic in others { (option(topic)) } }
                     }
                 }
             }
@@ -182,7 +183,7 @@ fn form(group: &GroupInfo, topics: &[TopicInfo], fields: &Fields, problem: Optio
             label {
                 span { "Partition" }
                 input name="partition" value=(fields.get("partition")) inputmode="numeric" autocomplete="off";
-                small { "All of them if left empty." }
+                small { "Leave empty for all partitions." }
             }
             p.actions { button { "Show the offsets" } " " a href=(address(&group.name)) { "Cancel" } }
         }
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     fn each_partition_says_what_happens_to_it() {
-        assert_eq!([effect(None, 3), effect(Some(5), 0)], ["begins there", "reads 5 again"]);
-        assert_eq!([effect(Some(5), 1_005), effect(Some(5), 5)], ["skips 1,000", "stays"]);
+        assert_eq!([effect(None, 3), effect(Some(5), 0)], ["starts here", "rereads 5"]);
+        assert_eq!([effect(Some(5), 1_005), effect(Some(5), 5)], ["skips 1,000", "unchanged"]);
     }
 }

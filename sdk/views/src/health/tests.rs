@@ -48,20 +48,26 @@ fn summary_of(info: &ClusterInfo, conditions: Vec<Condition>) -> String {
 }
 
 #[test]
-fn one_sentence_tells_whether_all_is_well() {
-    assert_eq!(summary_of(&info(0), vec![]), "All is well: 3 nodes are up.");
-    assert_eq!(summary_of(&info(300), vec![]), "All is well: 3 nodes are up, and all 300 partitions take records.");
+fn the_summary_reports_a_healthy_cluster() {
+    assert_eq!(summary_of(&info(0), vec![]), "The cluster is healthy: 3 nodes are up.");
+    assert_eq!(
+        summary_of(&info(300), vec![]),
+        "The cluster is healthy: 3 nodes are up, and all 300 partitions accept writes."
+    );
     let late = condition(1, "clock", false, "its clock is late");
-    assert_eq!(summary_of(&info(1), vec![late]), "All is well: 3 nodes are up, and the only partition takes records.");
+    assert_eq!(
+        summary_of(&info(1), vec![late]),
+        "The cluster is healthy: 3 nodes are up, and the only partition accepts writes."
+    );
 }
 
 #[test]
-fn the_sentence_says_whether_records_are_taken() {
+fn the_summary_reports_whether_partitions_accept_writes() {
     for (info, sentence) in [
-        (down(&[1], 0), "Node 2 at 127.0.0.1:7102 is down, but all 300 partitions take records."),
-        (down(&[1, 2], 0), "2 of 3 nodes are down, but all 300 partitions take records."),
-        (down(&[1], 7), "7 of 300 partitions take no records: node 2 at 127.0.0.1:7102 is down."),
-        (down(&[], 300), "300 of 300 partitions take no records: they have no leader."),
+        (down(&[1], 0), "Node 2 at 127.0.0.1:7102 is down, but all 300 partitions accept writes."),
+        (down(&[1, 2], 0), "2 of 3 nodes are down, but all 300 partitions accept writes."),
+        (down(&[1], 7), "7 of 300 partitions are unavailable: node 2 at 127.0.0.1:7102 is down."),
+        (down(&[], 300), "300 of 300 partitions are unavailable: they have no leader."),
     ] {
         assert_eq!(summary_of(&info, vec![]), sentence);
     }
@@ -71,7 +77,7 @@ fn the_sentence_says_whether_records_are_taken() {
 }
 
 #[test]
-fn what_keeps_clients_from_their_work_is_a_reason_and_the_rest_a_note() {
+fn unhealthy_conditions_are_reasons_and_others_are_notes() {
     let notes = Health::new(&info(1), vec![condition(1, "warm", false, "it is a little warm")]);
     assert!(notes.healthy);
     assert_eq!((notes.reasons.len(), notes.notes()), (0, vec!["node 1: it is a little warm".to_owned()]));
@@ -85,7 +91,7 @@ fn what_keeps_clients_from_their_work_is_a_reason_and_the_rest_a_note() {
 }
 
 #[test]
-fn each_problem_comes_with_what_helps() {
+fn each_problem_has_a_remedy() {
     let mut info = down(&[1], 1);
     info.metadata_leader = None;
     info.nodes[0].failed_replica_count = 1;
