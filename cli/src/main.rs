@@ -6,7 +6,6 @@
 //! may be down.
 
 mod args;
-mod base64;
 mod cli;
 mod closed_pipe;
 mod commands;

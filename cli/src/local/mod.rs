@@ -6,12 +6,12 @@
 pub(crate) mod binary;
 pub(crate) mod log_file;
 pub(crate) mod log_printer;
+pub(crate) mod membership;
 mod owner;
 pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod secure;
 pub(crate) mod servers;
 pub(crate) mod spawn;
-pub(crate) mod membership;
 pub(crate) mod state;
 pub(crate) mod wait;

@@ -1,33 +1,26 @@
-//! Records as JSON: the objects that `quorate consume --format json` prints, one a line.
-//!
-//! The command line has a writer of its own: the only crates that both could share know nothing of JSON, and each is a page long. A test
-//! here holds a line that it printed.
+//! Encoding of records as JSON lines, in the same format as `quorate consume --format json`.
 
 use std::borrow::Borrow;
 
-use base64::{display::Base64Display, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use quorate::{Header, PartitionIndex, Record};
-use serde::{
-    Serialize, Serializer,
-    ser::{SerializeMap, SerializeSeq},
-};
+use quorate::{PartitionIndex, Record};
+use quorate_views::RecordView;
 
 use crate::budget::ReadersClaim;
 
-/// Records of one partition, one after the other, as text: a JSON object and a line break each.
+/// Consecutive records of one partition, as one JSON object per line.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
     pub(super) partition: PartitionIndex,
     /// The offset of the first record.
     pub(super) first: u64,
     text: Bytes,
-    /// Where each line ends in the text, its break included.
+    /// The end of each line in `text`, including its newline.
     ends: Vec<usize>,
 }
 
 impl Lines {
-    /// Writes records of one partition whose offsets follow each other, until there are so many bytes of text.
+    /// Encodes consecutive records of one partition, and stops once the text reaches `text_bytes_max`.
     pub(super) fn write<R: Borrow<Record>>(
         topic: &str,
         partition: PartitionIndex,
@@ -38,8 +31,8 @@ impl Lines {
         let (mut text, mut ends) = (Vec::new(), Vec::new());
         for (offset, record) in (first..).zip(records) {
             let record: &Record = record.borrow();
-            // Only the memory could fail, and it does not return.
-            let written = serde_json::to_writer(&mut text, &Json { topic, partition, offset, record });
+            // Writing to a `Vec` cannot return an error.
+            let written = serde_json::to_writer(&mut text, &RecordView { topic, partition, offset, record });
             debug_assert!(written.is_ok(), "{written:?}");
             text.push(b'\n');
             ends.push(text.len());
@@ -50,12 +43,12 @@ impl Lines {
         Self { partition, first, text: text.into(), ends }
     }
 
-    /// Keeps a claim on memory for as long as any part of the text is needed.
+    /// Holds a memory reservation for as long as any part of the text is in use.
     pub(super) fn held(self, claim: ReadersClaim) -> Self {
         Self { text: claim.hold(self.text), ..self }
     }
 
-    /// Stands for records that are not here.
+    /// Returns an empty placeholder for records that are not available here.
     pub(super) fn missing(partition: PartitionIndex, next_offset: u64) -> Self {
         Self { partition, first: next_offset, ..Self::default() }
     }
@@ -69,19 +62,19 @@ impl Lines {
         self.ends.len()
     }
 
-    /// The whole text.
+    /// Returns the whole text.
     pub(super) fn text(&self) -> &Bytes {
         &self.text
     }
 
-    /// Each record with its offset, without the line break.
+    /// Returns each record with its offset, without the newline.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Bytes)> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         let lines = starts.zip(&self.ends).map(|(start, end)| self.text.slice(start..end - 1));
         (self.first..).zip(lines)
     }
 
-    /// The records from an offset on, at most so many.
+    /// Returns at most `count` records, starting at offset `from`.
     pub(super) fn part(&self, from: u64, count: usize) -> Self {
         let skipped = (from.saturating_sub(self.first) as usize).min(self.ends.len());
         let kept = skipped.saturating_add(count).min(self.ends.len());
@@ -96,72 +89,11 @@ impl Lines {
     }
 }
 
-struct Json<'a> {
-    topic: &'a str,
-    partition: PartitionIndex,
-    offset: u64,
-    record: &'a Record,
-}
-
-impl Serialize for Json<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { topic, partition, offset, record } = self;
-        let mut object = serializer.serialize_map(None)?;
-        object.serialize_entry("topic", topic)?;
-        object.serialize_entry("partition", partition)?;
-        object.serialize_entry("offset", offset)?;
-        object.serialize_entry("timestamp_ms", &record.timestamp_ms)?;
-        bytes(&mut object, ["key", "key_base64"], record.key.as_deref())?;
-        bytes(&mut object, ["value", "value_base64"], record.value.as_deref())?;
-        object.serialize_entry("headers", &Headers(&record.headers))?;
-        object.end()
-    }
-}
-
-struct Headers<'a>(&'a [Header]);
-
-impl Serialize for Headers<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(Some(self.0.len()))?;
-        self.0.iter().try_for_each(|header| list.serialize_element(&OneHeader(header)))?;
-        list.end()
-    }
-}
-
-struct OneHeader<'a>(&'a Header);
-
-impl Serialize for OneHeader<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut object = serializer.serialize_map(None)?;
-        object.serialize_entry("key", &self.0.key)?;
-        bytes(&mut object, ["value", "value_base64"], self.0.value.as_deref())?;
-        object.end()
-    }
-}
-
-/// Bytes under the first name if they are text or null, else in base64 under the second.
-fn bytes<M: SerializeMap>(
-    object: &mut M,
-    [name, name_base64]: [&str; 2],
-    bytes: Option<&[u8]>,
-) -> Result<(), M::Error> {
-    match bytes.map(str::from_utf8).transpose() {
-        Ok(text) => object.serialize_entry(name, &text),
-        Err(_) => object.serialize_entry(name_base64, &Base64(bytes.unwrap_or_default())),
-    }
-}
-
-struct Base64<'a>(&'a [u8]);
-
-impl Serialize for Base64<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&Base64Display::new(self.0, &BASE64_STANDARD))
-    }
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use quorate::Header;
+
     use super::*;
 
     fn lines() -> Lines {

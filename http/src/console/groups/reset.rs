@@ -1,10 +1,10 @@
-//! Another position for a group. The page shows each partition's offset before and after, and exactly those are sent.
-
-use std::collections::BTreeMap;
+//! The page that resets the offsets of a consumer group. It shows the previous and new offset of each partition, and
+//! commits exactly the offsets shown.
 
 use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
-use quorate::{GroupInfo, GroupState, OffsetQuery, PartitionId, PartitionIndex, TopicInfo, TopicName};
+use quorate::{GroupInfo, GroupState, PartitionIndex, Position, TopicInfo, TopicName};
+use quorate_views::{ResetError, ResetOffsets, ResetPartitionView, ResetView, apply_reset, plan_reset};
 
 use super::{address, group::seen, named};
 use crate::{
@@ -13,24 +13,12 @@ use crate::{
         confirm::Danger,
         fields::Fields,
         layout::{self, Section},
-        records::{Cursor, Search, offsets, parse_search},
+        records::{Cursor, Search, in_time, parse_search},
         shown::{now_ms, number},
         text::text,
     },
     problem::Problem,
 };
-
-/// Where the group shall go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum To {
-    First,
-    Last,
-    Offset(u64),
-    Time(i64),
-}
-
-/// The new offsets of the partitions of a topic.
-type Offsets = Vec<(PartitionIndex, u64)>;
 
 pub(super) async fn show(asker: Asker, Path(group): Path<String>, fields: Fields) -> Response {
     let page = page(&asker, &group, &fields).await;
@@ -42,7 +30,7 @@ async fn page(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, P
     let title = format!("Reset group {}", group.name);
     if group.state != GroupState::Empty {
         let content = html! {
-            p.problem role="alert" { "The group has members, which would go on where they are. Stop them first." }
+            p.problem role="alert" { "The group has active members, which would continue from their current offsets. Stop them first." }
             p { a href=(address(&group.name)) { "Back to the group" } }
         };
         return Ok(layout::page(asker, Section::Groups, &title, content));
@@ -60,12 +48,12 @@ async fn page(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, P
     }
 }
 
-/// Asks for a confirmation of these offsets, and sets them once it is there.
+/// Asks the user to confirm the offsets, and commits them once confirmed.
 async fn reset(
     asker: &Asker,
     group: &GroupInfo,
     topic: &TopicInfo,
-    offsets: Offsets,
+    offsets: ResetOffsets,
     fields: &Fields,
 ) -> Result<Response, Problem> {
     let sent = Cursor { places: offsets.clone(), ..Cursor::default() };
@@ -81,14 +69,12 @@ async fn reset(
     if let Some(page) = danger.ask(asker, Section::Groups, fields) {
         return Ok(page);
     }
-    let id = |index| PartitionId { topic: topic.id, index };
-    let offsets: Vec<_> = offsets.into_iter().map(|(partition, offset)| (id(partition), Some(offset))).collect();
-    asker.client.reset_group(&group.name, &offsets).await?;
+    apply_reset(&asker.client, &group.name, topic, &offsets).await?;
     Ok(layout::go_to(&address(&group.name)))
 }
 
-/// The offsets that a page has shown, or else those of the position that was asked for.
-async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, Offsets), Problem> {
+/// Returns the offsets that the confirmation page showed, or else resolves the requested position.
+async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, ResetOffsets), Problem> {
     let topic = TopicName::parse(topic).map_err(|error| Problem::malformed(error.to_string()))?;
     let topic = asker.client.topic(&topic).await?;
     let has = |partition: PartitionIndex| partition < topic.config.partitions;
@@ -96,87 +82,61 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
         let shown =
             shown.parse::<Cursor>().ok().filter(|shown| shown.places.iter().all(|(partition, _)| has(*partition)));
         let Cursor { places, .. } =
-            shown.ok_or_else(|| Problem::malformed("the offsets of the form are damaged: begin anew"))?;
+            shown.ok_or_else(|| Problem::malformed("the offsets in the form are invalid: start again"))?;
         return Ok((topic, places));
     }
-    let partitions = match fields.get("partition") {
+    let partitions: Vec<PartitionIndex> = match fields.get("partition") {
         "" => (0..topic.config.partitions).collect(),
         one => {
             let one = one.parse().ok().filter(|partition| has(*partition));
             vec![one.ok_or_else(|| {
-                Problem::malformed(format!("Partition: write a number from 0 to {}", topic.config.partitions - 1))
+                Problem::malformed(format!("Partition: enter a number between 0 and {}", topic.config.partitions - 1))
             })?]
         }
     };
     let to = read(fields.get("to"), now_ms()).map_err(Problem::malformed)?;
-    let found = find(asker, &topic, partitions, to).await?;
-    Ok((topic, found))
+    let positions = partitions.into_iter().map(|partition| (partition, to)).collect();
+    let planned = plan_reset(positions, |partition, query| in_time(asker.client.offset(&topic.name, partition, query)));
+    let offsets = planned.await.map_err(|error| match error {
+        ResetError::Lookup(why) => Problem::not_ready(why),
+        ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
+            "offset {offset} is out of range for partition {partition}: enter an offset between {first} and {end}, or select a single partition"
+        )),
+    })?;
+    Ok((topic, offsets))
 }
 
-fn read(to: &str, now_ms: i64) -> Result<To, String> {
+fn read(to: &str, now_ms: i64) -> Result<Position, String> {
     match to {
-        "first" => return Ok(To::First),
-        "last" => return Ok(To::Last),
+        "first" => return Ok(Position::First),
+        "last" => return Ok(Position::Last),
         _ => {}
     }
     match parse_search(to, now_ms)? {
-        Search::Offset { partition: None, offset } => Ok(To::Offset(offset)),
+        Search::Offset { partition: None, offset } => Ok(Position::Offset(offset)),
         Search::Time { ms } if ms > now_ms => {
-            Err("this time is still to come: all records would be skipped".to_owned())
+            Err("this time is in the future: all records would be skipped".to_owned())
         }
-        Search::Time { ms } => Ok(To::Time(ms)),
-        _ => Err("Position: write first, last, an offset, or a time such as @-1h or 2026-01-31 12:00".to_owned()),
+        Search::Time { ms } => Ok(Position::AtTime { ms }),
+        _ => Err("Position: enter first, last, an offset, or a time such as @-1h or 2026-01-31 12:00".to_owned()),
     }
 }
 
-async fn find(asker: &Asker, topic: &TopicInfo, partitions: Vec<PartitionIndex>, to: To) -> Result<Offsets, Problem> {
-    match to {
-        To::First => ask(asker, topic, &partitions, OffsetQuery::First).await,
-        To::Last => ask(asker, topic, &partitions, OffsetQuery::Last).await,
-        To::Time(ms) => ask(asker, topic, &partitions, OffsetQuery::AtTime { ms }).await,
-        To::Offset(offset) => {
-            let first = ask(asker, topic, &partitions, OffsetQuery::First).await?;
-            let last = ask(asker, topic, &partitions, OffsetQuery::Last).await?;
-            for ((partition, first), (_, end)) in first.iter().zip(&last) {
-                if !(*first..=*end).contains(&offset) {
-                    return Err(Problem::malformed(format!(
-                        "partition {partition} holds offsets from {first} to before {end}: choose one of them, or one partition"
-                    )));
-                }
-            }
-            Ok(partitions.into_iter().map(|partition| (partition, offset)).collect())
-        }
-    }
-}
-
-/// The offsets of all these partitions. Without one of them, there is no reset.
-async fn ask(
-    asker: &Asker,
-    topic: &TopicInfo,
-    partitions: &[PartitionIndex],
-    query: OffsetQuery,
-) -> Result<Offsets, Problem> {
-    let found = offsets(&asker.client, topic, partitions.to_vec(), query).await;
-    found.into_iter().map(|(partition, offset)| Ok((partition, offset.map_err(Problem::not_ready)?))).collect()
-}
-
-fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &Offsets) -> Markup {
-    let committed: BTreeMap<PartitionId, u64> =
-        group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
+fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &ResetOffsets) -> Markup {
+    let view = ResetView::new(&group.name, topic, &group.committed, offsets);
     html! {
-        p { "The group goes on at these offsets of topic " (text(&topic.name.to_string())) ":" }
+        p { "The group will resume at these offsets in topic " (text(&topic.name.to_string())) ":" }
         div.scroll.tall tabindex="0" role="region" aria-label="Offsets" {
             table {
                 caption { "Offsets" }
-                thead { tr { th scope="col" { "Partition" } th.n scope="col" { "Before" } th.n scope="col" { "After" } th scope="col" { "The group" } } }
+                thead { tr { th scope="col" { "Partition" } th.n scope="col" { "Before" } th.n scope="col" { "After" } th scope="col" { "Effect" } } }
                 tbody {
-                    @for (partition, after) in offsets {
-                        @let before = committed.get(&PartitionId { topic: topic.id, index: *partition }).copied();
+                    @for ResetPartitionView { partition, before, now } in view.partitions {
                         tr {
                             th scope="row" { (partition) }
                             td.n { @match before { Some(before) => (number(before)), None => "–" } }
-                            td.n { strong { (number(*after)) } }
-                            td { (effect(before, *after)) }
+                            td.n { strong { (number(now)) } }
+                            td { (effect(before, now)) }
                         }
                     }
                 }
@@ -187,10 +147,10 @@ fn changes(group: &GroupInfo, topic: &TopicInfo, offsets: &Offsets) -> Markup {
 
 fn effect(before: Option<u64>, after: u64) -> String {
     match before {
-        None => "begins there".to_owned(),
-        Some(before) if after < before => format!("reads {} again", number(before - after)),
+        None => "starts here".to_owned(),
+        Some(before) if after < before => format!("rereads {}", number(before - after)),
         Some(before) if after > before => format!("skips {}", number(after - before)),
-        Some(_) => "stays".to_owned(),
+        Some(_) => "unchanged".to_owned(),
     }
 }
 
@@ -210,7 +170,7 @@ fn form(group: &GroupInfo, topics: &[TopicInfo], fields: &Fields, problem: Optio
                 select name="topic" required {
                     @for topic in known { (option(topic)) }
                     @if !others.is_empty() {
-                        optgroup label="Not read by this group until now" { @for topic in others { (option(topic)) } }
+                        optgroup label="Not yet consumed by this group" { @for topic in others { (option(topic)) } }
                     }
                 }
             }
@@ -223,7 +183,7 @@ fn form(group: &GroupInfo, topics: &[TopicInfo], fields: &Fields, problem: Optio
             label {
                 span { "Partition" }
                 input name="partition" value=(fields.get("partition")) inputmode="numeric" autocomplete="off";
-                small { "All of them if left empty." }
+                small { "Leave empty for all partitions." }
             }
             p.actions { button { "Show the offsets" } " " a href=(address(&group.name)) { "Cancel" } }
         }
@@ -238,11 +198,11 @@ mod tests {
     fn positions_are_those_of_the_command_line_and_of_the_search() {
         let now_ms = 1_700_000_000_000;
         for (text, to) in [
-            ("first", To::First),
-            ("last", To::Last),
-            ("42", To::Offset(42)),
-            ("@-1h", To::Time(now_ms - 3_600_000)),
-            ("2023-11-14", To::Time(1_699_920_000_000)),
+            ("first", Position::First),
+            ("last", Position::Last),
+            ("42", Position::Offset(42)),
+            ("@-1h", Position::AtTime { ms: now_ms - 3_600_000 }),
+            ("2023-11-14", Position::AtTime { ms: 1_699_920_000_000 }),
         ] {
             assert_eq!(read(text, now_ms), Ok(to), "{text}");
         }
@@ -253,7 +213,7 @@ mod tests {
 
     #[test]
     fn each_partition_says_what_happens_to_it() {
-        assert_eq!([effect(None, 3), effect(Some(5), 0)], ["begins there", "reads 5 again"]);
-        assert_eq!([effect(Some(5), 1_005), effect(Some(5), 5)], ["skips 1,000", "stays"]);
+        assert_eq!([effect(None, 3), effect(Some(5), 0)], ["starts here", "rereads 5"]);
+        assert_eq!([effect(Some(5), 1_005), effect(Some(5), 5)], ["skips 1,000", "unchanged"]);
     }
 }

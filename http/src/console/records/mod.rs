@@ -29,7 +29,7 @@ use crate::Shared;
 pub(crate) use throttle::Throttle;
 pub(super) use {
     cursor::Cursor,
-    plan::offsets,
+    plan::{in_time, offsets},
     search::{Search, parse as parse_search},
     write::FORM_BYTES_MAX,
 };

@@ -193,7 +193,7 @@ pub(in crate::console) async fn offsets(
 }
 
 /// Applies the timeout to a request and converts errors to messages.
-async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+pub(in crate::console) async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
     match tokio::time::timeout(ANSWER_TIME, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) => Err(format!("no leader responded within {ANSWER_TIME:?}")),
