@@ -1,18 +1,21 @@
 //! Parsing of the `Authorization` header.
 
+use std::iter::once;
+
 use axum::http::HeaderValue;
-use base64::{Engine, prelude::BASE64_STANDARD};
+use headers::{
+    Authorization, Header,
+    authorization::{Basic, Bearer},
+};
 
 /// Returns the name and secret from `Basic` credentials, or from a `Bearer` token of the form `NAME:SECRET`.
 #[must_use]
 pub fn credentials(header: &HeaderValue) -> Option<(String, String)> {
-    let (scheme, value) = header.to_str().ok()?.split_once(' ')?;
-    let text = match scheme.to_ascii_lowercase().as_str() {
-        "basic" => String::from_utf8(BASE64_STANDARD.decode(value.trim()).ok()?).ok()?,
-        "bearer" => value.trim().to_owned(),
-        _ => return None,
-    };
-    let (name, secret) = text.split_once(':')?;
+    if let Ok(basic) = Authorization::<Basic>::decode(&mut once(header)) {
+        return Some((basic.username().to_owned(), basic.password().to_owned()));
+    }
+    let bearer = Authorization::<Bearer>::decode(&mut once(header)).ok()?;
+    let (name, secret) = bearer.token().split_once(':')?;
     Some((name.to_owned(), secret.to_owned()))
 }
 

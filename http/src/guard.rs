@@ -8,8 +8,7 @@
 //!   allowed. So are requests with an `Authorization` header: a browser does not send stored credentials to other host
 //!   names, and credentials that a page invents fail authentication.
 //!
-//! The `CorsLayer` of tower-http does not fit: it never rejects a request, and it responds to every `OPTIONS` request
-//! with 200, even without an `Origin` header.
+//! A `CorsLayer` never rejects a request, so it only adds the response headers for origins that have passed these checks.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -17,31 +16,39 @@ use axum::{
     extract::{Request, State},
     http::{
         HeaderMap, HeaderName, HeaderValue, Method, StatusCode,
-        header::{self, AUTHORIZATION, HOST, ORIGIN},
+        header::{AUTHORIZATION, HOST, ORIGIN},
     },
     middleware::Next,
     response::{IntoResponse, Response},
 };
-
 use quorate_cluster_config::visible;
+use tower::{Layer, ServiceExt};
+use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use crate::problem::Problem;
 
 /// The request headers, response headers and methods available to allowed cross-origin pages.
-const ALLOWED_HEADERS: &str = "authorization, content-encoding, content-type, last-event-id, if-match, idempotency-key";
-const EXPOSED_HEADERS: &str = "etag, link, quorate-next, retry-after";
-const ALLOWED_METHODS: &str = "GET, POST, PUT, PATCH, DELETE";
+const ALLOWED_HEADERS: [&str; 6] =
+    ["authorization", "content-encoding", "content-type", "last-event-id", "if-match", "idempotency-key"];
+const EXPOSED_HEADERS: [&str; 4] = ["etag", "link", "quorate-next", "retry-after"];
+const ALLOWED_METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
 
 /// The host names and origins that browsers may use.
 #[derive(Debug)]
 pub(crate) struct Guard {
     hosts: Vec<String>,
     origins: Vec<String>,
+    cors: CorsLayer,
 }
 
 impl Guard {
     pub(crate) fn new(hosts: Vec<String>, origins: Vec<String>) -> Self {
-        Self { hosts, origins }
+        let cors = CorsLayer::new()
+            .allow_origin(AllowOrigin::mirror_request())
+            .allow_methods(ALLOWED_METHODS)
+            .allow_headers(ALLOWED_HEADERS.map(HeaderName::from_static))
+            .expose_headers(EXPOSED_HEADERS.map(HeaderName::from_static));
+        Self { hosts, origins, cors }
     }
 
     /// Checks `Host` and `Origin`, and returns the origin to allow in the response. Returns `None` for same-origin
@@ -92,23 +99,15 @@ fn without_port(host: &str) -> &str {
 }
 
 pub(crate) async fn check(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
-    let origin = match guard.allowed_origin(request.headers()) {
-        Ok(origin) => origin,
-        Err(problem) => return problem.into_response(),
-    };
-    let Some(origin) = origin else { return next.run(request).await };
-    // Browsers send a preflight request to check that a cross-origin request is allowed.
-    let is_preflight = request.method() == Method::OPTIONS;
-    let mut response = if is_preflight { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
-    let mut set = |name: HeaderName, value: HeaderValue| drop(response.headers_mut().insert(name, value));
-    set(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    set(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
-    if is_preflight {
-        set(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
-        set(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(ALLOWED_METHODS));
+    match guard.allowed_origin(request.headers()) {
+        Err(problem) => problem.into_response(),
+        Ok(None) => next.run(request).await,
+        Ok(Some(_)) => {
+            let is_preflight = request.method() == Method::OPTIONS;
+            let Ok(response) = guard.cors.layer(next).oneshot(request).await;
+            if is_preflight { (StatusCode::NO_CONTENT, response).into_response() } else { response }
+        }
     }
-    response.headers_mut().append(header::VARY, HeaderValue::from_static("origin"));
-    response
 }
 
 #[cfg(test)]
@@ -140,6 +139,29 @@ mod tests {
         assert_eq!(from("https://shop.example").unwrap().unwrap(), "https://shop.example");
         for origin in ["http://localhost:8080", "https://evil.example", "http://shop.example", "null", ""] {
             assert_eq!(from(origin).unwrap_err().status, 403, "{origin}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_allowed_origin_gets_cors_headers() {
+        let guard = Arc::new(Guard::new(Vec::new(), vec!["https://shop.example".to_owned()]));
+        let router = axum::Router::new().fallback(|| async { "records" });
+        let router = router.layer(axum::middleware::from_fn_with_state(guard, check));
+        let send = async |method, origin| {
+            let request = Request::builder().method(method).header(HOST, "localhost").header(ORIGIN, origin);
+            router.clone().oneshot(request.body(axum::body::Body::empty()).unwrap()).await.unwrap()
+        };
+        let preflight = send(Method::OPTIONS, "https://shop.example").await;
+        assert_eq!(preflight.status(), StatusCode::NO_CONTENT);
+        assert_eq!(preflight.headers()["access-control-allow-origin"], "https://shop.example");
+        assert_eq!(preflight.headers()["access-control-allow-methods"], "GET,POST,PUT,PATCH,DELETE");
+        assert_eq!(preflight.headers()["access-control-allow-headers"], ALLOWED_HEADERS.join(","));
+        let read = send(Method::GET, "https://shop.example").await;
+        assert_eq!(read.headers()["access-control-expose-headers"], EXPOSED_HEADERS.join(","));
+        assert_eq!((read.status(), &read.headers()["vary"]), (StatusCode::OK, &HeaderValue::from_static("origin")));
+        for (origin, status) in [("http://localhost", 200), ("https://evil.example", 403)] {
+            let other = send(Method::GET, origin).await;
+            assert_eq!((other.status().as_u16(), other.headers().get("access-control-allow-origin")), (status, None));
         }
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, HeaderValue, header::COOKIE};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use cookie::{Cookie, SameSite};
 use quorate::LoginName;
 use ring::hmac;
 
@@ -17,31 +18,30 @@ use crate::host::{Host, Visitor};
 
 const NAME: &str = "quorate";
 /// The lifetime of a session.
-pub(crate) const LASTS: Duration = Duration::from_secs(12 * 60 * 60);
+pub(crate) const LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// Returns the user of the session cookie, if the session is valid.
 pub(crate) fn user(host: &dyn Host, headers: &HeaderMap) -> Option<LoginName> {
     let cookies = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
-    let mut cookies = cookies.flat_map(|cookies| cookies.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
-    cookies.find(|(name, _)| *name == NAME).and_then(|(_, value)| check(host, value, now()))
+    let session = cookies.flat_map(Cookie::split_parse).flatten().find(|cookie| cookie.name() == NAME)?;
+    check(host, session.value(), now())
 }
 
 /// Returns the `Set-Cookie` value that starts a session, or `None` if the credentials were revoked in the meantime.
 pub(crate) fn begin(host: &dyn Host, login: &LoginName, visitor: &Visitor) -> Option<HeaderValue> {
-    let value = sign(host, login, now() + LASTS.as_secs())?;
-    cookie(&value, LASTS.as_secs(), visitor)
+    let value = sign(host, login, now() + LIFETIME.as_secs())?;
+    set_cookie(&value, LIFETIME, visitor)
 }
 
 /// Returns the `Set-Cookie` value that ends a session.
 pub(crate) fn end(visitor: &Visitor) -> Option<HeaderValue> {
-    cookie("", 0, visitor)
+    set_cookie("", Duration::ZERO, visitor)
 }
 
-fn cookie(value: &str, max_age: u64, visitor: &Visitor) -> Option<HeaderValue> {
-    let secure = if visitor.is_encrypted { "; Secure" } else { "" };
+fn set_cookie(value: &str, max_age: Duration, visitor: &Visitor) -> Option<HeaderValue> {
+    let cookie = Cookie::build((NAME, value)).path("/").max_age(max_age.try_into().ok()?).http_only(true);
     // With Strict, a link from another site would open the login page. Lax is safe: GET requests change nothing.
-    let text = format!("{NAME}={value}; Path=/; Max-Age={max_age}; HttpOnly; SameSite=Lax{secure}");
-    HeaderValue::from_str(&text).ok()
+    HeaderValue::from_str(&cookie.same_site(SameSite::Lax).secure(visitor.is_encrypted).to_string()).ok()
 }
 
 fn sign(host: &dyn Host, login: &LoginName, expiry: u64) -> Option<String> {

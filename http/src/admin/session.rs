@@ -53,7 +53,7 @@ pub(super) async fn begin(
     })?;
     let cookie = session::begin(shared.host.as_ref(), login, &asker.visitor)
         .ok_or_else(|| Problem::not_logged_in(format!("{login} was revoked a moment ago: log in with another one")))?;
-    let view = SessionView { login: login.to_string(), expires_in_ms: milliseconds(session::LASTS) };
+    let view = SessionView { login: login.to_string(), expires_in_ms: milliseconds(session::LIFETIME) };
     Ok(([(SET_COOKIE, cookie)], Line(view)).into_response())
 }
 
