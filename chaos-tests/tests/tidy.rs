@@ -232,6 +232,82 @@ fn sources() -> Vec<(PathBuf, String)> {
     sources
 }
 
+/// Returns the first segment of each path in a use tree: `a` and `d` for `{a::{b, c}, d}`.
+fn first_segments(tree: &str) -> Vec<&str> {
+    let word = |text| str::split(str::trim_start(text), |c: char| !c.is_alphanumeric() && c != '_').next().unwrap();
+    if !tree.starts_with('{') {
+        return vec![word(tree)];
+    }
+    let (mut depth, mut segments) = (0, Vec::new());
+    for (at, character) in tree.char_indices() {
+        depth += i32::from(character == '{') - i32::from(character == '}');
+        match (depth, character) {
+            (0, _) => break,
+            (1, '{' | ',') => segments.push(word(&tree[at + 1..])),
+            _ => {}
+        }
+    }
+    segments
+}
+
+/// Returns the top-level modules of a crate, each with those that it imports outside of tests.
+fn module_imports(directory: &Path) -> BTreeMap<String, BTreeSet<String>> {
+    let lib = fs::read_to_string(directory.join("lib.rs")).unwrap();
+    let mut reexported = BTreeMap::new();
+    for statement in lib.split(" use ").skip(1).filter_map(|rest| rest.split(';').next()) {
+        let module = first_segments(statement)[0];
+        reexported.extend(statement.split([':', '{', '}', ',']).map(|name| (name.trim(), module)));
+    }
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (path, text) in sources() {
+        let Ok(path) = path.with_extension("").strip_prefix(directory).map(Path::to_owned) else { continue };
+        let module = path.iter().next().unwrap().to_str().unwrap();
+        if ["lib", "main"].contains(&module) || path.ends_with("tests") {
+            continue;
+        }
+        let code = text.split("mod tests {").next().unwrap().lines().filter(|line| !line.trim().starts_with("//"));
+        let mut code = code.collect::<String>();
+        if path == Path::new(module) || path == Path::new(module).join("mod") {
+            code = code.replace("super::", "crate::");
+        }
+        let names = code.split("crate::").skip(1).flat_map(first_segments);
+        let used = names.map(|name| reexported.get(name).copied().unwrap_or(name)).filter(|used| *used != module);
+        imports.entry(module.to_owned()).or_default().extend(used.map(str::to_owned));
+    }
+    imports
+}
+
+#[test]
+fn the_modules_of_the_node_have_no_import_cycle() {
+    for layer in ["src", "kafka/src", "broker/src", "cluster/src"] {
+        let mut imports = module_imports(&root().join("node").join(layer));
+        assert!(imports.values().filter(|used| !used.is_empty()).count() > 4, "node/{layer}: {imports:?}");
+        // Remove modules that import none of the rest, or that none of the rest imports. Only cycles remain.
+        while let Some(module) = imports.keys().cloned().find(|module| {
+            !imports[module].iter().any(|used| imports.contains_key(used))
+                || !imports.values().any(|used| used.contains(module))
+        }) {
+            imports.remove(&module);
+        }
+        assert!(imports.is_empty(), "an import cycle in node/{layer}: {imports:#?}");
+    }
+}
+
+/// `docs/operating.md` names this target, which is not the module path of the crate.
+#[test]
+fn the_kafka_layer_logs_to_its_documented_target() {
+    let kafka = sources().into_iter().filter(|(path, _)| path.starts_with(root().join("node/kafka")));
+    let mut calls = 0;
+    for (path, text) in kafka {
+        for call in text.split("tracing::").skip(1) {
+            let has_target = call.split_once("!(").is_some_and(|(_, rest)| rest.trim_start().starts_with("target: "));
+            assert!(has_target, "{}: call the macro by its path, with `target: log::TARGET`", path.display());
+            calls += 1;
+        }
+    }
+    assert!(calls > 0);
+}
+
 #[test]
 fn files_are_short_enough_to_be_read() {
     let lengths = sources().into_iter().map(|(path, text)| (path, text.lines().count()));
