@@ -160,12 +160,11 @@ fix: rocksdb
 	$(CARGO) fmt --all
 	$(MAKE) expectations
 
-# Golden scripts, the seeds of the fuzz targets, the CLI output snapshots, docs/cli.md, docs/configuration.md and
-# docs/openapi.json. The last line selects the tests that compare them.
-expectations: rocksdb
-	SNAPSHOTS=overwrite TRYCMD=overwrite $(CARGO) test --locked --no-fail-fast --workspace --no-default-features \
-	--bin quorate --test cli --test reference --test engine --test format --test groups \
-	-- reference as_written_down scripts:: holds_the_seeds
+# Golden scripts, the seeds of the fuzz targets, the CLI output snapshots, and the generated pages in docs/. The names select the tests
+# that compare them.
+expectations:
+	@for name in reference as_written_down scripts:: holds_the_seeds; do \
+	    SNAPSHOTS=overwrite TRYCMD=overwrite $(MAKE) --no-print-directory test TEST=$$name || exit; done
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"

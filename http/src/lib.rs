@@ -31,7 +31,7 @@ pub use credentials::credentials;
 pub use guard::check_host;
 pub use host::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 pub use openapi::document;
-pub use problem::overloaded;
+pub use problem::{HTTP_ONLY_PROBLEMS, overloaded, problem_type};
 
 use budget::{ByteBudget, ReadersBudget};
 use clients::Clients;

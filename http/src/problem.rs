@@ -139,8 +139,20 @@ impl Problem {
     }
 }
 
+/// The problem types that have no [`ErrorCode`], each with its status and description.
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 7] = [
+    (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset."),
+    (StatusCode::REQUEST_TIMEOUT, "too-slow", "The request body arrived too slowly."),
+    (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
+    (StatusCode::CONFLICT, "partly-appended", "The append succeeded on some of its partitions only."),
+    (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unknown-encoding", "The `Content-Encoding` is not supported."),
+    (StatusCode::INTERNAL_SERVER_ERROR, "internal", "An unexpected error occurred in the node."),
+    (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", "The request timed out and may have taken effect."),
+];
+
 /// Maps a cluster error code to an HTTP status and a problem type.
-fn kind_of(code: ErrorCode) -> (StatusCode, &'static str) {
+#[must_use]
+pub fn problem_type(code: ErrorCode) -> (StatusCode, &'static str) {
     match code {
         ErrorCode::UnknownTopic => (StatusCode::NOT_FOUND, "unknown-topic"),
         ErrorCode::TopicDeleted => (StatusCode::NOT_FOUND, "topic-deleted"),
@@ -185,7 +197,7 @@ impl From<Error> for Problem {
             (Error::InvalidArgument(_), _) => (StatusCode::BAD_REQUEST, "invalid-request"),
             (Error::Corrupt { .. }, _) => (StatusCode::BAD_GATEWAY, "corrupt-batch"),
             (Error::OffsetsNotDense { .. }, _) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
-            (_, Some(code)) => kind_of(code),
+            (_, Some(code)) => problem_type(code),
             (_, None) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
         };
         let detail = if status == StatusCode::UNAUTHORIZED { LOGIN_NEEDED.to_owned() } else { error.to_string() };

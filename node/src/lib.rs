@@ -1,7 +1,7 @@
-//! A Quorate node: wires logs and Raft groups to disk, network and clients.
+//! A Quorate node: startup, listeners, the native protocol and metrics.
 //!
-//! [`Node::start`] is the process; [`Seams`] are the four places at which a test may put faults. Nothing here decides
-//! what a record batch means (that is `quorate-raft`) or how bytes lie on disk (`quorate-log-engine`).
+//! [`Node::start`] runs a node. [`Seams`] are the interfaces through which tests inject faults. This crate is the top of four layers;
+//! below it are `quorate-node-kafka`, `quorate-node-broker` and `quorate-node-cluster`.
 
 mod admin_socket;
 mod client_services;
@@ -12,6 +12,8 @@ mod metrics;
 mod native;
 mod node;
 mod recover_metadata;
+#[cfg(test)]
+mod reference;
 mod seams;
 mod service_manager;
 mod shutdown_deadline;

@@ -1,0 +1,139 @@
+//! The definitions of all metrics. `docs/metrics.md` is generated from them.
+//!
+//! Names and labels are a compatibility promise. The alerts and the dashboard in `packaging/monitoring/` use them.
+
+use prometheus_client::metrics::MetricType;
+
+/// The definition of a metric family.
+#[derive(Debug)]
+pub(crate) struct Metric {
+    /// The name without the prefix `quorate_`, and without the suffix: `_total` for a counter, `_seconds` for a histogram.
+    pub(crate) name: &'static str,
+    pub(crate) kind: MetricType,
+    pub(crate) labels: &'static [&'static str],
+    pub(crate) help: &'static str,
+}
+
+macro_rules! catalog {
+    ($($section:literal { $($constant:ident: $kind:ident $name:literal [$($label:ident),*] $help:literal;)* })*) => {
+        $($(pub(super) static $constant: Metric =
+            Metric { name: $name, kind: MetricType::$kind, labels: &[$(stringify!($label)),*], help: $help };)*)*
+
+        /// All metrics, by the section of the reference that lists them.
+        #[cfg(test)]
+        pub(crate) static SECTIONS: &[(&str, &[&Metric])] = &[$(($section, &[$(&$constant),*])),*];
+    };
+}
+
+catalog! {
+    "Cluster" {
+        NODES: Gauge "nodes" []
+            "Registered nodes";
+        NODES_DOWN: Gauge "nodes_down" []
+            "Registered nodes that do not respond to this node";
+        SUSPECTED_NODES: Gauge "suspected_nodes" []
+            "Nodes that the failure detector of this node suspects to be down";
+        PARTITIONS: Gauge "partitions" []
+            "Partitions in the cluster";
+        UNDER_REPLICATED_PARTITIONS: Gauge "under_replicated_partitions" []
+            "Partitions with a replica that is down, failed or lagging, as seen by this node";
+        LEADERLESS_PARTITIONS: Gauge "leaderless_partitions" []
+            "Partitions without a leader that reaches a majority, as seen by this node";
+        MOVES: Gauge "moves" []
+            "Replica reassignments in progress";
+        METADATA_LEADER: Gauge "metadata_leader" []
+            "1 if this node is the metadata leader";
+        METADATA_INDEX: Gauge "metadata_index" []
+            "The index of the last metadata entry that this node has applied";
+    }
+    "Node" {
+        BUILD_INFO: Gauge "build_info" [version, commit]
+            "Always 1. The commit is empty if it is unknown";
+        CONDITION: Gauge "condition" [kind, unhealthy]
+            "1 for each current condition of this node that needs the attention of an operator";
+        UNHEALTHY_CONDITIONS: Gauge "unhealthy_conditions" []
+            "Conditions that prevent writes or reads on this node; see quorate_condition";
+        LEADER_COUNT: Gauge "leader_count" []
+            "Partitions that this node leads";
+        REPLICA_COUNT: Gauge "replica_count" []
+            "Partition replicas assigned to this node";
+        FAILED_REPLICA_COUNT: Gauge "failed_replica_count" []
+            "Replicas on this node that could not start, have stopped or are corrupt";
+        ELECTIONS: Counter "elections" []
+            "Elections that replicas on this node have started because their leader was gone";
+        CLOCK_SHARED: Gauge "clock_shared" []
+            "1 if a majority of the nodes agree on the time; otherwise retention by age is paused";
+        CLOCK_OFFSET_SECONDS: Gauge "clock_offset_seconds" []
+            "How far this node's clock is ahead of the agreed time; negative if it is behind, absent without an agreed time";
+        CERTIFICATE_DAYS_LEFT: Gauge "certificate_days_left" []
+            "Days until this node's TLS certificate for clients expires; absent without a certificate";
+        OPEN_TO_EVERYONE: Gauge "open_to_everyone" []
+            "1 if anyone who can reach this node from another machine has full access";
+    }
+    "Storage" {
+        LOG_BYTES: Gauge "log_bytes" []
+            "Size of the logs of the partition replicas on this node";
+        DISK_AVAILABLE_BYTES: Gauge "disk_available_bytes" []
+            "Free space on the disk of the logs, at the last check";
+        DISK_SIZE_BYTES: Gauge "disk_size_bytes" []
+            "Size of the disk of the logs";
+        DISK_RESERVE_BYTES: Gauge "disk_reserve_bytes" []
+            "Free space below which this node rejects writes";
+        OPEN_SEGMENTS: Gauge "open_segments" []
+            "Sealed segments that are open for reading";
+        LOG_WRITTEN_BYTES: Counter "log_written_bytes" []
+            "Bytes written to logs, including frame and segment headers";
+        FSYNC_DURATION: Histogram "fsync_duration" []
+            "Duration of the fdatasync calls of the logs";
+        JOURNAL_MISSES: Counter "journal_misses" []
+            "Small writes that the journal did not accept, so that a log synced its own file";
+        SCRUBBED_BYTES: Counter "scrubbed_bytes" []
+            "Bytes that the scrubber has verified";
+        SCRUB_DAMAGES: Counter "scrub_damages" []
+            "Corruptions that the scrubber has found; one that is not repaired counts on every pass";
+    }
+    "Clients" {
+        PRODUCED_BYTES: Counter "produced_bytes" []
+            "Bytes of record batches that this node has acknowledged";
+        PRODUCED_BATCHES: Counter "produced_batches" []
+            "Record batches that this node has acknowledged";
+        APPEND_DURATION: Histogram "append_duration" []
+            "Time from the arrival of a batch until a majority has it on stable storage";
+        FETCHED_BYTES: Counter "fetched_bytes" []
+            "Bytes of record batches sent to clients";
+        REFUSALS: Counter "refusals" [code]
+            "Client requests that this node has rejected, by error code";
+        HTTP_REQUESTS: Counter "http_requests" [status]
+            "HTTP responses, by status code";
+    }
+    "Topics and consumer groups" {
+        TOPIC_RECORDS: Gauge "topic_records" [topic]
+            "Records in the partitions that this node leads; sum over all nodes for the whole topic";
+        TOPIC_BYTES: Gauge "topic_bytes" [topic]
+            "Size of the partitions that this node leads, counting one replica each";
+        CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
+            "Records after the committed offset; reported by the group's coordinator";
+        SERIES_LEFT_OUT: Gauge "series_left_out" []
+            "Topic and group series that are omitted because of the limit on their number";
+        CONSUMER_GROUPS: Gauge "consumer_groups" []
+            "Consumer groups that this node coordinates and has loaded";
+        CONSUMER_GROUP_MEMBERS: Gauge "consumer_group_members" []
+            "Members of the consumer groups that this node coordinates";
+        CONSUMER_GROUP_COMMITS: Counter "consumer_group_commits" []
+            "Offset commits that this node has stored as a coordinator";
+        CONSUMER_GROUP_MEMBERS_LOST: Counter "consumer_group_members_lost" []
+            "Group members removed because they timed out, disconnected or did not release partitions";
+    }
+    "Quotas" {
+        QUOTA_IN_BYTES: Counter "quota_in_bytes" [user]
+            "Bytes of records that a user with a quota has produced on this node";
+        QUOTA_OUT_BYTES: Counter "quota_out_bytes" [user]
+            "Bytes of records that a user with a quota has fetched from this node";
+        QUOTA_REQUESTS: Counter "quota_requests" [user]
+            "Requests of a user with a quota";
+        QUOTA_DELAY_SECONDS: Counter "quota_delay_seconds" [user]
+            "Time for which a user's connections were throttled, summed over the connections";
+        QUOTA_CONNECTIONS: Gauge "quota_connections" [user]
+            "Open connections of a user with a quota";
+    }
+}
