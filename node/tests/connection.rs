@@ -1,4 +1,4 @@
-//! What connections may do: that the requests of one do not wait for each other, and that none keeps others out.
+//! Client connections: requests on one connection do not block each other, and no client can lock others out.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -21,7 +21,7 @@ fn within() -> Context {
     context
 }
 
-/// An append of one record; with an expected end offset only if the partition ends there.
+/// Builds an append of one record. With an expected end offset, it succeeds only if the partition ends there.
 fn append(topic: &TopicInfo, partition: u32, expected_end_offset: Option<u64>) -> ProduceRequest {
     let mut batch = BatchBuilder::new(Compression::None);
     batch.push(&Record::new("one", 0));
@@ -51,7 +51,8 @@ async fn an_append_that_waits_for_its_place_holds_up_nothing_else_of_its_connect
     let api = connect(&address).await;
     api.produce(within(), append(&stuck, 0, None)).await.unwrap().unwrap();
 
-    // Only a leader that is sure to lead refuses an append for good. So this one waits for a majority that does not answer.
+    // A leader rejects an append permanently only after confirming its leadership, so this append waits for a majority
+    // that does not respond.
     let NodeId(node) = leader;
     cluster.isolate(u16::try_from(node).unwrap()).unwrap();
     let began = Instant::now();
@@ -128,7 +129,7 @@ mod peer_port {
 
     use super::*;
 
-    /// Connects to the peer port from an address of this machine, as a node does that is looking for a cluster.
+    /// Connects to the peer port from a local address, like a node that is looking for a cluster.
     async fn greet(from: &str, to: SocketAddr) -> TcpStream {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(from.parse().unwrap()).unwrap();

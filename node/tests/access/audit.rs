@@ -1,4 +1,4 @@
-//! What the audit tells, and to whom.
+//! The contents of the audit log, and access to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +23,7 @@ struct Audit {
 }
 
 impl Audit {
-    /// Reads as this client. The topic comes a moment after the first user.
+    /// Reads as this client. The topic is created shortly after the first user.
     async fn open(client: &Client) -> Self {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -35,7 +35,7 @@ impl Audit {
         }
     }
 
-    /// Reads on until all of these are there: user, action, resource and outcome.
+    /// Reads until all of these events have appeared, each given as user, action, resource and outcome.
     async fn wait_for(&mut self, wanted: &[[&str; 4]]) {
         let until = Instant::now() + PATIENCE;
         while let Some(missing) = wanted.iter().find(|wanted| self.find(**wanted).next().is_none()) {
@@ -65,7 +65,7 @@ async fn no_change_is_without_its_record_although_the_metadata_leader_dies() {
     for user in &users {
         client.create_user(&name(user), &[], None).await.unwrap();
     }
-    // Some of the records are in the metadata still, or on their way.
+    // Some records are still in the metadata or in transit.
     let info = client.cluster_info().await.unwrap();
     let leader = info.nodes.iter().find(|node| Some(node.id) == info.metadata_leader).unwrap();
     let address = leader.client_address.to_string();
@@ -99,13 +99,13 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     bob.reset_group(&name("shop-1"), &[(PartitionId { topic, index: 0 }, Some(1))]).await.unwrap();
     bob.users().await.unwrap_err();
     bob.topic(&TopicName::parse("bank/loans").unwrap()).await.unwrap_err();
-    // Whoever guesses fills no disk.
+    // Password guessing cannot fill the disk.
     let wrong = Secret::parse("wrong").unwrap();
     for _ in 0..100 {
         assert!(log_in(&closed.addresses, "bob/ci", &wrong).await.is_err());
     }
 
-    // Without a right, there is no such topic. One on everything else is none on this one.
+    // Without a permission, the topic is hidden. A permission on all other topics does not cover it.
     let outsider = closed.client("outsider", &["manage */*"]).await;
     for client in [&bob, &outsider] {
         assert!(client.topics().await.unwrap().iter().all(|topic| topic.name != TopicName::audit()));

@@ -1,6 +1,7 @@
-//! Each call of the client protocol, with what it needs.
+//! A sample of each native protocol request, with the permissions that it requires.
 //!
-//! Two tests use this table: a quick one of the decisions (`node/src/access/tests.rs`) and one with a node (`refused.rs`).
+//! Two tests use this table: a unit test of the authorization rules (`node/src/native/permissions/tests.rs`) and a test
+//! against a running node (`authorization.rs`).
 
 use std::time::Duration;
 
@@ -16,10 +17,11 @@ use quorate_protocol::{
     TrimRequest, coordinator_of,
 };
 
-/// How long calls may wait that can.
+/// The wait time for requests that can wait.
 const WAIT: Duration = Duration::from_millis(1);
 
-/// A call, with the rights that it needs, and the greatest ones that are still too few. One that needs no rights is open to each user.
+/// A request, the permissions that it requires, and the strongest permissions that are still insufficient. A request
+/// that requires none is allowed for every user.
 pub(crate) struct Sample {
     pub(crate) call: Call,
     pub(crate) needed: &'static [&'static str],
@@ -27,13 +29,13 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// The name of the call, with which its answer begins, too.
+    /// Returns the name of the request, which is also the name of its response variant.
     pub(crate) fn kind(&self) -> String {
         format!("{:?}", self.call).split([' ', '{']).next().unwrap_or_default().to_owned()
     }
 }
 
-/// What the calls are about.
+/// The resources that the requests refer to.
 #[derive(Clone, Debug)]
 pub(crate) struct Targets {
     /// The topic `shop/orders`.
@@ -61,11 +63,11 @@ const WRITE: &[&str] = &["write shop/orders"];
 const MANAGE: &[&str] = &["manage shop/orders"];
 const MONITOR: &[&str] = &["monitor"];
 const ADMIN: &[&str] = &["admin"];
-/// All but the cluster itself.
+/// Every permission except those on the cluster.
 const MOST: &[&str] = &["monitor", "manage */*", "manage group:*"];
 const MEMBER: &[&str] = &["read group:billing", "read shop/orders"];
 
-/// All calls. Those that change what others need come last.
+/// Returns all samples. Requests that change state that other requests depend on come last.
 pub(crate) fn samples(place: &Targets) -> Vec<Sample> {
     [open_to_users(), on_topics(place.topic), on_groups(place), on_the_cluster(place)].into_iter().flatten().collect()
 }

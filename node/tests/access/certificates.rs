@@ -1,4 +1,4 @@
-//! Clients that log in with certificates.
+//! Authentication with client certificates.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -21,11 +21,11 @@ use tokio::{
 
 use crate::closed::{PATIENCE, grants, name};
 
-/// The headers that ask for a WebSocket.
+/// The headers of a WebSocket upgrade request.
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
                        Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
-/// A closed cluster of one node, which takes the certificates of an authority.
+/// A single-node cluster that requires authentication and trusts a client CA.
 struct Known {
     address: Address,
     http: Address,
@@ -71,7 +71,7 @@ impl Known {
         Self { address, http, credentials, admin, authority, directory, _node: node }
     }
 
-    /// Makes a certificate with this common name, signed by the authority for clients or by itself.
+    /// Creates a certificate with this common name, either signed by the client CA or self-signed.
     fn certificate(&self, file: &str, common_name: &str, is_signed: bool) -> Login {
         let (params, key) = (named(common_name), KeyPair::generate().unwrap());
         let made = if is_signed { params.signed_by(&key, &self.authority) } else { params.self_signed(&key) };
@@ -88,7 +88,7 @@ impl Known {
         client_key(&std::fs::read(self.path(file, "pem")).unwrap()).unwrap()
     }
 
-    /// A connection that shows a certificate, and the bytes to which a login is bound.
+    /// Opens a connection that presents a certificate, and returns it with its channel binding.
     async fn showing(&self, file: &str, to: &Address) -> (Stream, [u8; 32]) {
         let tls = TlsClient::new(Tls::pinned(self.credentials.authority));
         let tls = tls.showing(self.path(file, "pem"), self.path(file, "key"));
@@ -96,7 +96,7 @@ impl Known {
         (Box::new(stream) as Stream, binding)
     }
 
-    /// Connections that are served by a certificate: one of each protocol, and a WebSocket.
+    /// Opens connections authenticated by a certificate: one per protocol, and a WebSocket.
     async fn served(&self, file: &str) -> Vec<(&'static str, Stream)> {
         let (mut own, _) = self.showing(file, &self.address).await;
         connect_client(&mut own, PATIENCE).await.unwrap();
@@ -112,7 +112,7 @@ impl Known {
         vec![("our protocol", own), ("Kafka's protocol", kafka), ("HTTP", follower), ("WebSocket", socket)]
     }
 
-    /// A connection to the HTTP port whose answer has begun as `expected`.
+    /// Opens an HTTP connection and checks the start of the response against `expected`.
     async fn asked(&self, file: &str, line: &str, headers: &str, expected: &[u8]) -> Stream {
         let (mut stream, _) = self.showing(file, &self.http).await;
         stream.write_all(format!("{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n").as_bytes()).await.unwrap();
@@ -129,7 +129,7 @@ impl Known {
         builder.timeout(PATIENCE).connect().await
     }
 
-    /// As whom a client with this login is known.
+    /// Returns the identity that the node assigns to a client with this login.
     async fn who(&self, login: &Login) -> String {
         let client = self.connect(login).await.unwrap();
         client.security().await.unwrap().logged_in_as.map(|login| login.to_string()).unwrap_or_default()
@@ -220,7 +220,7 @@ async fn a_revoked_certificate_does_not_count_by_its_authority() {
     assert_eq!(known.who(&login).await, "carla/laptop");
 }
 
-/// Whether the node closes a connection within this time. A reset is an end as well.
+/// Returns true if the node closes or resets the connection within this time.
 async fn ends(stream: &mut Stream, within: Duration) -> bool {
     timeout(within, stream.read_to_end(&mut Vec::new())).await.is_ok()
 }

@@ -1,4 +1,4 @@
-//! A cluster that serves only clients that log in.
+//! A test fixture: a cluster that requires authentication.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use quorate::{Address, Client, Error, Grant, Login, LoginName, Name, Secret};
 use quorate_testing::Cluster;
 use tokio::time::{sleep, timeout};
 
-/// Much longer than anything here takes.
+/// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) struct Closed {
@@ -37,7 +37,7 @@ impl Closed {
         Self { addresses, admin, password: secret, _cluster: cluster }
     }
 
-    /// Waits until all nodes know what the node of this client knows. The others hear of a change a moment later.
+    /// Waits until all nodes have the metadata of this client's node. Changes reach the other nodes slightly later.
     pub(crate) async fn until_all_know(&self, client: &Client) {
         let wanted = client.cluster_info().await.unwrap().metadata_index;
         for address in &self.addresses {
@@ -55,12 +55,12 @@ impl Closed {
         }
     }
 
-    /// Creates a user with these rights.
+    /// Creates a user with these permissions.
     pub(crate) async fn user(&self, user: &str, rights: &[&str]) -> Secret {
         self.admin.create_user(&name(user), &grants(rights), None).await.unwrap()
     }
 
-    /// Creates a user with these rights, and logs in.
+    /// Creates a user with these permissions, and logs in.
     pub(crate) async fn client(&self, user: &str, rights: &[&str]) -> Client {
         let secret = self.user(user, rights).await;
         log_in(&self.addresses, user, &secret).await.unwrap()
@@ -74,9 +74,9 @@ impl Closed {
     }
 }
 
-/// Creates the administrator anna in an open cluster.
+/// Creates the administrator anna in a cluster without authentication.
 pub(crate) async fn first_user(client: &Client) -> Secret {
-    // A new cluster begins at a level without users, and rises in a moment.
+    // A new cluster starts at a metadata level without users, and raises the level shortly afterwards.
     let first = async {
         loop {
             match client.create_user(&name("anna"), &grants(&["admin"]), None).await {

@@ -1,4 +1,4 @@
-//! What clients may do: with real nodes, logins and all.
+//! Authentication and authorization, tested against real nodes.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

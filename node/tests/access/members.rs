@@ -1,4 +1,4 @@
-//! Two users of one consumer group.
+//! Two users in the same consumer group.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::{
 
 const RIGHTS: &[&str] = &["read shop/orders", "read group:shared"];
 
-/// What a program says that names the only member of the group: that it is alive, has read a record, and leaves.
+/// Requests that name the group's only member: a heartbeat, an offset commit and a leave request.
 async fn requests(client: &Client, partition: PartitionId) -> [GroupRequest; 3] {
     let group = || name("shared");
     let described = client.group(&group()).await.unwrap();

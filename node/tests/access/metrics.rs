@@ -1,4 +1,4 @@
-//! Who may see the metrics of a node.
+//! Access control for a node's metrics.
 
 use std::{
     io,
@@ -33,7 +33,7 @@ use crate::closed::{PATIENCE, grants, name};
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];
 const LOCALHOST: &str = "Host: localhost\r\n";
 
-/// A network in which clients of the HTTP port come from another machine, if they are to.
+/// A network that can make HTTP clients appear to come from another machine.
 #[derive(Debug)]
 struct Wide {
     http: Address,
@@ -99,12 +99,12 @@ impl Monitored {
         Self { client, http, is_far, _node: node, _directory: directory }
     }
 
-    /// The whole answer, by TLS if an authority is given.
+    /// Returns the whole response. Uses TLS if a CA is given.
     async fn get(&self, path: &str, authority: Option<Fingerprint>, authorization: &str) -> String {
         self.get_by("Host: unknown.example\r\n", path, authority, authorization).await
     }
 
-    /// The same with this header `Host`, which ends in `\r\n` unless there is none.
+    /// The same, with this `Host` header line, which is either empty or ends in `\r\n`.
     async fn get_by(&self, host: &str, path: &str, authority: Option<Fingerprint>, authorization: &str) -> String {
         let tcp = TcpStream::connect((self.http.host(), self.http.port())).await.unwrap();
         let mut stream: Box<dyn ByteStream> = match authority {
@@ -135,7 +135,7 @@ fn basic(name: &str, secret: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_may_monitor_it() {
     let node = Monitored::start().await;
-    // Takes calls once it is registered.
+    // The node accepts requests once it is registered.
     Client::connect(&node.client.to_string()).await.unwrap();
     assert!(shows(&node.get("/metrics", None, "").await), "in an open cluster everybody sees them");
 
@@ -147,7 +147,7 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     assert!(plain.starts_with("HTTP/1.1 403") && plain.contains("https://"), "{plain}");
     for path in ["/livez", "/readyz"] {
         let (began, mut free) = (Instant::now(), node.get(path, None, "").await);
-        // The first user brings the audit, whose replica the node may still open.
+        // Creating the first user creates the audit topic, whose replica may still be opening.
         while free.contains("being opened") && began.elapsed() < PATIENCE {
             sleep(Duration::from_millis(20)).await;
             free = node.get(path, None, "").await;
@@ -168,7 +168,7 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     let gone = node.get("/metrics", authority, &bearer).await;
     assert!(gone.starts_with("HTTP/1.1 401"), "{gone}");
 
-    // Whoever guesses has to wait, and then the right secret has to as well.
+    // Failed logins are throttled, and the delay also applies to the correct secret.
     let mut guesses = 0;
     let slowed = loop {
         let guessed = node.get("/metrics", authority, &basic("bob", "guess")).await;
@@ -193,7 +193,7 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
 async fn other_machines_get_no_metrics_until_the_node_knows_its_users() {
     let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(secret.path(), Secret::generate().expose().repeat(2)).unwrap();
-    // Below the level of users, a cluster that forms closed stays as it is in its first moments.
+    // Below the metadata level that supports users, a cluster formed with a secret remains in its initial state.
     let build = Build { levels: Levels { min: 1, max: 3 }, ..Build::default() };
     let node = Monitored::built(build, |config| {
         config.seeds = vec![config.peer_listen.clone()];
@@ -230,13 +230,13 @@ async fn on_the_same_machine_a_name_that_the_node_does_not_know_needs_a_login() 
         let refused = node.get("/metrics", None, &made_up).await;
         assert!(refused.starts_with("HTTP/1.1 403") && refused.contains("http.hosts"), "{refused}");
     }
-    // A browser asks for everything by the same connection, and that is served by other threads.
+    // A browser sends all requests over one connection, which the HTTP runtime serves.
     let first = "/v1/nodes HTTP/1.1\r\nHost: unknown.example\r\n\r\nGET /metrics";
     let second = node.get(first, None, "").await;
     assert_eq!(second.matches("HTTP/1.1 403").count(), 2, "{second}");
     assert!(shows(&node.get("/metrics", None, &basic("admin", credentials.secret.expose())).await));
     for path in ["/livez", "/readyz"] {
-        // The node may still open the replica of the audit.
+        // The audit topic's replica may still be opening.
         let free = node.get(path, None, "").await;
         assert!(free.starts_with("HTTP/1.1 200") || free.contains("being opened"), "{free}");
     }

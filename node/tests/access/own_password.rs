@@ -12,7 +12,7 @@ async fn who_has_logged_in_with_a_password_may_change_it_and_a_token_may_not() {
     let bob = log_in(&closed.addresses, "bob", &first).await.unwrap();
     bob.change_own_password(Some(&second)).await.unwrap();
     let bob = log_in(&closed.addresses, "bob", &second).await.unwrap();
-    // A client that one node refuses asks the others.
+    // A client that is rejected by one node tries the others.
     closed.until_all_know(&bob).await;
     let refused = log_in(&closed.addresses, "bob", &first).await.err().unwrap();
     assert_eq!(refused.code(), Some(ErrorCode::NotAuthenticated), "{refused}");

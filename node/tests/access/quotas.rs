@@ -1,4 +1,4 @@
-//! Users with quotas, and clients without a login.
+//! Quotas for users and for unauthenticated clients.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -53,7 +53,7 @@ async fn a_quota_delays_appends_and_neither_loses_nor_fails_one() {
     let topic = TopicName::parse("shop/orders").unwrap();
     let config = TopicConfig { partitions: 4, replication_factor: 1, ..TopicConfig::default() };
     bob.create_topic(&topic, config).await.unwrap();
-    // Several times what the user may write in a second.
+    // Several times the user's write quota per second.
     closed.admin.set_quota(&of("bob"), &[(QuotaKind::In, Some(1 << 20))]).await.unwrap();
     let producer = bob.producer(&topic).build().await.unwrap();
     let mut deliveries = Vec::new();
@@ -77,7 +77,7 @@ async fn come_from(number: u8, to: &Address) {
             let mut stream = socket.connect(([127, 0, 0, 1], to.port()).into()).await.unwrap();
             match connect_client(&mut stream, PATIENCE).await {
                 Ok(_) => return,
-                // The node has not heard yet that it is open to everybody.
+                // The node has not yet learned that authentication is disabled.
                 Err(HandshakeError::LoginNeeded) => sleep(Duration::from_millis(20)).await,
                 Err(other) => panic!("{other}"),
             }

@@ -1,4 +1,4 @@
-//! Each call, by a user with fewer rights than it needs and by one with exactly these.
+//! Sends each request as a user with insufficient permissions, and as a user with exactly the required ones.
 
 use quorate::{Address, Secret, TopicConfig, TopicName, limits::CLIENT_FRAME_BYTES_MAX};
 use quorate_protocol::{MessageTransport, QuorateApiRequest, QuorateApiResponse, connect_client_as, connect_tcp};
@@ -11,7 +11,7 @@ use crate::{
 
 const REFUSALS: [&str; 3] = ["NotAuthorized", "NotAuthenticated", "UnknownTopic"];
 
-/// A connection that sends any request.
+/// Opens a connection that can send any request.
 pub(crate) async fn connect(
     address: &Address,
     user: &str,
@@ -22,7 +22,8 @@ pub(crate) async fn connect(
     tarpc::client::new(Config::default(), MessageTransport::new(stream, CLIENT_FRAME_BYTES_MAX)).spawn()
 }
 
-/// Makes a call as a new user with these rights. Returns the code of the refusal, if the node refused to do it for this user.
+/// Sends a request as a new user with these permissions. Returns the error code if the node denied the request to this
+/// user.
 async fn refusal(closed: &Closed, user: String, rights: &[&str], sample: Sample) -> Option<&'static str> {
     let secret = closed.user(&user, rights).await;
     let api = connect(&closed.addresses[0], &user, &secret).await;

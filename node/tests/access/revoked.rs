@@ -1,4 +1,4 @@
-//! Connections whose user, password or token is gone.
+//! Connections whose user, password or token has been deleted or revoked.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{
     refused::connect,
 };
 
-/// A connection that has logged in and asks for nothing.
+/// Opens an authenticated connection that sends no requests.
 async fn idle(address: &Address, login: &LoginName, secret: &Secret) -> TcpStream {
     let mut stream = connect_tcp(address, PATIENCE).await.unwrap();
     connect_client_as(&mut stream, (&login.to_string(), secret), None, PATIENCE).await.unwrap();
@@ -23,7 +23,7 @@ async fn idle(address: &Address, login: &LoginName, secret: &Secret) -> TcpStrea
 
 /// Waits until the node has closed a connection.
 async fn end(mut stream: TcpStream) {
-    // A reset is an end as well.
+    // A reset also counts as a close.
     let read = timeout(PATIENCE, stream.read(&mut [0])).await.unwrap();
     assert!(matches!(read, Ok(0) | Err(_)), "{read:?}");
 }
@@ -90,7 +90,7 @@ async fn once_clients_must_log_in_the_others_may_do_nothing_and_leave_one_after_
     let admin = log_in(std::slice::from_ref(&address), "anna", &secret).await.unwrap();
     admin.require_login().await.unwrap();
     assert_eq!(client.topics().await.unwrap_err().code(), Some(ErrorCode::NotAuthenticated));
-    // All of them take a minute, so the first one does not take long.
+    // The connections are closed over the course of a minute, so the first one closes soon.
     let ((), _, rest) = select_all(strangers).await;
     assert!(rest.into_iter().any(|stranger| stranger.now_or_never().is_none()), "all have left at once");
     admin.topics().await.unwrap();
@@ -115,7 +115,7 @@ async fn a_fetch_that_waits_gets_no_record_that_comes_after_its_right_has_gone()
         api.fetch(tarpc::context::current(), request)
     };
     let meanwhile = async {
-        // Requests are let in one after the other, so the other one waits by now.
+        // Requests are admitted in order, so the other one is already waiting.
         fetch(0).await.unwrap().unwrap();
         closed.admin.revoke_grant(&name("bob"), &crate::closed::grants(&["read shop/*"])).await.unwrap();
         append().await;

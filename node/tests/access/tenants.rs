@@ -10,7 +10,7 @@ fn topic(stream: &str) -> TopicName {
     TopicName::parse(&format!("{stream}/ledger")).unwrap()
 }
 
-/// Does all that a tenant does: creates a topic, writes, and reads with a consumer group.
+/// Runs a tenant's workload: creates a topic, writes to it, and reads with a consumer group.
 async fn work(client: &Client, stream: &str) {
     let config = TopicConfig { partitions: 2, ..TopicConfig::default() };
     client.create_topic(&topic(stream), config).await.unwrap();
@@ -51,7 +51,7 @@ async fn two_tenants_see_nothing_of_each_other() {
         let rights = client.own_rights().await.unwrap();
         let may_manage = |stream| rights.hold(&Grant::Topics(TopicRight::Manage, TopicPattern::from(&topic(stream))));
         assert_eq!([own, other].map(may_manage), [true, false]);
-        // What others have looks as what nobody has.
+        // Other tenants' resources look the same as resources that do not exist.
         let (existing, missing) = (topic(other), topic("nobody"));
         let [(code, message), (missing_code, missing_message)] =
             [refusal(client.topic(&existing).await), refusal(client.topic(&missing).await)];

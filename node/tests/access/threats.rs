@@ -1,4 +1,4 @@
-//! Somebody between a client and a node, and a user who wants a node to connect somewhere.
+//! A man in the middle between a client and a node, and a user who tries to make a node connect to another address.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ async fn listen() -> (TcpListener, Address) {
     (listener, address)
 }
 
-/// Starts a proxy that ends TLS with a certificate of its own, and passes all bytes on to a node, by TLS again.
+/// Starts a proxy that terminates TLS with its own certificate and forwards all bytes to a node over TLS.
 async fn proxy(node: Address, authority: Fingerprint) -> (Address, Fingerprint) {
     let key = KeyPair::generate().unwrap();
     let made = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -40,7 +40,7 @@ async fn proxy(node: Address, authority: Fingerprint) -> (Address, Fingerprint) 
     (address, fingerprint)
 }
 
-/// Logs in at whoever shows the trusted certificate. `None` if another one is shown.
+/// Logs in to any server that presents the trusted certificate. Returns `None` if it presents a different one.
 async fn log_in(at: &Address, trusted: Fingerprint, credentials: &Credentials) -> Option<Result<u16, HandshakeError>> {
     let tcp = connect_tcp(at, PATIENCE).await.unwrap();
     let (mut stream, binding) = TlsClient::new(Tls::pinned(trusted)).connect(at, tcp).await.ok()?;
@@ -60,7 +60,7 @@ async fn a_proxy_with_a_certificate_of_its_own_gets_no_login() {
     let (between, its_certificate) = proxy(node, credentials.authority).await;
     let wary = log_in(&between, credentials.authority, &credentials).await;
     assert!(wary.is_none(), "{wary:?}");
-    // As with a certificate that an authority should not have signed.
+    // This simulates a certificate that a CA issued by mistake.
     let trusting = log_in(&between, its_certificate, &credentials).await;
     assert!(matches!(trusting, Some(Err(HandshakeError::Login(ScramError::Binding)))), "{trusting:?}");
 }

@@ -1,4 +1,4 @@
-//! Requests as they go over the wire.
+//! A minimal client that sends raw HTTP requests.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use tokio::{
     time::timeout,
 };
 
-/// Much longer than anything here takes.
+/// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A connection with one request, whose answer may go on for long.
+/// A connection with one request, whose response may be a long-running stream.
 pub(crate) struct Exchange {
     stream: TcpStream,
-    /// What was read so far, as it came.
+    /// The raw data read so far.
     pub(crate) read: String,
 }
 
@@ -29,12 +29,12 @@ impl Exchange {
         Self { stream, read: String::new() }
     }
 
-    /// Sends another request by the same connection.
+    /// Sends another request on the same connection.
     pub(crate) async fn ask_again(&mut self, line: &str) {
         self.stream.write_all(format!("{line} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
     }
 
-    /// Reads until this text has come. False if the answer has ended before.
+    /// Reads until this text arrives. Returns false if the response ends first.
     pub(crate) async fn until(&mut self, text: &str) -> bool {
         let reading = async {
             let mut buffer = vec![0; 64 << 10];
@@ -51,18 +51,18 @@ impl Exchange {
 
     /// Reads to the end of the connection.
     pub(crate) async fn end(mut self) -> String {
-        // No answer has this.
+        // No response contains this text.
         assert!(!self.until("\0").await);
         self.read
     }
 }
 
-/// The whole answer to a request.
+/// Sends a request and returns the whole response.
 pub(crate) async fn ask(to: &Address, line: &str, headers: &str, body: &str) -> String {
     Exchange::begin(to, line, &format!("Connection: close\r\n{headers}"), body).await.end().await
 }
 
-/// The status of an answer.
+/// Returns the status code of a response.
 pub(crate) fn status(answer: &str) -> u16 {
     answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_default()
 }

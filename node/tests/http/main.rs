@@ -1,4 +1,4 @@
-//! The HTTP port of real nodes: who is served, and what stays free for probes.
+//! The HTTP port of real nodes: access control, and the capacity reserved for probes.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

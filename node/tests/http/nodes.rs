@@ -1,4 +1,4 @@
-//! Nodes in this process that answer HTTP.
+//! In-process nodes that serve HTTP.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ impl Nodes {
         Self::built(count, |_| Build::default(), |_| {}).await
     }
 
-    /// Nodes that claim to be certain builds, by their numbers from 0, and have certain settings.
+    /// Starts nodes with the given settings, each reporting the build given for its index (from 0).
     pub(crate) async fn built(count: u16, build: impl Fn(usize) -> Build, configure: impl Fn(&mut NodeConfig)) -> Self {
         let address = |port: &u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
         let ports: Vec<Address> = quorate_testing::free_ports(3 * count).unwrap().iter().map(address).collect();

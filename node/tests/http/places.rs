@@ -1,4 +1,4 @@
-//! Who has a place at the HTTP port, and for how long.
+//! Connection limits on the HTTP port, and the release of connection slots.
 
 use quorate::TopicName;
 
@@ -7,7 +7,7 @@ use crate::{
     nodes::Nodes,
 };
 
-/// What three quarters of four connections are: one address has no more.
+/// The limit for one address: three quarters of four connections.
 const OF_ONE_ADDRESS: usize = 3;
 
 async fn with_followers(count: usize) -> (Nodes, Vec<Exchange>) {
@@ -34,7 +34,7 @@ async fn probes_are_answered_while_followers_have_all_places() {
     for path in ["/livez", "/readyz", "/metrics"] {
         assert_eq!(status(&ask(&nodes.http[0], &format!("GET {path}"), "", "").await), 200, "{path}");
     }
-    // A place is free again at once, also that of somebody who did not say goodbye.
+    // A slot is released immediately, even if the client disconnects abruptly.
     drop(followers.pop());
     let answered = ask(&nodes.http[0], "GET /v1/topics/orders/records", "", "").await;
     assert_eq!(status(&answered), 200, "{answered}");
@@ -58,7 +58,7 @@ async fn followers_are_told_that_the_node_stops() {
     let ends = futures::future::join_all(followers.into_iter().map(Exchange::end));
     let ((), ends) = tokio::join!(stopping, ends);
     for end in ends {
-        // The last part of an answer in parts, so nobody takes it for one that was cut off.
+        // The final chunk is sent, so the response cannot be mistaken for a truncated one.
         assert!(end.ends_with("\r\n0\r\n\r\n"), "{end:?}");
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_of_an_older_node_are_refused_with_what_to_do() {
-    // The second node does not know clients of other nodes.
+    // The second node does not support forwarded clients.
     let older = PeerVersions { max: 10, ..Build::default().peer_versions };
     let build = |at| if at == 1 { Build { peer_versions: older, ..Build::default() } } else { Build::default() };
     let nodes = Nodes::built(2, build, |_| {}).await;

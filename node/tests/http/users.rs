@@ -1,4 +1,4 @@
-//! A cluster that serves only users: by HTTP they may do what they may do elsewhere.
+//! A cluster that requires authentication: users have the same permissions over HTTP as over other protocols.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl Closed {
         Address::parse(&self.cluster.http_address(node).unwrap().to_string()).unwrap()
     }
 
-    /// A token that all nodes know, and the header with its login.
+    /// Creates a token, waits until all nodes have it, and returns it with its `Authorization` header.
     async fn token(&self, user: &str, rights: &[&str]) -> (LoginName, String) {
         let rights: Vec<Grant> = rights.iter().map(|right| right.parse().unwrap()).collect();
         self.admin.create_user(&Name::parse(user).unwrap(), &rights, None).await.unwrap();

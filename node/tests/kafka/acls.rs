@@ -1,4 +1,4 @@
-//! Kafka's tools give rights, list them and take them back.
+//! Granting, listing and revoking permissions with Kafka's ACL tools.
 
 use quorate::{Grant, Name};
 use quorate_kafka_protocol::{
@@ -43,7 +43,7 @@ fn acl(resource_type: i8, name: &str, operation: i8) -> CreateAclsRequestAcl {
     }
 }
 
-/// What `kafka-acls --remove` sends for an ACL.
+/// Builds the filter that `kafka-acls --remove` sends for an ACL.
 fn filter(acl: &CreateAclsRequestAcl) -> DeleteAclsRequestFilter {
     DeleteAclsRequestFilter {
         resource_type_filter: acl.resource_type,
@@ -92,7 +92,7 @@ async fn administered() -> (Server, Client) {
     (server, client)
 }
 
-/// The rights of bob.
+/// Returns bob's permissions.
 async fn rights(server: &Server) -> Vec<String> {
     rights_of(server, "bob").await
 }
@@ -156,7 +156,7 @@ async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_don
         assert!(*code == ErrorCode::INVALID_REQUEST && reason.contains(part), "{code}: {reason}");
     }
     assert_eq!(rights(&server).await, ["read orders"]);
-    // Rights may come before the password, and everybody may have some.
+    // Permissions can be granted before the password is set, and can be granted to everyone.
     for (principal, name) in [("User:carl", "carl"), ("User:*", "anonymous")] {
         let created = create(&mut client, &[CreateAclsRequestAcl { principal: principal.to_owned(), ..read() }]).await;
         assert_eq!(created, [(ErrorCode::NONE, String::new())]);

@@ -1,4 +1,4 @@
-//! Topics: what clients are told of them, creating and deleting them.
+//! Topic metadata, creation and deletion.
 
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode, Request,
@@ -262,7 +262,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
     let set = |name: &str, value: &str| vec![(name.to_owned(), value.to_owned())];
     assert_eq!(described(&mut client, 2, "configured").await, Ok(set("retention.bytes", "5000000")));
 
-    // All settings are replaced: what is not named has its default again.
+    // All settings are replaced: omitted settings revert to their defaults.
     let config = AlterConfigsRequestConfig { name: "retention.ms".to_owned(), value: Some("-1".to_owned()) };
     let resource =
         AlterConfigsRequestResource { resource_type: 2, resource_name: "configured".to_owned(), configs: vec![config] };

@@ -1,4 +1,4 @@
-//! Kafka clients read the audit, and are among those it tells of. Members of groups belong to their users.
+//! Kafka clients can read the audit log and are recorded in it. Group members are bound to their users.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn a_kafka_client_reads_the_audit_if_it_has_the_right_and_cannot_write_the
         loop {
             let text = records(&auditor.fetch(&request).await[0]).into_iter().map(|(_, value)| value + "\n");
             let text: String = text.collect();
-            // What bob was refused just now, as a record of his own.
+            // The request that was just denied to bob appears as a separate record for that user.
             let mut lines = text.lines().filter(|line| line.contains(r#""user":"bob""#));
             if lines.any(|line| line.contains(r#""action":"read""#) && line.contains(r#""outcome":"refused""#)) {
                 return;

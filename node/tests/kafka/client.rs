@@ -1,4 +1,4 @@
-//! A Kafka client as thin as can be, and the requests that the tests send.
+//! A minimal Kafka client, and the requests that the tests send.
 
 use std::time::Duration;
 
@@ -19,13 +19,13 @@ use tokio::{
     time::timeout,
 };
 
-/// Much longer than any answer takes.
+/// A timeout much longer than any response takes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// Memory for a decoded response.
 const MEMORY_MAX: usize = 64 << 20;
-/// Bytes that are no batch.
+/// Bytes that are not a valid batch.
 pub(crate) const NO_BATCH: Bytes = Bytes::from_static(&[0; 80]);
-/// Versions with names of topics.
+/// Versions that identify topics by name.
 pub(crate) const PRODUCE: i16 = 9;
 pub(crate) const FETCH: i16 = 12;
 
@@ -41,7 +41,7 @@ impl Client {
         Self { stream, sent: 0 }
     }
 
-    /// Sends a request, and returns what its answer is recognised by.
+    /// Sends a request, and returns its correlation ID.
     pub(crate) async fn send<R: Request>(&mut self, version: i16, request: &R) -> RequestHeader {
         self.sent += 1;
         let client_id = Some("test".to_owned());
@@ -70,7 +70,7 @@ impl Client {
         timeout(PATIENCE, read).await.unwrap()
     }
 
-    /// Appends one batch, and returns the answer for its partition.
+    /// Appends one batch, and returns the response for its partition.
     pub(crate) async fn produce(&mut self, topic: &str, index: i32, batch: Bytes) -> ProduceResponsePartition {
         let mut response: ProduceResponse = self.call(PRODUCE, &produce(topic, [(index, batch)], -1)).await;
         response.responses.remove(0).partition_responses.remove(0)
@@ -81,7 +81,7 @@ impl Client {
         response.responses.remove(0).partitions
     }
 
-    /// Asks until each partition of a topic has a leader.
+    /// Polls until every partition of a topic has a leader.
     pub(crate) async fn wait_for_leaders(&mut self, topic: &str) {
         let name = MetadataRequestTopic { name: Some(topic.to_owned()), ..MetadataRequestTopic::default() };
         let request = MetadataRequest { topics: Some(vec![name]), ..MetadataRequest::default() };
@@ -100,7 +100,7 @@ impl Client {
 }
 
 impl Client {
-    /// Waits until partitions take the batches of Kafka's clients, a moment after a cluster has begun.
+    /// Waits until partitions accept Kafka batches, which happens shortly after a cluster forms.
     pub(crate) async fn wait_for_level(&mut self, topic: &str) {
         let risen = async {
             while self.produce(topic, 0, NO_BATCH).await.error_code == ErrorCode::NOT_ENOUGH_REPLICAS {
@@ -145,7 +145,7 @@ pub(crate) fn fetch(topic: &str, from: impl IntoIterator<Item = (i32, i64)>, max
     FetchRequest { max_wait_ms, min_bytes: 1, max_bytes: 50 << 20, topics: vec![topic], ..FetchRequest::default() }
 }
 
-/// The offsets and values of the records in an answer.
+/// Returns the offsets and values of the records in a response.
 pub(crate) fn records(partition: &FetchResponsePartition) -> Vec<(u64, String)> {
     let records = partition.records.clone().unwrap().into_bytes();
     let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! One port for two protocols; frames, versions and the order of answers.
+//! Two protocols on one port: framing, versions and response order.
 
 use std::time::{Duration, Instant};
 
@@ -41,7 +41,7 @@ async fn requests_do_not_wait_for_earlier_ones_but_answers_do() {
     let server = Server::start().await;
     let mut client = server.with_topic("order", 1).await;
     let began = Instant::now();
-    // The fetch waits for the record that comes behind it on the same connection.
+    // The fetch waits for the record that is sent after it on the same connection.
     let fetching = client.send(FETCH, &fetch("order", [(0, 0)], PATIENCE)).await;
     let producing = client.send(PRODUCE, &produce("order", [(0, batch(["late"], ProducerStamp::NONE))], -1)).await;
     let listing = client.send(3, &ApiVersionsRequest::default()).await;
@@ -58,7 +58,7 @@ async fn requests_do_not_wait_for_earlier_ones_but_answers_do() {
 async fn a_client_of_the_future_is_told_the_versions_and_goes_on() {
     let server = Server::start().await;
     let mut client = Client::connect(&server.address).await;
-    // ApiVersions in version 99, with correlation id 7, no client id, and a body that nobody knows.
+    // ApiVersions version 99, with correlation ID 7, no client ID, and a body in an unknown format.
     client.stream.write_all(&[0, 0, 0, 13, 0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff, 0, 1, 2]).await.unwrap();
     let oldest = RequestHeader { api: ApiKey::ApiVersions, version: 0, correlation_id: 7, client_id: None };
     let told: ApiVersionsResponse = decode_response(&oldest, client.frame().await.unwrap(), 1 << 20).unwrap();
@@ -113,7 +113,7 @@ async fn sizes_beyond_the_limit_close_the_connection_and_others_go_on() {
 async fn clients_that_stop_in_the_middle_hold_up_nobody() {
     let server = Server::start().await;
     let mut stalled = Vec::new();
-    // An API that is not served, and metadata: the most that a request may have, and more than that.
+    // An unsupported API, and Metadata: a request of the maximum size, and one that exceeds it.
     for (size, api) in [(16 << 20, 10), (16 << 20, 3), (2 << 20, 3)].repeat(4) {
         let mut client = Client::connect(&server.address).await;
         client.stream.write_i32(size).await.unwrap();
@@ -136,7 +136,7 @@ async fn no_request_makes_an_answer_much_larger_than_itself() {
     let answer = client.call(12, &request).await;
     assert_eq!(answer.topics.len(), 1);
     assert_eq!(answer.topics[0].partitions.len(), 100);
-    // Partitions that nobody has.
+    // Partitions that do not exist.
     for (count, is_answered) in [(10_000, true), (30_000, false)] {
         let mut client = Client::connect(&server.address).await;
         client.send(FETCH, &fetch("many", (0..count).map(|partition| (partition, 0)), PATIENCE)).await;
@@ -196,7 +196,7 @@ async fn the_limit_of_connections_holds_for_both_protocols() {
     let server = Server::configured(|config| config.limits.client_connections = LIMIT as u32).await;
     let mut clients = Vec::new();
     let filled = async {
-        // The connection of the SDK that saw the server start may end a moment later.
+        // The SDK connection that waited for the server to start may close slightly later.
         while clients.len() < LIMIT {
             let mut client = Client::connect(&server.address).await;
             client.send(0, &ApiVersionsRequest::default()).await;
@@ -222,7 +222,7 @@ async fn connections_that_only_say_hello_make_room_for_clients() {
     let mut silent = Vec::new();
     for _ in 0..2 * LIMIT {
         let mut stream = TcpStream::connect((server.address.host(), server.address.port())).await.unwrap();
-        // Those beyond the limit are refused.
+        // Connections over the limit are rejected.
         drop(quorate_protocol::connect_client(&mut stream, PATIENCE).await);
         silent.push(stream);
     }

@@ -1,4 +1,4 @@
-//! Fetch over many partitions, and the offsets to begin with.
+//! Fetching from many partitions, and looking up start offsets.
 
 use std::{
     collections::BTreeSet,
@@ -58,7 +58,7 @@ async fn full_partitions_do_not_starve_the_others() {
             assert_eq!(client.produce("fair", partition, large).await.error_code, ErrorCode::NONE);
         }
     }
-    // There is room for two batches of one partition or of two, and the client never goes on from its first offsets.
+    // The limit fits two batches, from one partition or from two, and the client never advances past its first offsets.
     let request = FetchRequest {
         max_bytes: 5 * BATCH as i32 / 2,
         ..fetch("fair", (0..PARTITIONS).map(|partition| (partition, 0)), PATIENCE)
@@ -72,7 +72,7 @@ async fn full_partitions_do_not_starve_the_others() {
         served.extend(found);
     }
     assert_eq!(served.len(), PARTITIONS as usize, "{served:?}");
-    // A batch comes whole, however little the client asks for.
+    // A batch is returned whole, however little the client requests.
     let small = FetchRequest { max_bytes: 1, ..request };
     let found = client.fetch(&small).await;
     assert_eq!(found.iter().map(|partition| records(partition).len()).sum::<usize>(), 1);
@@ -94,7 +94,7 @@ async fn consumers_hear_what_they_can_act_on() {
     assert_eq!((found[0].high_watermark, found[0].last_stable_offset, found[0].log_start_offset), (2, 2, 0));
     let hidden = client.fetch(&fetch("_quorate/consumer-groups", [(0, 0)], PATIENCE)).await;
     assert_eq!(hidden[0].error_code, unknown);
-    // By id, as new clients ask.
+    // By topic ID, as newer clients do.
     let topics = client.call(12, &MetadataRequest::default()).await.topics;
     let mut request = fetch("", [(0, 0)], PATIENCE);
     request.topics[0].topic_id = topics[0].topic_id;

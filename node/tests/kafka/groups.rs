@@ -1,4 +1,4 @@
-//! Consumer groups of Kafka's clients: their members, their offsets, and the coordinators that they share with Quorate's own.
+//! Kafka consumer groups: members, offsets, and the coordinators shared with native groups.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,7 @@ struct Member {
     id: String,
     instance: Option<String>,
     generation: i32,
-    /// All members, if this one leads.
+    /// All members, if this member is the group leader.
     members: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ impl Member {
         }
     }
 
-    /// Joins, and comes again with its id if it is told to.
+    /// Joins, and rejoins with the assigned member ID if required.
     async fn join(&mut self) -> ErrorCode {
         loop {
             let request = self.joining();
@@ -78,7 +78,7 @@ impl Member {
         }
     }
 
-    /// Fetches its part. A leader gives each member its own id.
+    /// Fetches the member's assignment. The leader gives each member its own ID as the assignment.
     async fn sync(&mut self) -> Result<Bytes, ErrorCode> {
         let own = |id: &String| SyncGroupRequestAssignment { member_id: id.clone(), assignment: id.clone().into() };
         let request = SyncGroupRequest {
@@ -104,7 +104,7 @@ impl Member {
         self.client.call(4, &request).await.error_code
     }
 
-    /// Sends heartbeats until one is answered like this.
+    /// Sends heartbeats until one gets this response.
     async fn beat_until(&mut self, expected: ErrorCode) {
         let began = Instant::now();
         loop {
@@ -166,7 +166,7 @@ pub(crate) async fn commit(
     client.call(9, &request).await.topics[0].partitions[0].error_code
 }
 
-/// The committed offset of partition 0 with what belongs to it.
+/// Returns the committed offset of partition 0 with its associated fields.
 async fn committed(client: &mut Client) -> (i64, i32, String) {
     ask_committed(client).await.unwrap()
 }
@@ -183,7 +183,7 @@ async fn ask_committed(client: &mut Client) -> Result<(i64, i32, String), ErrorC
     Ok((found.committed_offset, found.committed_leader_epoch, found.metadata.unwrap()))
 }
 
-/// Has two members join and fetch their parts.
+/// Joins two members and fetches their assignments.
 async fn form(one: &mut Member, other: &mut Member) {
     let joined = tokio::join!(one.join(), other.join());
     assert_eq!(joined, (ErrorCode::NONE, ErrorCode::NONE));
@@ -248,7 +248,7 @@ async fn both_kinds_of_clients_share_committed_offsets_but_no_group_at_the_same_
     assert_eq!(member.commit(5, &"x".repeat(5_000)).await, ErrorCode::OFFSET_METADATA_TOO_LARGE);
     assert_eq!(member.commit(5, "back").await, ErrorCode::NONE);
 
-    // The tools of Quorate see the group, and leave it alone while it has members.
+    // Quorate's tools see the group, and do not modify it while it has members.
     let info = sdk.group(&name).await.unwrap();
     assert_eq!((info.state, info.members.len(), info.committed[0].1.offset), (GroupState::Stable, 1, 5));
     assert_eq!(info.members[0].settings.client, "test (Kafka)");
@@ -261,7 +261,7 @@ async fn both_kinds_of_clients_share_committed_offsets_but_no_group_at_the_same_
     let leave = LeaveGroupRequest { group_id: GROUP.to_owned(), member_id: member.id.clone(), members: Vec::new() };
     assert_eq!(member.client.call(2, &leave).await.error_code, ErrorCode::NONE);
 
-    // A program that has moved to the SDK goes on where it was.
+    // An application that has migrated to the SDK resumes at the same offsets.
     let own = sdk.group_consumer(&name, [topic]).build().await.unwrap();
     assert_eq!(member.join().await, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     assert_eq!(committed(&mut member.client).await, (5, 3, "back".to_owned()));
@@ -329,7 +329,7 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
     member.client.send(2, &leave).await;
     drop(member);
     let sdk = server.sdk().await;
-    // Nothing was committed, so the group goes with its last member.
+    // Nothing was committed, so the group is deleted when its last member leaves.
     while !sdk.groups().await.unwrap().is_empty() {
         assert!(began.elapsed() < Duration::from_secs(4), "it is there until its session ends");
         sleep(Duration::from_millis(20)).await;
@@ -348,7 +348,7 @@ async fn groups_wait_until_all_nodes_are_upgraded() {
     let found = client.call(6, &request).await.coordinators.remove(0);
     assert_eq!(found.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert!(found.error_message.unwrap().contains("upgrade node 1"));
-    // A client that knows the coordinator from before.
+    // A client that has cached the coordinator.
     assert_eq!(commit(&mut client, -1, String::new(), None, 4, "").await, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     server.stop().await;
 }
@@ -389,7 +389,7 @@ async fn members_go_on_when_their_coordinator_is_killed() {
     persist(&mut bootstrap, Some(port), &mut other, async |member| member.commit(8, "").await).await;
 }
 
-/// Forms a group in a new cluster. Its coordinator may move meanwhile, and then the members begin again, as clients do.
+/// Forms a group in a new cluster. If the coordinator moves meanwhile, the members start over, as real clients do.
 async fn form_anew(bootstrap: &mut Client) -> (Member, Member) {
     let began = Instant::now();
     loop {
@@ -402,7 +402,7 @@ async fn form_anew(bootstrap: &mut Client) -> (Member, Member) {
             return (one, other);
         }
         assert!(began.elapsed() < PATIENCE, "{joined:?}");
-        // The next ones would wait for these until their sessions end.
+        // Otherwise the next members would wait until the sessions of these expire.
         for member in [one, other] {
             let leave = LeaveGroupRequest { group_id: GROUP.to_owned(), member_id: member.id, members: Vec::new() };
             connect_to_coordinator(bootstrap).await.call(2, &leave).await;
@@ -410,7 +410,8 @@ async fn form_anew(bootstrap: &mut Client) -> (Member, Member) {
     }
 }
 
-/// Asks for the same until a coordinator does it. It may have moved or died, but must know the member from before.
+/// Retries a request until a coordinator accepts it. The coordinator may have moved or died, but must still have the
+/// member.
 async fn persist(
     bootstrap: &mut Client,
     killed: Option<u16>,
@@ -430,7 +431,7 @@ async fn persist(
     }
 }
 
-/// The killed node is named until the others have noticed, and may still accept connections for a moment.
+/// The killed node is still advertised until the others detect the failure, and may briefly accept connections.
 pub(crate) async fn connect_to_living_coordinator(bootstrap: &mut Client, killed: Option<u16>) -> Client {
     let request = FindCoordinatorRequest { key: GROUP.to_owned(), ..FindCoordinatorRequest::default() };
     loop {

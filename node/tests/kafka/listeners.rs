@@ -1,4 +1,4 @@
-//! Clients are told the addresses of the listener that they came by, and of all nodes from the start.
+//! Clients receive the addresses of the listener that they connected to, and receive all nodes from startup on.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -53,7 +53,8 @@ async fn coordinator(client: &mut Client) -> Address {
     }
 }
 
-/// Clients forget the brokers that they are not told of. Those of this node would never find the others, which serve on without it.
+/// Clients forget brokers that are missing from the metadata. This node's clients would then never find the other
+/// nodes, which keep serving without it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
     let mut cluster = Cluster::start(NODES).await.unwrap();
@@ -67,7 +68,7 @@ async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
     assert_eq!(brokers(&mut client).await, all);
     let own = client.call(12, &MetadataRequest::default()).await.brokers;
     let own = own.iter().find(|broker| broker.port == i32::from(first.port())).unwrap().node_id;
-    // A new cluster has coordinators for Kafka's clients once all nodes have told what they understand.
+    // A new cluster has Kafka group coordinators once all nodes have reported their supported levels.
     coordinator(&mut client).await;
     cluster.isolate(1).unwrap();
     let mut until = async |expected: &dyn Fn(&MetadataResponsePartition) -> bool| {
@@ -77,7 +78,7 @@ async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
             sleep(PAUSE).await;
         }
     };
-    // The node takes the others for dead, and yet sends clients to them.
+    // The node considers the others dead, but still advertises them to clients.
     until(&|partition| partition.offline_replicas.len() == all.len() - 1).await;
     until(&|partition| partition.leader_id != own && partition.error_code == ErrorCode::NONE).await;
     assert_eq!(brokers(&mut client).await, all);

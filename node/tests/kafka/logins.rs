@@ -1,4 +1,4 @@
-//! Logins of both protocols at a cluster that wants them.
+//! Logins over both protocols, in a cluster that requires authentication.
 
 use std::time::Duration;
 
@@ -25,13 +25,13 @@ use crate::{
 pub(crate) const SHA_256: &str = "SCRAM-SHA-256";
 pub(crate) const SHA_512: &str = "SCRAM-SHA-512";
 
-/// A cluster that wants logins, with the administrator `anna`, and her password.
+/// Starts a cluster that requires authentication, and returns it with the password of the administrator `anna`.
 pub(crate) async fn closed() -> (Server, String) {
     let server = Server::start().await;
     let owner = server.owner().await;
     let (anna, admin) = (Name::parse("anna").unwrap(), [Grant::parse("admin").unwrap()]);
     let created = async {
-        // A moment after the cluster has begun, there can be users.
+        // Users can be created shortly after the cluster forms.
         loop {
             match owner.create_user(&anna, &admin, None).await {
                 Ok(password) => return password,
@@ -48,7 +48,7 @@ async fn step(client: &mut Client, message: impl Into<Vec<u8>>) -> SaslAuthentic
     client.call(2, &SaslAuthenticateRequest { auth_bytes: message.into().into() }).await
 }
 
-/// Logs in as Kafka's clients do, and returns the last answer.
+/// Logs in as Kafka clients do, and returns the last response.
 pub(crate) async fn log_in(client: &mut Client, mechanism: &str, name: &str, secret: &str) -> SaslAuthenticateResponse {
     let chosen = client.call(1, &SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await;
     assert_eq!(chosen.error_code, ErrorCode::NONE);
@@ -202,7 +202,7 @@ async fn a_login_through_tls_is_bound_to_its_connection() {
             let builder = builder.tls(Tls::pinned(authority)).login(Login::password("anna", password.as_str()));
             match builder.connect().await {
                 Ok(client) => return client,
-                // The node gets its certificate a moment after the cluster has begun.
+                // The node gets its certificate shortly after the cluster forms.
                 Err(error) => assert!(!matches!(error, Error::Refused { .. }), "{error}"),
             }
         }

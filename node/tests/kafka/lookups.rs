@@ -1,4 +1,4 @@
-//! Records by their own timestamps, and the ends of leader epochs.
+//! Lookups of records by timestamp, and of the end offsets of leader epochs.
 
 use bytes::Bytes;
 use quorate::TopicName;
@@ -53,10 +53,10 @@ async fn records_are_found_by_their_own_timestamps() {
     assert_eq!(ask(&mut client, "times", YEAR_2001 + 91).await, (ErrorCode::NONE, -1, -1));
     assert_eq!(ask(&mut client, "times", -3).await, (ErrorCode::NONE, 3, YEAR_2001 + 90));
     assert_eq!(ask(&mut client, "times", -6).await.0, ErrorCode::UNSUPPORTED_VERSION);
-    // Quorate's own clients ask when the leader has received a record.
+    // Native clients look up the time at which the leader received a record.
     let (sdk, topic) = (server.sdk().await, TopicName::parse("times").unwrap());
     assert_eq!(sdk.offset_at_time(&topic, 0, YEAR_2001 + 91).await, Ok(0));
-    // What is deleted is not found any more, also if it is in the middle of a batch.
+    // Deleted records are no longer found, even in the middle of a batch.
     sdk.trim(&topic, 0, 4).await.unwrap();
     assert_eq!(ask(&mut client, "times", YEAR_2001).await, (ErrorCode::NONE, 5, YEAR_2001 + 90));
     assert_eq!(ask(&mut client, "times", -3).await, (ErrorCode::NONE, 5, YEAR_2001 + 90));

@@ -1,4 +1,5 @@
-//! Kafka's protocol on the client port, spoken by a client made of the codec. `docs/kafka.md` names the real clients.
+//! The Kafka protocol on the client port, tested with a client built on the codec. `docs/kafka.md` lists the real
+//! clients.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

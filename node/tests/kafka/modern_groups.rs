@@ -24,14 +24,14 @@ use crate::{
 
 type Partitions = Vec<ConsumerGroupHeartbeatTopic>;
 
-/// A member of the group, as its client sees it. It takes over each assignment at once.
+/// A member of the group, as its client sees it. It accepts each assignment immediately.
 struct Member {
     client: Client,
     id: String,
     instance: Option<String>,
     epoch: i32,
     owned: Partitions,
-    /// What it reported last; `None` after an error, when it says everything again.
+    /// The state that it last reported. `None` after an error, when it sends its full state again.
     reported: Option<Partitions>,
 }
 
@@ -80,7 +80,7 @@ impl Member {
         self.owned.iter().map(|topic| topic.partitions.len()).sum()
     }
 
-    /// Says goodbye with one of the special epochs.
+    /// Leaves the group with one of the special epochs.
     async fn leave(&mut self, epoch: i32) {
         let leaving = ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..self.heartbeat() };
         assert_eq!(self.say(&leaving).await.error_code, ErrorCode::NONE);
@@ -88,7 +88,7 @@ impl Member {
     }
 }
 
-/// Has members send heartbeats until they have so many partitions.
+/// Sends heartbeats until the members have the given numbers of partitions.
 async fn share<const N: usize>(mut members: [&mut Member; N], counts: [usize; N]) {
     let began = Instant::now();
     loop {
@@ -311,7 +311,7 @@ async fn members_go_on_when_their_coordinator_is_killed() {
     assert_eq!(([one.owned, other.owned], [one.epoch, other.epoch]), (before, epochs), "nobody joins again");
 }
 
-/// Has two members send heartbeats until they share four partitions. Their coordinator may move or die, but must not forget them.
+/// Sends heartbeats until two members share four partitions. Their coordinator may move or die, but must not lose them.
 async fn go_on(bootstrap: &mut Client, killed: Option<u16>, mut members: [&mut Member; 2]) {
     let began = Instant::now();
     while killed.is_some() || members.iter().any(|member| member.count() != 2) {

@@ -14,7 +14,7 @@ use tokio::{
 
 use crate::client::PATIENCE;
 
-/// How long it takes to connect to another node: long enough for clients to come first.
+/// The delay for connecting to another node, long enough for clients to connect first.
 const CONNECTED_AFTER: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
@@ -44,7 +44,7 @@ struct One {
     _directory: TempDir,
 }
 
-/// A node on threads of its own, so that nothing of it is left when it has stopped.
+/// A node on its own runtime, so that none of its tasks survive when it stops.
 struct Running {
     node: Option<Node>,
     runtime: Option<Runtime>,
@@ -92,7 +92,7 @@ impl One {
 }
 
 impl Nodes {
-    /// Starts so many nodes, which form a cluster. `configure` gets the number of each, from 0 on.
+    /// Starts the given number of nodes, which form a cluster. `configure` receives the index of each, from 0.
     pub(crate) async fn start(count: u16, configure: impl Fn(usize, &mut NodeConfig, &mut Build)) -> Self {
         let ports = quorate_testing::free_ports(2 * count).unwrap();
         let address = |port: &u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
@@ -108,7 +108,7 @@ impl Nodes {
         let mut nodes = Self((0..usize::from(count)).map(one).collect());
         futures::future::join_all(nodes.0.iter_mut().map(One::start)).await;
         for one in &nodes.0 {
-            // Takes calls once it is registered.
+            // The node accepts requests once it is registered.
             nodes.sdk(&one.config.listen).await.cluster_info().await.unwrap();
         }
         nodes

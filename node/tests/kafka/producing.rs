@@ -1,4 +1,4 @@
-//! Produce: every partition on its own, acknowledgements, retries and producers.
+//! Produce: independent partitions, acknowledgments, retries and idempotent producers.
 
 use std::{
     fs,
@@ -68,11 +68,11 @@ async fn a_client_without_acknowledgements_gets_no_answer_and_a_closed_connectio
     for _ in 0..10 {
         client.send(PRODUCE, &produce("silent", [(0, one())], 0)).await;
     }
-    // The next answer belongs to the next request that wants one.
+    // The next response belongs to the next request that expects one.
     assert_eq!(client.produce("silent", 0, one()).await.base_offset, 10);
     client.send(PRODUCE, &produce("silent", [(1, one())], 0)).await;
     assert_eq!(client.frame().await, None);
-    // What was sent before the client left is appended all the same.
+    // Batches sent before the client disconnected are still appended.
     let mut client = Client::connect(&server.address).await;
     for _ in 0..10 {
         client.send(PRODUCE, &produce("silent", [(0, one())], 0)).await;
@@ -160,7 +160,7 @@ async fn a_producer_that_is_not_known_any_more_goes_on_and_in_order() {
     let of = |base_sequence| batch(["a"], ProducerStamp { producer_id, producer_epoch: 0, base_sequence });
     let mut damaged = of(7).to_vec();
     *damaged.last_mut().unwrap() ^= 1;
-    // The first of them arrives damaged. The others were sent before the client hears of it.
+    // The first batch arrives corrupted. The others were sent before the client learns that.
     let sent = [(0, damaged.into()), (0, of(8)), (1, of(8)), (0, of(9)), (0, of(7)), (0, of(8)), (0, of(9))];
     let mut waiting = Vec::new();
     for (partition, batch) in sent {
@@ -228,7 +228,7 @@ async fn requests_that_do_not_arrive_take_nothing_from_other_producers() {
     let producer = server.sdk().await.producer(&TopicName::parse("shared").unwrap()).build().await.unwrap();
     producer.send(ProducerRecord::from(Record::new("from the SDK", 0))).await.unwrap().await.unwrap();
     assert_eq!(client.produce("shared", 0, one()).await.base_offset, 1);
-    // Those that say no more are given up after 10 seconds.
+    // Connections that send nothing more time out after 10 seconds.
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     server.stop().await;
 }
@@ -238,7 +238,7 @@ async fn batches_keep_their_order_when_there_are_more_than_the_node_has_memory_f
     let server = Server::configured(|config| config.limits.append_bytes_in_flight = 16 << 20).await;
     let mut client = server.with_topic("many", 1).await;
     let large = batch([vec![0; 1 << 20]], ProducerStamp::NONE);
-    // Until the disk goes on, the memory holds a few of them.
+    // Until the disk resumes, only a few of them fit in memory.
     server.disk.close_syncs();
     let disk = server.disk.clone();
     let goes_on = tokio::spawn(async move {
@@ -277,7 +277,8 @@ async fn a_partition_that_takes_nothing_holds_up_no_other_one_of_its_connection(
     let producer_id = client.call(4, &InitProducerIdRequest::default()).await.producer_id;
     let stamp = |base_sequence| ProducerStamp { producer_id, producer_epoch: 0, base_sequence };
     assert_eq!(client.produce("stuck", 0, batch(["a"], stamp(0))).await.error_code, ErrorCode::NONE);
-    // Only a leader that is sure to lead refuses a batch for good. So this one waits for a majority that does not answer.
+    // A leader rejects a batch permanently only after confirming its leadership, so this batch waits for a majority
+    // that does not respond.
     let NodeId(node) = leader;
     cluster.isolate(u16::try_from(node).unwrap()).unwrap();
     let waiting = client.send(PRODUCE, &produce("stuck", [(0, batch(["c"], stamp(2)))], -1)).await;

@@ -1,4 +1,4 @@
-//! Quotas as Kafka's clients see and change them, and the places that are kept for administrators.
+//! Describing and altering quotas with Kafka clients, and the connection slots reserved for administrators.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::{
 const ANONYMOUS: &str = "anonymous";
 const IN: &str = "producer_byte_rate";
 
-/// Changes a quota of clients without a login, and returns the answer.
+/// Changes a quota for unauthenticated clients, and returns the response.
 async fn alter(client: &mut Client, key: &str, value: f64, remove: bool) -> (ErrorCode, Option<String>) {
     let entity = ClientQuotaEntity { entity_type: "user".to_owned(), entity_name: Some(ANONYMOUS.to_owned()) };
     let op = AlterClientQuotasRequestOp { key: key.to_owned(), value: Float64::from(value), remove };
@@ -85,7 +85,7 @@ async fn sixteen_administrators_get_in_when_all_places_are_taken() {
     let create = async |user: &str, grants: &[Grant]| {
         let created = async {
             loop {
-                // A moment after the cluster has begun, there can be users.
+                // Users can be created shortly after the cluster forms.
                 match owner.create_user(&Name::parse(user).unwrap(), grants, None).await {
                     Ok(secret) => return secret,
                     Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
@@ -98,12 +98,12 @@ async fn sixteen_administrators_get_in_when_all_places_are_taken() {
     drop(server.with_topic("busy", 1).await);
     let mut clients = Vec::new();
     let filled = async {
-        // Connections from before may end a moment later.
+        // Earlier connections may close slightly later.
         while clients.len() < LIMIT {
             let mut client = Client::connect(&server.address).await;
             client.send(0, &ApiVersionsRequest::default()).await;
             if client.frame().await.is_some() {
-                // Who waits for records makes no room for others.
+                // A connection that is waiting for records is not evicted.
                 client.send(FETCH, &fetch("busy", [(0, 0)], PATIENCE)).await;
                 clients.push(client);
             }

@@ -1,4 +1,4 @@
-//! Kafka's clients log in, and do what their user may do.
+//! Kafka clients log in and are limited to their user's permissions.
 
 use std::time::Duration;
 
@@ -67,7 +67,8 @@ async fn a_missing_right_has_its_own_error_and_what_one_may_not_see_does_not_exi
     };
     assert_eq!(fetched(&mut client, "shop/orders").await, ErrorCode::NONE);
     assert_eq!(fetched(&mut client, "bank/loans").await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    // Whoever sees all topics and may read none is told so, and does not look for another leader for ever.
+    // A user who can see all topics but read none gets an authorization error, and does not search for another leader
+    // indefinitely.
     let secret = admin.create_user(&carl, &grants(&["monitor"]), None).await.unwrap();
     let mut watching = log_in(&server, "carl", &secret).await;
     // The node creates the audit topic some time after the first user.
@@ -100,7 +101,7 @@ async fn a_missing_right_has_its_own_error_and_what_one_may_not_see_does_not_exi
     assert_eq!(client.call(4, &describe).await.results[0].error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     assert!(client.call(4, &ListGroupsRequest::default()).await.groups.is_empty());
 
-    // Other rights count from the next request on, and without a password there is no connection.
+    // Permission changes apply to the next request, and deleting the user closes the connection.
     admin.grant(&bob, &grants(&["write bank/loans"])).await.unwrap();
     assert_eq!(topics(&mut client).await, ["bank/loans", "shop/orders"]);
     assert_eq!(client.produce("bank/loans", 0, NO_BATCH).await.error_code, ErrorCode::INVALID_RECORD);

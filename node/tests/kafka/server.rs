@@ -1,4 +1,4 @@
-//! A cluster of one node, which starts in a moment.
+//! A single-node cluster that starts quickly.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -41,7 +41,7 @@ impl Server {
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
         let node = Node::start(config, Seams { vfs: disk.vfs(), store, build, ..Seams::default() }).await.unwrap();
         let server = Self { address, disk, node, directory };
-        // Takes calls once it is registered.
+        // The node accepts requests once it is registered.
         server.sdk().await.cluster_info().await.unwrap();
         server
     }
@@ -50,12 +50,12 @@ impl Server {
         Client::builder().servers(vec![self.address.clone()]).connect().await.unwrap()
     }
 
-    /// A client by the socket in the data directory.
+    /// Returns a client connected through the admin socket.
     pub(crate) async fn owner(&self) -> Client {
         Client::builder().admin_socket(self.directory.path().join("admin.sock")).connect().await.unwrap()
     }
 
-    /// A topic with leaders that take batches, and a Kafka client.
+    /// Creates a topic whose leaders accept batches, and returns a Kafka client.
     pub(crate) async fn with_topic(&self, name: &str, partitions: u32) -> crate::client::Client {
         let config = TopicConfig { partitions, replication_factor: 1, ..TopicConfig::default() };
         self.sdk().await.create_topic(&TopicName::parse(name).unwrap(), config).await.unwrap();

@@ -1,4 +1,4 @@
-//! A listener that is bound to a stream: its topics have short names there, and those of other streams do not exist.
+//! A listener bound to a stream: the stream's topics have short names, and topics of other streams are hidden.
 
 use quorate::{Address, Name, TopicConfig, TopicName};
 use quorate_cluster_config::ListenerConfig;
@@ -116,7 +116,7 @@ async fn records_are_those_of_the_topic_in_the_stream() {
     let unknown = shop.fetch(&fetch("shop/orders", [(1, 0)], PATIENCE)).await;
     assert_eq!(unknown[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 
-    // New clients name topics by their ids.
+    // Newer clients identify topics by ID.
     for (at, code) in [(0, ErrorCode::UNKNOWN_TOPIC_ID), (1, ErrorCode::NONE)] {
         let mut request = fetch("", [(0, 0)], std::time::Duration::ZERO);
         request.topics[0].topic_id = all.call(12, &MetadataRequest::default()).await.topics[at].topic_id;
@@ -171,12 +171,12 @@ fn text(text: &str) -> Vec<u8> {
     [(text.len() as u16).to_be_bytes().as_slice(), text.as_bytes()].concat()
 }
 
-/// What a consumer says that wants one topic.
+/// Builds the subscription of a consumer to one topic.
 fn wants(topic: &str) -> Vec<u8> {
     [[0, 0, 0, 0, 0, 1].as_slice(), &text(topic), &[255; 4]].concat()
 }
 
-/// What a consumer is told that gets partition 1 of a topic.
+/// Builds the assignment of partition 1 of a topic.
 fn gets(topic: &str) -> Vec<u8> {
     [[0, 0, 0, 0, 0, 1].as_slice(), &text(topic), &[0, 0, 0, 1, 0, 0, 0, 1], &[255; 4]].concat()
 }
@@ -206,7 +206,7 @@ async fn the_group_knows_which_topics_its_members_mean() {
         assignments: vec![assignment],
         ..SyncGroupRequest::default()
     };
-    // In this version, clients do not say that they are consumers.
+    // In this version, clients do not identify themselves as consumers.
     assert_eq!(shop.call(4, &request).await.assignment, gets("orders"));
 
     let sdk = server.sdk().await;
@@ -218,7 +218,7 @@ async fn the_group_knows_which_topics_its_members_mean() {
         let member = client.call(5, &request).await.groups.remove(0).members.remove(0);
         assert_eq!((&member.member_metadata[..], &member.member_assignment[..]), (&wants(name)[..], &gets(name)[..]));
     }
-    // Offsets of a topic that is read stay.
+    // Offsets of a subscribed topic are not deleted.
     for (name, code) in [("shop/orders", ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC), ("orders", ErrorCode::NONE)] {
         let partitions = vec![OffsetDeleteRequestPartition { partition_index: 0 }];
         let topics = vec![OffsetDeleteRequestTopic { name: name.to_owned(), partitions }];

@@ -1,4 +1,4 @@
-//! Older versions of the requests are served as well as newer ones: what is written in any version is read in any other.
+//! Old and new request versions: records written with any version can be read with any other.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ async fn records_that_are_written_in_any_version_are_read_in_any_other() {
     let mut written = Vec::new();
     for version in ApiKey::Produce.versions() {
         let value = format!("Produce v{version}");
-        // Newer versions have the id in the place of the name.
+        // Newer versions have the ID instead of the name.
         let mut request = produce(TOPIC, [(0, batch([value.clone()], ProducerStamp::NONE))], -1);
         request.topic_data[0].topic_id = topic_id;
         let response = client.call(version, &request).await;

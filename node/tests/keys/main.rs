@@ -1,4 +1,4 @@
-//! Nodes that know each other by their keys, and what others hear of them.
+//! Mutual TLS between nodes: authentication by node keys, and protection against eavesdropping.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! A node of a sealed cluster that does not know the key of another one, because it was down when that one joined.
+//! Key discovery under mutual TLS: a node lacks the key of a peer that joined while it was down.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,8 +10,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::nodes::{Nodes, PATIENCE, metadata_leader};
 
-/// Where a node keeps the keys: those that it goes by, and the row of the metadata. See `node/src/peers/keyring.rs` and
-/// `raft/src/metadata/machine.rs`.
+/// The store entries that contain node keys: the keyring in use, and the metadata row. See
+/// `node/cluster/src/peers/keyring.rs` and `raft/src/metadata/machine.rs`.
 const TRUSTED: &[u8] = b"np";
 const ROW: &[u8] = b"mrp\0\0\0\0\0\0\0\0";
 
@@ -23,7 +23,7 @@ async fn a_node_learns_the_key_of_the_leader_from_the_others() {
     let (behind, other) = if leader == 3 { (2, 1) } else { (3, 3 - leader) };
     let store = nodes.store(behind);
     let is_sealed = |saved: &[u8]| bincode::deserialize::<PeersRow>(saved).unwrap().is_sealed();
-    // A node saves what it goes by a moment after its metadata have changed.
+    // A node saves its keyring shortly after its metadata changes.
     let adopted = async {
         while !store.get(TRUSTED).unwrap().is_some_and(|saved| is_sealed(&saved)) {
             sleep(Duration::from_millis(20)).await;
@@ -41,7 +41,7 @@ async fn a_node_learns_the_key_of_the_leader_from_the_others() {
     store.flush().unwrap();
 
     nodes.start_again(behind).await;
-    // Only the leader can tell it of a new topic.
+    // It can learn about a new topic only from the leader.
     let topic = TopicName::parse("news").unwrap();
     nodes.client(other).await.create_topic(&topic, TopicConfig::default()).await.unwrap();
     nodes.until_up(3).await;

@@ -1,4 +1,4 @@
-//! Three nodes in this process whose network is overheard.
+//! Three in-process nodes whose network traffic is inspected.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use tokio::{
 
 use crate::overheard::{MARKER, Overheard};
 
-/// Much longer than anything here takes.
+/// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 const NODES: usize = 3;
@@ -99,7 +99,7 @@ impl Nodes {
         &self.all[node as usize - 1].running.as_ref().unwrap().0
     }
 
-    /// The keyed store of a node. Write to it only while the node is stopped.
+    /// Returns the key-value store of a node. Write to it only while the node is stopped.
     pub(crate) fn store(&self, node: u64) -> Arc<dyn KvStore> {
         self.all[node as usize - 1].store.mount()
     }
@@ -118,7 +118,7 @@ impl Nodes {
         Client::builder().servers(vec![server]).timeout(PATIENCE).connect().await.unwrap()
     }
 
-    /// Waits until each running node sees so many that are up.
+    /// Waits until every running node sees this many nodes as up.
     pub(crate) async fn until_up(&self, count: usize) {
         let began = Instant::now();
         for node in (1..).zip(&self.all).filter(|(_, one)| one.running.is_some()).map(|(node, _)| node) {
@@ -135,7 +135,7 @@ impl Nodes {
         }
     }
 
-    /// Waits until the nodes speak so to each other.
+    /// Waits until the connections between the nodes are in this mode.
     pub(crate) async fn until_peers_are(&self, client: &Client, state: PeersState) {
         let began = Instant::now();
         loop {
@@ -148,7 +148,7 @@ impl Nodes {
         }
     }
 
-    /// Seals the cluster, and waits until all nodes know that.
+    /// Enables mutual TLS, and waits until all nodes have applied the change.
     pub(crate) async fn seal(&self) {
         self.client(1).await.secure_peers().await.unwrap();
         for (node, one) in (1..).zip(&self.all) {
@@ -158,7 +158,7 @@ impl Nodes {
         }
     }
 
-    /// Creates a topic with a copy on each node, and appends the marker, which goes from its leader to the others.
+    /// Creates a topic with a replica on each node, and appends the marker, which the leader replicates to the others.
     pub(crate) async fn append_marker(&self, topic: &str) {
         let (client, topic) = (self.client(1).await, TopicName::parse(topic).unwrap());
         let config = TopicConfig { partitions: 1, replication_factor: NODES as u32, ..TopicConfig::default() };

@@ -1,4 +1,4 @@
-//! The network between the nodes of a test, as somebody hears it who is in between.
+//! A test network that inspects the traffic between nodes, as an eavesdropper would.
 
 use std::{
     io,
@@ -14,7 +14,7 @@ use quorate::Address;
 use quorate_node::{BoxFuture, Listener, Net, Stream, TcpNet};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// No compression and no protocol makes this by chance.
+/// A byte sequence that no compression or protocol produces by chance.
 pub(crate) const MARKER: &[u8] = b"overheard:4f1a9c27-5be0-4d83-a6f9-72c1e08d3b56";
 
 /// Counts how often the marker passes between nodes.
@@ -43,7 +43,7 @@ impl Net for Overheard {
 
 /// One direction of a connection.
 struct Ear {
-    /// The last bytes, in which a marker may have begun.
+    /// The most recent bytes, which may contain the start of a marker.
     last: Vec<u8>,
     count: Arc<AtomicUsize>,
 }

@@ -1,4 +1,4 @@
-//! A running cluster whose nodes move to TLS, and back.
+//! Enabling and disabling mutual TLS between the nodes of a running cluster.
 
 use std::{
     sync::{
@@ -66,7 +66,7 @@ async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_open
     nodes.until_up(3).await;
     more().await;
 
-    // A node that was down meanwhile still speaks with TLS only, and must hear of it all the same.
+    // A node that was down during the change still accepts only TLS, but must learn of the change anyway.
     nodes.stop(2).await;
     let client = nodes.client(1).await;
     client.open_peers().await.unwrap();

@@ -1,4 +1,4 @@
-//! Who is no node of a sealed cluster, and what it gets at the peer port.
+//! The responses of the peer port to unknown and removed nodes in a cluster with mutual TLS.
 
 use std::{path::Path, time::Duration};
 
@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::nodes::{Nodes, PATIENCE, metadata_leader};
 
-/// The answer to a node that was removed.
+/// The response to a removed node.
 const REMOVED: u8 = 5;
 
 fn tls(key: &KeyPair) -> PeerTls {
@@ -25,7 +25,8 @@ fn tls(key: &KeyPair) -> PeerTls {
     PeerTls::new(&NodeCertificate::from_der([certificate.der().to_vec()], key.serialize_der()).unwrap()).unwrap()
 }
 
-/// What a node says first: for calls (0) or appends (1). See `node/src/peers/handshake.rs`.
+/// Builds the first handshake message of a node, for RPCs (0) or appends (1). See
+/// `node/cluster/src/peers/handshake.rs`.
 fn hello(cluster: ClusterId, claims: Option<u64>, purpose: u8) -> [u8; 64] {
     let mut hello = [0; 64];
     hello[..8].copy_from_slice(b"QRTP\0\x07\0\x0a");
@@ -37,11 +38,11 @@ fn hello(cluster: ClusterId, claims: Option<u64>, purpose: u8) -> [u8; 64] {
     hello
 }
 
-/// All that the node says until it hangs up.
+/// Returns everything that the node sends until it closes the connection.
 async fn told<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, hello: &[u8]) -> Vec<u8> {
     let mut said = Vec::new();
     let exchange = async {
-        // The node may hang up before it has read all of it.
+        // The node may close the connection before it has read everything.
         drop(stream.write_all(hello).await);
         drop(stream.flush().await);
         drop(stream.read_to_end(&mut said).await);
@@ -50,10 +51,10 @@ async fn told<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, hello: &[u8]) ->
     said
 }
 
-/// What a node says to somebody with this key.
+/// Returns the node's response to a peer with this key.
 async fn with_key(address: &Address, key: &PeerTls, hello: &[u8]) -> Vec<u8> {
     let stream = connect_tcp(address, PATIENCE).await.unwrap();
-    // The node accepts the connection first, and then decides about the key.
+    // The node accepts the connection first, and then checks the key.
     let (stream, _) = timeout(PATIENCE, key.connect(stream)).await.unwrap().unwrap();
     told(stream, hello).await
 }
@@ -70,7 +71,7 @@ async fn a_stranger_gets_no_byte_and_a_removed_node_is_refused_under_every_id() 
     let cluster = nodes.running(1).identity().unwrap().cluster;
     let stranger = tls(&KeyPair::generate().unwrap());
 
-    // An open cluster answers everybody.
+    // Without mutual TLS, the node responds to any peer.
     let mut stream = connect_tcp(&address, PATIENCE).await.unwrap();
     stream.write_all(&hello(cluster, None, 0)).await.unwrap();
     let mut answer = [0; 64];
@@ -78,7 +79,7 @@ async fn a_stranger_gets_no_byte_and_a_removed_node_is_refused_under_every_id() 
     assert_eq!(&answer[..4], b"QRTP");
 
     nodes.seal().await;
-    // It was connected before, and is not any more.
+    // The connection that was opened earlier is now closed.
     assert!(matches!(timeout(PATIENCE, stream.read(&mut answer)).await.unwrap(), Ok(0) | Err(_)));
     for (claims, purpose) in [(None, 0), (Some(2), 0), (Some(2), 1), (Some(7), 0)] {
         let hello = hello(cluster, claims, purpose);
@@ -87,7 +88,7 @@ async fn a_stranger_gets_no_byte_and_a_removed_node_is_refused_under_every_id() 
         assert_eq!(with_key(&address, &stranger, &hello).await, b"", "{claims:?} with another key");
     }
 
-    // The metadata leader cannot hear of its own removal from itself, so another one goes.
+    // The metadata leader cannot be notified of its own removal, so remove another node.
     let gone = if metadata_leader(&client).await == 3 { 2 } else { 3 };
     client.remove_node(NodeId(gone), Some(Departure::Serving)).await.unwrap();
     let why = timeout(PATIENCE, nodes.running(gone).expelled()).await.unwrap();
