@@ -10,7 +10,7 @@ use quorate_testing::Cluster;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use crate::closed::{Closed, PATIENCE, first_user, log_in, name};
+use crate::secured_cluster::{Closed, PATIENCE, first_user, log_in, name};
 
 fn text<'a>(record: &'a Value, field: &str) -> &'a str {
     record[field].as_str().unwrap_or_default()

@@ -19,7 +19,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::closed::{PATIENCE, grants, name};
+use crate::secured_cluster::{PATIENCE, grants, name};
 
 /// The headers of a WebSocket upgrade request.
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\

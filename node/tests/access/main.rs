@@ -3,14 +3,14 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod audit;
+mod authorization;
 mod calls;
 mod certificates;
-mod closed;
 mod members;
 mod metrics;
 mod own_password;
 mod quotas;
-mod refused;
 mod revoked;
+mod secured_cluster;
 mod tenants;
 mod threats;

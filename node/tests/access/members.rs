@@ -10,8 +10,8 @@ use quorate_protocol::{
 use tokio::time::timeout;
 
 use crate::{
-    closed::{Closed, PATIENCE, name},
-    refused::connect,
+    authorization::connect,
+    secured_cluster::{Closed, PATIENCE, name},
 };
 
 const RIGHTS: &[&str] = &["read shop/orders", "read group:shared"];

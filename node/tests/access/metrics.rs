@@ -27,7 +27,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::closed::{PATIENCE, grants, name};
+use crate::secured_cluster::{PATIENCE, grants, name};
 
 /// The address of another machine (RFC 5737).
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];

@@ -2,7 +2,7 @@
 
 use quorate::{ErrorCode, LoginName, Secret};
 
-use crate::closed::{Closed, log_in};
+use crate::secured_cluster::{Closed, log_in};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_logged_in_with_a_password_may_change_it_and_a_token_may_not() {

@@ -14,7 +14,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::closed::{Closed, PATIENCE, grants, name};
+use crate::secured_cluster::{Closed, PATIENCE, grants, name};
 
 fn of(user: &str) -> QuotaOf {
     QuotaOf::User(name(user))

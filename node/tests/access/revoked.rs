@@ -10,8 +10,8 @@ use quorate_testing::Cluster;
 use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
 use crate::{
-    closed::{Closed, PATIENCE, first_user, log_in, name},
-    refused::connect,
+    authorization::connect,
+    secured_cluster::{Closed, PATIENCE, first_user, log_in, name},
 };
 
 /// Opens an authenticated connection that sends no requests.
@@ -65,7 +65,7 @@ async fn a_new_password_ends_the_connections_of_the_former_one_and_fewer_rights_
     let bob = LoginName::of_password(name("bob"));
     let secret = closed.user("bob", &["read shop/*"]).await;
     let connection = idle(&closed.addresses[0], &bob, &secret).await;
-    closed.admin.revoke_grant(&bob.user, &crate::closed::grants(&["read shop/*"])).await.unwrap();
+    closed.admin.revoke_grant(&bob.user, &crate::secured_cluster::grants(&["read shop/*"])).await.unwrap();
     let client = log_in(&closed.addresses, "bob", &secret).await.unwrap();
     assert!(client.topics().await.unwrap().is_empty());
     let mut byte = [0];
@@ -117,7 +117,7 @@ async fn a_fetch_that_waits_gets_no_record_that_comes_after_its_right_has_gone()
     let meanwhile = async {
         // Requests are admitted in order, so the other one is already waiting.
         fetch(0).await.unwrap().unwrap();
-        closed.admin.revoke_grant(&name("bob"), &crate::closed::grants(&["read shop/*"])).await.unwrap();
+        closed.admin.revoke_grant(&name("bob"), &crate::secured_cluster::grants(&["read shop/*"])).await.unwrap();
         append().await;
     };
     let (waited, ()) = futures::future::join(fetch(1), meanwhile).await;

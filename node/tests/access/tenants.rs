@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate::{Client, Error, ErrorCode, Grant, Record, TopicConfig, TopicName, TopicPattern, TopicRight};
 
-use crate::closed::{Closed, name};
+use crate::secured_cluster::{Closed, name};
 
 fn topic(stream: &str) -> TopicName {
     TopicName::parse(&format!("{stream}/ledger")).unwrap()

@@ -12,7 +12,7 @@ use quorate_testing::{Cluster, Credentials, require_login};
 use rcgen::{CertificateParams, KeyPair};
 use tokio::{io::copy_bidirectional, net::TcpListener, time::timeout};
 
-use crate::closed::{Closed, PATIENCE};
+use crate::secured_cluster::{Closed, PATIENCE};
 
 async fn listen() -> (TcpListener, Address) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -2,8 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod connection_limits;
 mod exchange;
 mod nodes;
-mod places;
 mod upgrades;
 mod users;

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::{
     client::{NO_BATCH, PATIENCE, fetch, records},
-    rights::{log_in, topics},
+    permissions::{log_in, topics},
     server::Server,
 };
 

@@ -2,8 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-mod newcomers;
+mod eavesdropper;
+mod key_discovery;
 mod nodes;
-mod overheard;
-mod sealing;
-mod strangers;
+mod tls_migration;
+mod unknown_peers;

@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::overheard::{MARKER, Overheard};
+use crate::eavesdropper::{MARKER, Overheard};
 
 /// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

@@ -6,7 +6,7 @@ use tarpc::client::{Channel, Config};
 
 use crate::{
     calls::{Sample, Targets, samples},
-    closed::{Closed, PATIENCE},
+    secured_cluster::{Closed, PATIENCE},
 };
 
 const REFUSALS: [&str; 3] = ["NotAuthorized", "NotAuthenticated", "UnknownTopic"];
