@@ -1,4 +1,5 @@
-//! The Kafka protocol layer of a node. It translates requests into calls of `quorate-node-broker`, which makes all decisions.
+//! The Kafka protocol layer of a node. It translates requests into calls to `quorate-node-broker`, which makes all
+//! decisions.
 //!
 //! `connection/` reads requests in order and dispatches each to the file named after its API:
 //!

@@ -1,4 +1,4 @@
-//! Changes of topics.
+//! Topic alteration, shared by CreatePartitions and the configuration APIs.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::validate_only::dry_run;
 use crate::wire::error::KafkaError;
 
-/// Changes a topic. With `validate_only`, only finds out whether that would be refused.
+/// Alters a topic. With `validate_only`, only checks that the change would be accepted.
 pub(super) async fn alter(
     member: &Arc<Member>,
     access: &Access,

@@ -1,4 +1,4 @@
-//! Creates topics that a client asks for, if the node's settings allow that.
+//! Automatic topic creation on Metadata requests, if the node's configuration enables it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,13 +11,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{log, session::names::Names, wire::request_limits::default_deadline};
 
-/// How long a client that has created a topic waits for its leaders. They come within moments, and clients that hear of none wait
-/// longer than that.
-const LEADERS_WITHIN: Duration = Duration::from_secs(3);
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// The maximum wait for the leaders of a new topic. Elections are fast, and a client that receives metadata without
+/// leaders backs off for longer than they take.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Creates the topics among these names that do not exist. Failures are for the log: the client hears that there is no such topic.
-pub(super) async fn create(member: &Arc<Member>, names: &Names, asked: impl Iterator<Item = &str> + Send) {
+/// Creates the requested topics that do not exist. Failures are only logged: the client receives an unknown-topic
+/// error.
+pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl Iterator<Item = &str> + Send) {
     if !member.config.kafka.create_topics {
         return;
     }
@@ -25,7 +26,7 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, asked: impl Iter
     let state = member.metadata.state();
     let may_create =
         |name: &TopicName| !name.is_system() && names.access().on_name(&state, name) >= TopicAccess::Manage;
-    let missing: Vec<TopicName> = asked
+    let missing: Vec<TopicName> = requested
         .filter_map(|name| names.parse(name).ok())
         .filter(|name| state.topic_named(name).is_none() && may_create(name))
         .collect();
@@ -39,16 +40,16 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, asked: impl Iter
             .await
         {
             Ok(_) => {
-                tracing::info!(target: log::TARGET, topic = %name, "created a topic because a Kafka client asked for it")
+                tracing::info!(target: log::TARGET, topic = %name, "automatically created a topic for a Kafka client")
             }
-            // Another client was faster.
+            // Another client created it first.
             Err(error) if error.code == ErrorCode::TopicExists => {}
             Err(error) => log::TOPIC_NOT_CREATED.count(format_args!("topic {name}: {error}")),
         }
     }
 }
 
-/// Creates a topic, and waits a moment for its leaders.
+/// Creates a topic and waits briefly for its partitions to elect leaders.
 pub(super) async fn create_with_leaders(
     member: &Arc<Member>,
     access: &Access,
@@ -58,10 +59,10 @@ pub(super) async fn create_with_leaders(
     let topic = admin::create_topic(member, access, request, deadline).await?;
     let led = async {
         while !has_leaders(member, topic.id) {
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    drop(timeout_at(deadline.min(Instant::now() + LEADERS_WITHIN), led).await);
+    drop(timeout_at(deadline.min(Instant::now() + LEADER_WAIT_MAX), led).await);
     Ok(topic)
 }
 

@@ -35,23 +35,23 @@ use crate::{
     },
 };
 
-/// Kinds of resources.
+/// Resource types.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-/// Where a value comes from.
+/// Config sources.
 const SOURCE_TOPIC: i8 = 1;
 const SOURCE_FILE: i8 = 4;
 const SOURCE_DEFAULT: i8 = 5;
 
-/// What to do with one setting.
+/// IncrementalAlterConfigs operations.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// What the configurations of a topic take in an answer, bytes.
+/// The estimated size of one topic's configs in a response, in bytes.
 const RESOURCE_BYTES: usize = 1 << 10;
 
-/// Describes configurations, and encodes the answer.
+/// Handles DescribeConfigs and encodes the response.
 pub(crate) async fn describe(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeConfigsRequest>()?;
@@ -68,7 +68,7 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
         let described = match resource.resource_type {
             TOPIC => describe_topic(member, names, &resource.resource_name, synonyms, documentation),
             BROKER => describe_broker(member, names, &resource.resource_name),
-            _ => Err(not_known()),
+            _ => Err(unsupported_resource_type()),
         };
         let DescribeConfigsRequestResource { resource_type, resource_name, configuration_keys } = resource;
         let response = DescribeConfigsResponseResource {
@@ -89,8 +89,8 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
-fn not_known() -> KafkaError {
-    KafkaError::new(ErrorCode::INVALID_REQUEST, "only topics and brokers have configurations here")
+fn unsupported_resource_type() -> KafkaError {
+    KafkaError::new(ErrorCode::INVALID_REQUEST, "only topic and broker configurations are supported")
 }
 
 fn describe_topic(
@@ -125,7 +125,8 @@ fn describe_topic(
     Ok(own.into_iter().zip(topic_configs::list(&TopicConfig::default())).map(described).collect())
 }
 
-/// The settings of this node that clients ask brokers for. They are changed in the node's own configuration.
+/// Returns the broker configs that clients commonly request. They are read-only: their source is the node's
+/// configuration.
 fn describe_broker(
     member: &Member,
     names: &Names,
@@ -134,7 +135,8 @@ fn describe_broker(
     names.check_cluster(&member.metadata.state(), ApiKey::DescribeConfigs)?;
     let own = broker(member.identity.node).map(|number| number.to_string());
     if own.as_deref() != Some(name) {
-        let message = format!("this is node {}: ask each node for its own configurations", member.identity.node);
+        let message =
+            format!("this is node {}: request the configuration of a broker from that broker", member.identity.node);
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let replicas = own_replication_factor(member.metadata.state().staying());
@@ -154,7 +156,7 @@ fn describe_broker(
     Ok(described.into())
 }
 
-/// Replaces all settings: those that are not named get their defaults.
+/// Handles AlterConfigs, which replaces all configs: those that the request omits are reset to their defaults.
 pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
@@ -170,13 +172,13 @@ pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterC
             }
             Ok(config)
         };
-        let place = (resource.resource_type, resource.resource_name);
-        responses.push(change_resource(member, names, place, change, request.validate_only).await);
+        let target = (resource.resource_type, resource.resource_name);
+        responses.push(change_resource(member, names, target, change, request.validate_only).await);
     }
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
 
-/// Changes the settings that are named.
+/// Handles IncrementalAlterConfigs, which changes only the configs in the request.
 pub(crate) async fn change(
     member: &Arc<Member>,
     names: &Names,
@@ -189,8 +191,8 @@ pub(crate) async fn change(
             resource.configs.iter().try_for_each(|setting| change_one(&mut config, setting))?;
             Ok(config)
         };
-        let place = (resource.resource_type, resource.resource_name);
-        responses.push(change_resource(member, names, place, change, request.validate_only).await);
+        let target = (resource.resource_type, resource.resource_name);
+        responses.push(change_resource(member, names, target, change, request.validate_only).await);
     }
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
@@ -207,7 +209,7 @@ fn change_one(config: &mut TopicConfig, setting: &IncrementalAlterConfigsRequest
             let default = default.ok_or_else(|| invalid(format!("the configuration {name} is not supported")))?;
             topic_configs::set(config, name, &default.value)
         }
-        _ => Err(invalid(format!("{name} can be set or deleted; nothing can be added to it or taken out"))),
+        _ => Err(invalid(format!("{name} supports only the SET and DELETE operations, not APPEND or SUBTRACT"))),
     }
 }
 
@@ -236,10 +238,10 @@ async fn change_topic(
     match resource_type {
         TOPIC => {}
         BROKER => {
-            let message = "a node's settings are changed in its own configuration, not by clients";
+            let message = "clients cannot alter broker configurations: change the node's configuration instead";
             return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
         }
-        _ => return Err(not_known()),
+        _ => return Err(unsupported_resource_type()),
     }
     let state = member.metadata.state();
     let topic = names.find(&state, name, 0, ApiKey::AlterConfigs)?;

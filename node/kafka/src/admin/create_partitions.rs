@@ -1,4 +1,4 @@
-//! CreatePartitions.
+//! CreatePartitions: increases the partition count of topics.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::{
     wire::{error::KafkaError, request_limits::deadline},
 };
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     names: &Names,
     request: CreatePartitionsRequest,
@@ -38,27 +38,27 @@ pub(crate) async fn answer(
 async fn create(
     member: &Arc<Member>,
     names: &Names,
-    asked: &CreatePartitionsRequestTopic,
+    requested: &CreatePartitionsRequestTopic,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    if asked.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {
-        let message = "the cluster itself places replicas: give the number of partitions only";
+    if requested.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {
+        let message = "manual replica assignment is not supported: specify only the partition count";
         return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     let state = member.metadata.state();
-    let topic = names.find(&state, &asked.name, 0, ApiKey::CreatePartitions)?;
-    let (now, wanted) = (topic.config.partitions, u32::try_from(asked.count).unwrap_or(0));
+    let topic = names.find(&state, &requested.name, 0, ApiKey::CreatePartitions)?;
+    let (now, wanted) = (topic.config.partitions, u32::try_from(requested.count).unwrap_or(0));
     if wanted <= now {
-        let message =
-            format!("the topic has {now} partitions, and their number can only grow; {} is no more", asked.count);
+        let message = format!(
+            "the partition count can only be increased: the topic has {now}, and {} were requested",
+            requested.count
+        );
         return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let alteration = TopicAlteration { partitions: Some(wanted), ..TopicAlteration::default() };
-    alter(member, names.access(), topic, alteration, validate_only, deadline).await.map_err(|refusal| {
-        match refusal.code {
-            ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..refusal },
-            _ => refusal,
-        }
+    alter(member, names.access(), topic, alteration, validate_only, deadline).await.map_err(|error| match error.code {
+        ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..error },
+        _ => error,
     })
 }

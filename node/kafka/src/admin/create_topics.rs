@@ -1,4 +1,4 @@
-//! CreateTopics.
+//! CreateTopics: creates topics, or only validates the request.
 
 use std::sync::Arc;
 
@@ -26,15 +26,16 @@ use crate::{
     wire::{error::KafkaError, request_limits::deadline},
 };
 
-/// A configuration that is set for the topic.
+/// The config source of a topic-level config.
 const SOURCE_TOPIC: i8 = 1;
-/// Topics of one request that are created side by side. Most of the time goes by until they have leaders.
-const CREATED_AT_ONCE: usize = 32;
+/// The number of topics of one request that are created concurrently. Most of the time is spent waiting for leader
+/// elections.
+const CONCURRENT_CREATIONS_MAX: usize = 32;
 
-pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let validate_only = request.validate_only;
-    let answers = stream::iter(request.topics).map(|topic| async move {
+    let responses = stream::iter(request.topics).map(|topic| async move {
         match create(member, names, &topic, validate_only, deadline).await {
             Ok((topic_id, config)) => CreateTopicsResponseTopic {
                 name: topic.name,
@@ -53,12 +54,12 @@ pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: CreateT
         }
     });
     CreateTopicsResponse {
-        topics: answers.buffered(CREATED_AT_ONCE).collect().await,
+        topics: responses.buffered(CONCURRENT_CREATIONS_MAX).collect().await,
         ..CreateTopicsResponse::default()
     }
 }
 
-/// Creates a topic; returns its UUID and settings. With `validate_only`, only finds out what would happen.
+/// Creates a topic and returns its UUID and configuration. With `validate_only`, only checks that it could be created.
 async fn create(
     member: &Arc<Member>,
     names: &Names,
@@ -80,7 +81,7 @@ async fn create(
 
 fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {
     if !topic.assignments.is_empty() {
-        let message = "the cluster itself places replicas: give numbers of partitions and replicas instead";
+        let message = "manual replica assignment is not supported: specify a partition count and a replication factor";
         return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     let mut config = TopicConfig {
@@ -88,7 +89,7 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
         replication_factor: own_replication_factor(nodes),
         ..TopicConfig::default()
     };
-    // -1 stands for the default, which nodes tell as num.partitions. Other negative numbers are out of bounds as 0 is.
+    // -1 selects the default, which nodes report as num.partitions. Other negative numbers are invalid, like 0.
     if topic.num_partitions != -1 {
         config.partitions = u32::try_from(topic.num_partitions).unwrap_or(0);
     }

@@ -1,4 +1,4 @@
-//! DeleteTopics.
+//! DeleteTopics: deletes topics by name or by id.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use crate::{
     wire::{error::KafkaError, request_limits::deadline},
 };
 
-pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
-    // Older versions have a list of names only.
-    let asked = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
+    // Older versions have only a list of names.
+    let requested = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
     let mut responses = Vec::new();
-    for topic in asked {
+    for topic in requested {
         let deleted = delete(member, names, &topic, deadline).await;
         responses.push(match deleted {
             Ok((name, topic_id)) => {
@@ -39,18 +39,19 @@ pub(crate) async fn answer(member: &Arc<Member>, names: &Names, request: DeleteT
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }
 
-/// Deletes a topic; returns its name as the client knows it, and its UUID.
+/// Deletes a topic and returns its client-visible name and its UUID.
 async fn delete(
     member: &Arc<Member>,
     names: &Names,
-    asked: &DeleteTopicsRequestTopic,
+    requested: &DeleteTopicsRequestTopic,
     deadline: Instant,
 ) -> Result<(String, u128), KafkaError> {
     let state = member.metadata.state();
-    let topic = names.find(&state, asked.name.as_deref().unwrap_or_default(), asked.topic_id, ApiKey::DeleteTopics)?;
+    let topic =
+        names.find(&state, requested.name.as_deref().unwrap_or_default(), requested.topic_id, ApiKey::DeleteTopics)?;
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
     let uuid = names::uuid(topic.id);
-    let name = asked.name.clone().or_else(|| names.shown(&topic.name)).unwrap_or_default();
+    let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
     admin::delete_topic(member, names.access(), request, deadline).await?;
     Ok((name, uuid))
 }

@@ -1,4 +1,4 @@
-//! DescribeCluster, and the brokers that Metadata names as well.
+//! DescribeCluster, and the view of the cluster that it shares with Metadata and FindCoordinator.
 
 use quorate_cluster_config::{NodeId, TopicId};
 use quorate_kafka_protocol::{
@@ -11,10 +11,10 @@ use quorate_protocol::{NodeInfo, NodeState, ReplicaInfo, ReplicaRole, TopicInfo}
 
 use crate::session::{Session, names::broker};
 
-/// The endpoints of brokers, in contrast to those of controllers.
+/// The endpoint type of brokers, as opposed to controllers.
 const BROKERS: i8 = 1;
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     session: &Session,
     member: &Member,
     request: DescribeClusterRequest,
@@ -25,11 +25,11 @@ pub(crate) async fn answer(
         ..DescribeClusterResponse::default()
     };
     if request.endpoint_type != BROKERS {
-        let error_message = Some("all nodes are brokers; there are no controllers beside them".to_owned());
+        let error_message = Some("all nodes are brokers; there are no separate controllers".to_owned());
         return DescribeClusterResponse { error_code: ErrorCode::UNSUPPORTED_ENDPOINT_TYPE, error_message, ..response };
     }
     member.meet_others().await;
-    let (nodes, _) = look(session, member, &member.metadata.state(), |_| false);
+    let (nodes, _) = cluster_view(session, member, &member.metadata.state(), |_| false);
     let described = |(node, broker_id): (&NodeInfo, i32)| DescribeClusterResponseBroker {
         broker_id,
         host: node.client_address.host().to_owned(),
@@ -44,12 +44,14 @@ pub(crate) async fn answer(
     }
 }
 
-/// What a client is told of the cluster: the nodes that are up, with their addresses for it, and the wanted topics.
+/// Returns the cluster as it is reported to a client: the live nodes with their addresses for the client's listener,
+/// and the selected topics.
 ///
-/// The others may serve on without a node that sees no majority. Clients forget the brokers that an answer does not name, and would
-/// never find them. So such a node names all brokers. It also names any replica as the leader of a partition of which it sees no majority
-/// either: that one knows more, and clients that have heard of a newer leader stay with it.
-pub(crate) fn look(
+/// If this node cannot reach a majority, the other nodes may still be serving. Clients forget brokers that a response
+/// omits and would never find those nodes, so in that case the response lists all brokers. For each partition without a
+/// reachable majority, it also reports a random replica as the leader: that replica may have newer information, and
+/// clients that know of a newer leader keep using it.
+pub(crate) fn cluster_view(
     session: &Session,
     member: &Member,
     state: &MetadataState,
@@ -74,12 +76,13 @@ fn has_majority(replicas: &[ReplicaInfo]) -> bool {
     2 * seen.count() > replicas.len()
 }
 
-/// The nodes with their numbers.
+/// Returns the nodes with their broker ids.
 pub(crate) fn brokers(nodes: &[NodeInfo]) -> impl Iterator<Item = (&NodeInfo, i32)> {
     nodes.iter().filter_map(|node| Some((node, broker(node.id)?)))
 }
 
-/// Any node takes the requests that Kafka's clients send to the controller. All nodes should name the same one, though.
+/// Returns the controller id. Every node accepts the requests that Kafka clients send to the controller, but all nodes
+/// should report the same id.
 pub(super) fn controller(member: &Member, nodes: &[NodeInfo]) -> i32 {
     let leader: Option<NodeId> = member.metadata.raft().status().leader_node;
     let up = brokers(nodes).find(|(node, _)| Some(node.id) == leader);

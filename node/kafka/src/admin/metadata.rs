@@ -1,4 +1,4 @@
-//! Metadata: the brokers, and the topics with their leaders.
+//! Metadata: the brokers, and the topics with their partition leaders.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -19,7 +19,7 @@ use quorate_protocol::{PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
 
 use super::{
     auto_create,
-    describe_cluster::{brokers, controller, look},
+    describe_cluster::{brokers, cluster_view, controller},
 };
 use crate::{
     session::{
@@ -29,21 +29,22 @@ use crate::{
     wire::{EncodedResponse, frames::Frame, request_limits::distinct},
 };
 
-/// From this version on, clients know that the leader may lack their listener.
+/// The first version in which clients understand `LISTENER_NOT_FOUND`.
 const LISTENER_ERRORS_SINCE: i16 = 6;
-/// What a partition of a few replicas takes in an answer, and a topic beside them, bytes.
+/// The estimated sizes in a response, in bytes: of a partition with a few replicas, and of a topic without its
+/// partitions.
 const PARTITION_BYTES: usize = 64;
 const TOPIC_BYTES: usize = 64;
 
-/// Looks at the topics, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<MetadataRequest>()?;
-    let (response, claim) = answer(session, member, header.version, request, claim).await?;
+    let (response, claim) = handle(session, member, header.version, request, claim).await?;
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
-async fn answer(
+async fn handle(
     session: &Session,
     member: &Arc<Member>,
     version: i16,
@@ -52,50 +53,52 @@ async fn answer(
 ) -> Result<(MetadataResponse, Claim), MemoryTimeout> {
     let names = &session.names;
     member.meet_others().await;
-    // Version 0 asks for all topics with an empty list.
-    let asked = request.topics.filter(|topics| version > 0 || !topics.is_empty());
-    let asked = asked.map(|asked| distinct(asked, |topic| (topic.name.clone(), topic.topic_id)));
-    if let Some(asked) = &asked
+    // In version 0, an empty list requests all topics.
+    let requested = request.topics.filter(|topics| version > 0 || !topics.is_empty());
+    let requested = requested.map(|requested| distinct(requested, |topic| (topic.name.clone(), topic.topic_id)));
+    if let Some(requested) = &requested
         && request.allow_auto_topic_creation
     {
-        auto_create::create(member, names, asked.iter().filter_map(|topic| topic.name.as_deref())).await;
+        auto_create::create(member, names, requested.iter().filter_map(|topic| topic.name.as_deref())).await;
     }
     let state = member.metadata.state();
     let find = |topic: &MetadataRequestTopic| {
         let name = topic.name.as_deref().unwrap_or_default();
         names.find_for_group(&state, name, topic.topic_id, ApiKey::Metadata).map(|topic| topic.id)
     };
-    let found: Option<Vec<_>> = asked.as_ref().map(|asked| asked.iter().map(find).collect());
+    let found: Option<Vec<_>> = requested.as_ref().map(|requested| requested.iter().map(find).collect());
     let wanted: HashSet<TopicId> = match &found {
         Some(found) => found.iter().filter_map(|found| found.ok()).collect(),
-        None => state.topics().filter(|topic| names.sees(&state, topic)).map(|topic| topic.id).collect(),
+        None => state.topics().filter(|topic| names.is_visible(&state, topic)).map(|topic| topic.id).collect(),
     };
     let sizes = wanted.iter().filter_map(|id| state.topic(*id)).map(|topic| topic.partitions.len());
     let bytes = sizes.map(|partitions| TOPIC_BYTES + PARTITION_BYTES * partitions).sum();
-    // Slow clients that ask for all topics of a large cluster would fill the memory.
+    // Without this claim, slow clients that request all topics of a large cluster could exhaust memory.
     let claim = session.memory().extend(claim, bytes).await?;
-    let (nodes, topics) = look(session, member, &state, |id| wanted.contains(&id));
+    let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
-    let topics = match (asked, found) {
-        (Some(asked), Some(found)) => {
+    let topics = match (requested, found) {
+        (Some(requested), Some(found)) => {
             let topics: BTreeMap<TopicId, TopicInfo> = topics.into_iter().map(|topic| (topic.id, topic)).collect();
-            let describe = |(asked, found): (MetadataRequestTopic, Result<TopicId, ErrorCode>)| {
+            let describe = |(requested, found): (MetadataRequestTopic, Result<TopicId, ErrorCode>)| {
                 let known = found.and_then(|id| topics.get(&id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
                 match known {
-                    // The client looks for the name it has asked for.
-                    Ok(topic) => described(topic, asked.name.or_else(|| names.shown(&topic.name)), &reachable),
+                    // The client expects the name that it requested.
+                    Ok(topic) => {
+                        described(topic, requested.name.or_else(|| names.visible_name(&topic.name)), &reachable)
+                    }
                     Err(error_code) => MetadataResponseTopic {
                         error_code,
-                        name: asked.name,
-                        topic_id: asked.topic_id,
+                        name: requested.name,
+                        topic_id: requested.topic_id,
                         ..MetadataResponseTopic::default()
                     },
                 }
             };
-            asked.into_iter().zip(found).map(describe).collect()
+            requested.into_iter().zip(found).map(describe).collect()
         }
         _ => {
-            let seen = topics.iter().filter_map(|topic| Some((topic, names.shown(&topic.name)?)));
+            let seen = topics.iter().filter_map(|topic| Some((topic, names.visible_name(&topic.name)?)));
             seen.map(|(topic, name)| described(topic, Some(name), &reachable)).collect()
         }
     };
@@ -123,7 +126,7 @@ struct Reachable {
 }
 
 impl Reachable {
-    /// The leader of a partition, or why the client has to wait for one.
+    /// Returns the leader of a partition, or the error that makes the client wait for one.
     fn leader(&self, partition: &PartitionInfo) -> Result<i32, ErrorCode> {
         let leader = partition.leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
         match self.nodes.contains(&leader) {
@@ -138,7 +141,7 @@ fn described(topic: &TopicInfo, name: Option<String>, reachable: &Reachable) -> 
     MetadataResponseTopic {
         name,
         topic_id: names::uuid(topic.id),
-        // Consumers that read all topics leave it out.
+        // Consumers that subscribe to all topics skip internal ones.
         is_internal: topic.name.is_system(),
         partitions: topic.partitions.iter().map(|one| partition(one, reachable)).collect(),
         ..MetadataResponseTopic::default()

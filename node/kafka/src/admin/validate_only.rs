@@ -1,4 +1,4 @@
-//! Requests that are only checked.
+//! Dry runs for requests with `validate_only`.
 
 use quorate_kafka_protocol::ErrorCode;
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState};
@@ -7,9 +7,10 @@ use tokio::{task::yield_now, time::Instant};
 
 use crate::wire::error::KafkaError;
 
-/// Finds out whether a command would be refused: decides on a copy, which is dropped.
+/// Checks that a command would be accepted by applying it to a temporary copy of the metadata.
 ///
-/// The copy of a large cluster's metadata takes milliseconds, and a request may have thousands of commands. So others go on in between.
+/// Copying the metadata of a large cluster takes milliseconds, and a request may contain thousands of commands, so each
+/// call first yields to other tasks.
 pub(crate) async fn dry_run(
     state: &MetadataState,
     command: &MetadataCommand,
@@ -17,10 +18,13 @@ pub(crate) async fn dry_run(
 ) -> Result<(), KafkaError> {
     yield_now().await;
     if Instant::now() > deadline {
-        return Err(KafkaError::new(ErrorCode::REQUEST_TIMED_OUT, "there was no time left to check this"));
+        return Err(KafkaError::new(
+            ErrorCode::REQUEST_TIMED_OUT,
+            "the request timed out before this entry was validated",
+        ));
     }
     match state.clone().apply(command, u64::MAX).0 {
-        MetadataReply::Refused(refusal) => Err(errors::of_refusal(&refusal).into()),
+        MetadataReply::Refused(error) => Err(errors::of_refusal(&error).into()),
         _ => Ok(()),
     }
 }

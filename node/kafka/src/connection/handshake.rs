@@ -1,5 +1,5 @@
-//! The beginning of a Kafka client's connection: the client asks which versions there are, and logs in. Where it must log in, any
-//! other request ends the connection, as it does with Kafka.
+//! The handshake of a Kafka connection: API version negotiation and SASL authentication. If the cluster requires
+//! authentication, any other request before the login closes the connection, as in Kafka.
 
 use std::time::Duration;
 
@@ -22,105 +22,107 @@ use super::send;
 use crate::wire::{
     api_versions,
     close_reason::CloseReason,
-    frames::{Announced, Frames},
+    frames::{Frames, RequestPrefix},
     sasl::{self, Login, Progress, SaslError},
 };
 
-/// How long a client may take to log in where it must.
-const LOGIN_MAX: Duration = Duration::from_secs(5);
+/// The time limit for logging in, if the cluster requires authentication.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is known of a client after the beginning.
+/// The result of a completed handshake.
 #[derive(Debug, Default)]
-pub(super) struct Greeted {
-    /// A request that has nothing to do with the login, and is not answered yet.
-    pub(super) next: Option<Announced>,
-    /// When the client must have logged in again.
+pub(super) struct Handshake {
+    /// The request that ended the handshake, if any. Only its prefix has been read.
+    pub(super) next: Option<RequestPrefix>,
+    /// The deadline for reauthentication.
     pub(super) expires: Option<Instant>,
-    /// What the client has as long as it is connected.
-    pub(super) stay: Option<AdmissionGuard>,
+    /// The client's admission, held until the connection closes.
+    pub(super) admission: Option<AdmissionGuard>,
 }
 
-/// Answers a client until it is known who it is, and notes that in `client`. `None` if the client leaves before.
-pub(super) async fn greet(
+/// Handles requests until the client's identity is established, and stores it in `client`. Returns `None` if the client
+/// disconnects first.
+pub(super) async fn handshake(
     client: &mut ClientSession,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<Option<Greeted>, CloseReason> {
+) -> Result<Option<Handshake>, CloseReason> {
     if !client.needs_login() {
         client.activity.enter();
-        return answer(client, frames, to).await;
+        return exchange(client, frames, to).await;
     }
-    timeout(LOGIN_MAX, answer(client, frames, to)).await.map_err(|_| CloseReason::NoLogin(LOGIN_MAX))?
+    timeout(LOGIN_TIMEOUT, exchange(client, frames, to)).await.map_err(|_| CloseReason::LoginTimeout(LOGIN_TIMEOUT))?
 }
 
-async fn answer(
+async fn exchange(
     client: &mut ClientSession,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<Option<Greeted>, CloseReason> {
+) -> Result<Option<Handshake>, CloseReason> {
     let mut login = Login::default();
     loop {
-        let Some(announced) = frames.announced().await? else { return Ok(None) };
-        if !matches!(announced.api, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+        let Some(prefix) = frames.next_prefix().await? else { return Ok(None) };
+        if !matches!(prefix.api, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
             if client.needs_login() {
                 client.broker.audit.count_unauthenticated("connect", client.caller.from.ip());
-                return Err(CloseReason::LoginNeeded(announced.api));
+                return Err(CloseReason::LoginNeeded(prefix.api));
             }
-            let stay = Some(client.admit_as(client.caller.who.clone())?);
-            return Ok(Some(Greeted { next: Some(announced), expires: None, stay }));
+            let admission = Some(client.admit_as(client.caller.who.clone())?);
+            return Ok(Some(Handshake { next: Some(prefix), expires: None, admission }));
         }
-        let frame = frames.read(announced.of_a_stranger()?, &client.memory()).await?;
+        let frame = frames.read(prefix.check_unauthenticated()?, &client.memory()).await?;
         let header = frame.header.clone();
-        let user = match announced.api {
+        let user = match prefix.api {
             ApiKey::SaslHandshake => {
                 let response = login.choose(client, &frame.decode::<SaslHandshakeRequest>()?.0);
-                let is_old = header.version == 0 && login.is_begun();
+                let is_headerless = header.version == 0 && login.is_started();
                 send(to, encode_response(&header, &response)?).await?;
-                if is_old { Some(log_in_without_headers(client, &mut login, frames, to).await?) } else { None }
+                if is_headerless { Some(log_in_without_headers(client, &mut login, frames, to).await?) } else { None }
             }
             ApiKey::SaslAuthenticate => {
                 let request = frame.decode::<SaslAuthenticateRequest>()?.0;
                 let outcome = login.advance(client, client.member()?, &request.auth_bytes).await;
                 let (outcome, user) = match outcome.and_then(|progress| admit_as(client, progress)) {
                     Ok((progress, user)) => (Ok(progress), user),
-                    Err(refused) => (Err(refused), None),
+                    Err(error) => (Err(error), None),
                 };
                 send(to, encode_response(&header, &sasl::response(&outcome))?).await?;
                 outcome?;
                 user
             }
             _ => {
-                send(to, api_versions::answer(frame)?).await?;
+                send(to, api_versions::handle(frame)?).await?;
                 None
             }
         };
-        if let Some((stay, expires_in)) = user {
+        if let Some((admission, expires_in)) = user {
             let expires = expires_in.and_then(|left| Instant::now().checked_add(left));
-            return Ok(Some(Greeted { next: None, expires, stay: Some(stay) }));
+            return Ok(Some(Handshake { next: None, expires, admission: Some(admission) }));
         }
     }
 }
 
-/// A user who was let in, and how long his password or token counts yet.
-type LetIn = (AdmissionGuard, Option<Duration>);
+/// The admission of an authenticated user, and the remaining lifetime of their password or token.
+type AdmittedUser = (AdmissionGuard, Option<Duration>);
 
-/// Lets the client in once it has proved who it is.
-fn admit_as(client: &mut ClientSession, progress: Progress) -> Result<(Progress, Option<LetIn>), SaslError> {
+/// Admits the client if authentication is complete.
+fn admit_as(client: &mut ClientSession, progress: Progress) -> Result<(Progress, Option<AdmittedUser>), SaslError> {
     let Some(LoggedIn { login, expires_in }) = &progress.user else { return Ok((progress, None)) };
-    let stay = client.admit_as(Identity::User(login.clone()))?;
-    let admit_as = (stay, *expires_in);
-    Ok((progress, Some(admit_as)))
+    let admission = client.admit_as(Identity::User(login.clone()))?;
+    let admitted = (admission, *expires_in);
+    Ok((progress, Some(admitted)))
 }
 
-/// After version 0 of SaslHandshake, the messages of the login come without headers, and without a word for a refusal.
+/// Authenticates a client after SaslHandshake version 0, where SASL messages have no Kafka headers and errors cannot be
+/// reported.
 async fn log_in_without_headers(
     client: &mut ClientSession,
     login: &mut Login,
     frames: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<LetIn, CloseReason> {
+) -> Result<AdmittedUser, CloseReason> {
     loop {
-        let message = frames.message_of_login().await?;
+        let message = frames.read_sasl_message().await?;
         let progress = login.advance(client, client.member()?, &message).await?;
         let (Progress { reply, .. }, user) = admit_as(client, progress)?;
         let size = u32::try_from(reply.len()).map_err(std::io::Error::other)?;

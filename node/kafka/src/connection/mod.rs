@@ -1,5 +1,5 @@
-//! A connection of a Kafka client. Appends are worked on side by side, and beside one other request at a time. The answers are sent in
-//! the order of the requests.
+//! A Kafka client connection. Produce requests are processed concurrently, alongside at most one other request.
+//! Responses are sent in request order.
 
 mod dispatch;
 mod handshake;
@@ -24,60 +24,61 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use self::handshake::{Greeted, greet};
+use self::handshake::{Handshake, handshake};
 use crate::{
     log,
-    records::produce::{self, Order},
-    session::{Session, shut_out},
+    records::produce::{self, ProduceOrder},
+    session::{Session, close_unauthenticated},
     wire::{
         EncodedResponse,
         close_reason::CloseReason,
-        frames::{Announced, Frames},
+        frames::{Frames, RequestPrefix},
     },
 };
 
-/// Slices handed to one write.
+/// The maximum number of slices in one vectored write.
 const SLICES_MAX: usize = 64;
 
-/// A request that is being answered.
+/// A request whose response has not been sent yet.
 #[derive(Debug)]
-struct Running {
+struct InFlightRequest {
     task: JoinHandle<EncodedResponse>,
-    /// Whether it ends with the connection. What a client does last does not, since some close the connection without reading the
-    /// answer.
-    ends: bool,
-    /// Dropped once the answer is sent.
+    /// True if the task is aborted when the connection closes. False for the requests that a client sends last, because
+    /// some clients disconnect without reading the response.
+    abort_on_close: bool,
+    /// Dropped once the response is sent.
     _unsent: Option<oneshot::Sender<()>>,
-    _busy: ActiveRequest,
+    _active: ActiveRequest,
 }
 
-impl Drop for Running {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
-        if self.ends {
+        if self.abort_on_close {
             self.task.abort();
         }
     }
 }
 
-/// Serves a connection until its end. `first` are the bytes that were read of it already.
+/// Serves a Kafka connection until it closes. `first` contains the bytes that have already been read from `stream`.
 pub async fn serve(mut client: ClientSession, stream: Stream, first: [u8; 4]) {
     let (reader, mut writer) = split(stream);
     let mut frames = Frames::new(reader, first);
-    let Greeted { next, expires, stay: _stay } = match greet(&mut client, &mut frames, &mut writer).await {
-        Ok(Some(greeted)) => greeted,
-        Ok(None) => return,
-        Err(closing) => return report(Err(closing), ""),
-    };
-    let _seen = client.begin(ClientProtocol::Kafka);
+    let Handshake { next, expires, admission: _admission } =
+        match handshake(&mut client, &mut frames, &mut writer).await {
+            Ok(Some(completed)) => completed,
+            Ok(None) => return,
+            Err(reason) => return report(Err(reason), ""),
+        };
+    let _registration = client.begin(ClientProtocol::Kafka);
     let session = Arc::new(Session::new(client, expires));
-    let (requests, running) = mpsc::channel(REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX);
-    let mut writing = pin!(write(writer, running));
+    let (requests, in_flight) = mpsc::channel(REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX);
+    let mut writing = pin!(write(writer, in_flight));
     let ended = tokio::select! {
         read = read(&session, frames, next, requests) => match read {
-            // The client has gone.
+            // The client disconnected.
             Ok(()) | Err(CloseReason::Io(_)) => read,
-            // What came before the request at fault is answered still.
-            Err(closing) => writing.await.and(Err(closing)),
+            // Requests that preceded the offending one still get their responses.
+            Err(reason) => writing.await.and(Err(reason)),
         },
         written = &mut writing => written,
         why = until_revoked(&session.client.broker.cluster, &session.client.access) => Err(CloseReason::Revoked(why)),
@@ -95,76 +96,83 @@ fn report(ended: Result<(), CloseReason>, client: &str) {
     }
 }
 
-/// Begins to answer requests as they come. Appends get their places here, in the order of arrival.
+/// Reads requests and starts a task for each. Produce requests are queued here, in arrival order.
 async fn read(
     session: &Arc<Session>,
     mut frames: Frames<impl AsyncRead + Unpin>,
-    mut next: Option<Announced>,
-    running: mpsc::Sender<Running>,
+    mut next: Option<RequestPrefix>,
+    in_flight: mpsc::Sender<InFlightRequest>,
 ) -> Result<(), CloseReason> {
-    let mut order = Order::default();
-    let mut last_plain: Option<oneshot::Receiver<()>> = None;
+    let mut order = ProduceOrder::default();
+    let mut last_non_produce: Option<oneshot::Receiver<()>> = None;
     let mut gate = Gate::new(session.client.account.clone());
     loop {
-        // With too many requests under way, the next one stays in the network.
-        let Ok(room) = running.reserve().await else { return Ok(()) };
-        let announced = match next.take() {
-            Some(announced) => Some(announced),
-            None => frames.announced().await?,
+        // Backpressure: while too many requests are in flight, the next one is not read.
+        let Ok(permit) = in_flight.reserve().await else { return Ok(()) };
+        let prefix = match next.take() {
+            Some(prefix) => Some(prefix),
+            None => frames.next_prefix().await?,
         };
-        let Some(announced) = announced else { return Ok(()) };
-        if session.reauth.is_overdue() && !matches!(announced.api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+        let Some(prefix) = prefix else { return Ok(()) };
+        if session.reauthentication.is_overdue()
+            && !matches!(prefix.api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)
+        {
             return Err(CloseReason::LoginExpired);
         }
         if session.client.needs_login() {
-            // It may do nothing from now on. What it asks stays in the network until it has to go.
-            return Err(shut_out(announced.api).await);
+            // The cluster now requires authentication. The request stays unread until the connection is closed.
+            return Err(close_unauthenticated(prefix.api).await);
         }
-        // Answers of any size would pile up behind a fetch that waits, or that the client does not take. Those to appends are small.
-        if !announced.is_append()
-            && let Some(sent) = last_plain.take()
+        // Otherwise, responses of any size could pile up behind a fetch that is waiting or that the client is not
+        // reading. Produce responses are small.
+        if !prefix.is_produce()
+            && let Some(sent) = last_non_produce.take()
         {
             drop(sent.await);
         }
         gate.pass().await;
-        let busy = session.client.activity.begin();
-        let frame = frames.read(announced, &session.memory().0).await?;
+        let active = session.client.activity.begin();
+        let frame = frames.read(prefix, &session.memory().0).await?;
         if let Some(member) = session.client.broker.cluster.member() {
-            let records = if announced.is_append() { frame.size() } else { 0 };
+            let records = if prefix.is_produce() { frame.size() } else { 0 };
             session.client.account.charge_request(&member.metadata.state(), records);
         }
         if let Some(client) = &frame.header.client_id {
             session.client_id.get_or_init(|| client_name(client));
         }
-        room.send(if announced.is_append() {
+        permit.send(if prefix.is_produce() {
             let task = tokio::spawn(produce::begin(session, &mut order, frame).await?);
-            Running { task, ends: false, _unsent: None, _busy: busy }
+            InFlightRequest { task, abort_on_close: false, _unsent: None, _active: active }
         } else {
             let (unsent, sent) = oneshot::channel();
-            last_plain = Some(sent);
+            last_non_produce = Some(sent);
             let last = [ApiKey::OffsetCommit, ApiKey::LeaveGroup, ApiKey::ConsumerGroupHeartbeat];
-            let ends = !last.contains(&announced.api);
-            let task = tokio::spawn(dispatch::answer(session.clone(), frame));
-            Running { task, ends, _unsent: Some(unsent), _busy: busy }
+            let abort_on_close = !last.contains(&prefix.api);
+            let task = tokio::spawn(dispatch::handle(session.clone(), frame));
+            InFlightRequest { task, abort_on_close, _unsent: Some(unsent), _active: active }
         });
     }
 }
 
-/// Sends the answers in the order of the requests.
-async fn write(mut to: impl AsyncWrite + Unpin, mut running: mpsc::Receiver<Running>) -> Result<(), CloseReason> {
-    while let Some(mut next) = running.recv().await {
+/// Sends the responses in request order.
+async fn write(
+    mut to: impl AsyncWrite + Unpin,
+    mut in_flight: mpsc::Receiver<InFlightRequest>,
+) -> Result<(), CloseReason> {
+    while let Some(mut next) = in_flight.recv().await {
         send(&mut to, (&mut next.task).await.map_err(|_| CloseReason::Failed)??).await?;
     }
     Ok(())
 }
 
-/// Sends an answer. It holds memory that others wait for, so a client that takes it too slowly is given up.
+/// Sends a response. It holds memory that other requests may be waiting for, so a client that reads too slowly is
+/// disconnected.
 pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), mut parts: Vec<Bytes>) -> Result<(), CloseReason> {
     let mut pace = Pace::of_clients();
     let mut unsent = parts.as_mut_slice();
     while let Some(first) = unsent.first_mut() {
         if first.is_empty() {
-            // Ends the claim on the memory that the part took.
+            // Releases the memory claim of this part.
             *first = Bytes::new();
             unsent = &mut unsent[1..];
             continue;

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe.
+//! ConsumerGroupDescribe: describes groups that use the consumer protocol (KIP-848).
 
 use std::sync::Arc;
 
@@ -20,26 +20,26 @@ use crate::{
         Session,
         names::{self, Names},
     },
-    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::IncrementalClaim, request_limits::distinct},
 };
 
-/// The type of members that use the newer protocol.
-const MODERN: i8 = 1;
+/// The member type for the consumer protocol.
+const CONSUMER_MEMBER_TYPE: i8 = 1;
 
-/// Describes the groups, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ConsumerGroupDescribeRequest>()?;
-    let mut memory = session.memory().growing();
-    let response = answer(member, session, &mut memory, header.version, request).await;
+    let mut memory = session.memory().incremental();
+    let response = handle(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
-async fn answer(
+async fn handle(
     member: &Arc<Member>,
     session: &Session,
-    memory: &mut Growing<'_>,
+    memory: &mut IncrementalClaim<'_>,
     version: i16,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
@@ -63,7 +63,7 @@ async fn answer(
 
 async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<ModernGroupInfo, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::ConsumerGroupDescribe, group)?;
-    match groups::ask(member, session, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
+    match groups::send(member, session, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
         KafkaAnswer::ModernGroup(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }
@@ -77,11 +77,11 @@ fn group(state: &MetadataState, names: &Names, version: i16, info: ModernGroupIn
         member_epoch: member.epoch,
         client_id: member.client,
         client_host: String::new(),
-        subscribed_topic_names: member.topics.iter().map(|name| names.own_name(name)).collect(),
+        subscribed_topic_names: member.topics.iter().map(|name| names.local_name(name)).collect(),
         subscribed_topic_regex: member.pattern,
         assignment: assignment(state, names, &member.assigned),
         target_assignment: assignment(state, names, &member.target),
-        member_type: if version >= 1 { MODERN } else { -1 },
+        member_type: if version >= 1 { CONSUMER_MEMBER_TYPE } else { -1 },
     };
     ConsumerGroupDescribeGroup {
         group_state: info.state.to_owned(),
@@ -93,7 +93,7 @@ fn group(state: &MetadataState, names: &Names, version: i16, info: ModernGroupIn
     }
 }
 
-/// The most bytes that a group takes in an answer.
+/// Returns an upper bound on the size of a group in a response, in bytes.
 fn size(group: &ConsumerGroupDescribeGroup) -> usize {
     let topic = |topic: &ConsumerGroupDescribeTopic| 32 + topic.topic_name.len() + 4 * topic.partitions.len();
     let assignment =
@@ -110,16 +110,16 @@ fn size(group: &ConsumerGroupDescribeGroup) -> usize {
     64 + group.members.iter().map(member).sum::<usize>()
 }
 
-/// The partitions by topic, without those of deleted ones. They come in order.
+/// Groups sorted partitions by topic, omitting deleted topics.
 fn assignment(state: &MetadataState, names: &Names, partitions: &[PartitionId]) -> ConsumerGroupDescribeAssignment {
-    let of_topic = |partitions: &[PartitionId]| {
+    let for_topic = |partitions: &[PartitionId]| {
         let topic = state.topic(partitions.first()?.topic)?;
         Some(ConsumerGroupDescribeTopic {
             topic_id: names::uuid(topic.id),
-            topic_name: names.own_name(&topic.name.to_string()),
+            topic_name: names.local_name(&topic.name.to_string()),
             partitions: partitions.iter().map(|partition| partition.index.cast_signed()).collect(),
         })
     };
     let topics = partitions.chunk_by(|one, other| one.topic == other.topic);
-    ConsumerGroupDescribeAssignment { topic_partitions: topics.filter_map(of_topic).collect() }
+    ConsumerGroupDescribeAssignment { topic_partitions: topics.filter_map(for_topic).collect() }
 }

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat.
+//! ConsumerGroupHeartbeat: group membership and assignment in the consumer protocol (KIP-848).
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,15 +24,15 @@ use crate::{
     wire::error::KafkaError,
 };
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     client: String,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    beat(member, session, client, request).await.unwrap_or_else(|refusal| ConsumerGroupHeartbeatResponse {
-        error_code: refusal.code,
-        error_message: refusal.message,
+    beat(member, session, client, request).await.unwrap_or_else(|error| ConsumerGroupHeartbeatResponse {
+        error_code: error.code,
+        error_message: error.message,
         ..ConsumerGroupHeartbeatResponse::default()
     })
 }
@@ -62,14 +62,14 @@ async fn beat(
         instance: request.instance_id,
         rack: request.rack_id,
         client,
-        // Some programs mean for ever, and there is no error for that.
+        // Clamped, because some applications request an unlimited timeout and Kafka has no error code for that.
         rebalance_timeout: rebalance_timeout.map(|timeout| timeout.clamp(*bounds.start(), *bounds.end())),
         topics: subscribed,
         pattern: request.subscribed_topic_regex.map(|pattern| session.names.full_pattern(pattern)).transpose()?,
         assignor: request.server_assignor,
         owned: request.topic_partitions.map(partitions).transpose()?,
     };
-    match groups::ask(member, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
+    match groups::send(member, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
         KafkaAnswer::Heartbeat { member, epoch, interval, assignment } => Ok(ConsumerGroupHeartbeatResponse {
             member_id: Some(member),
             member_epoch: epoch,
@@ -82,7 +82,7 @@ async fn beat(
     }
 }
 
-/// The assignment tells a member which topics exist, so it may only ask for those that it may read.
+/// Checks that a member subscribes only to topics that it may read, because an assignment reveals which topics exist.
 fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Option<&str>) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     for name in topics.iter().filter_map(|name| TopicName::parse(name).ok()) {
@@ -91,7 +91,8 @@ fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Opti
     let stream = names.stream().cloned().map_or(NamePattern::Any, NamePattern::Exactly);
     let all = Grant::Topics(TopicRight::Read, TopicPattern { stream, topic: NamePattern::Any });
     if pattern.is_some_and(|pattern| !pattern.is_empty()) && !names.access().holds(&state, &all) {
-        let message = format!("a regular expression needs the right '{all}': name the topics instead");
+        let message =
+            format!("a regular expression requires the permission '{all}': subscribe to topics by name instead");
         return Err(KafkaError::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, message));
     }
     Ok(())
@@ -100,7 +101,7 @@ fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Opti
 fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionId>, KafkaError> {
     let mut partitions = Vec::new();
     for ConsumerGroupHeartbeatTopic { topic_id, partitions: numbers } in topics {
-        // Ids that are not of this cluster, or numbers below 0, were never assigned to anybody.
+        // Topic ids from other clusters and negative partition indexes cannot have been assigned.
         let topic = names::topic_id(topic_id).ok_or(ErrorCode::INVALID_REQUEST)?;
         for number in numbers {
             partitions.push(PartitionId { topic, index: names::partition(number)? });
@@ -109,11 +110,11 @@ fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionI
     Ok(partitions)
 }
 
-/// The partitions by topic. They come in order.
+/// Groups sorted partitions by topic.
 fn topics(partitions: &[PartitionId]) -> Vec<ConsumerGroupHeartbeatTopic> {
-    let of_topic = |partitions: &[PartitionId]| ConsumerGroupHeartbeatTopic {
+    let for_topic = |partitions: &[PartitionId]| ConsumerGroupHeartbeatTopic {
         topic_id: partitions.first().map_or(0, |first| names::uuid(first.topic)),
         partitions: partitions.iter().map(|partition| partition.index.cast_signed()).collect(),
     };
-    partitions.chunk_by(|one, other| one.topic == other.topic).map(of_topic).collect()
+    partitions.chunk_by(|one, other| one.topic == other.topic).map(for_topic).collect()
 }

@@ -1,4 +1,4 @@
-//! DeleteGroups.
+//! DeleteGroups: deletes consumer groups.
 
 use std::sync::Arc;
 
@@ -11,15 +11,14 @@ use quorate_node_cluster::Member;
 
 use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
-        let error_code =
-            delete(member, session, &group_id).await.map_or_else(|refusal| refusal.code, |()| ErrorCode::NONE);
+        let error_code = delete(member, session, &group_id).await.map_or_else(|error| error.code, |()| ErrorCode::NONE);
         results.push(DeleteGroupsResponseGroup { group_id, error_code });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
@@ -27,5 +26,5 @@ pub(crate) async fn answer(
 
 async fn delete(member: &Arc<Member>, session: &Session, group: &str) -> Result<(), KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::DeleteGroups, group)?;
-    groups::ask(member, session, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
+    groups::send(member, session, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
 }

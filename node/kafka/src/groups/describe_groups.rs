@@ -1,4 +1,4 @@
-//! DescribeGroups.
+//! DescribeGroups: describes groups in the format of the classic protocol.
 
 use std::sync::Arc;
 
@@ -11,30 +11,30 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_cluster::Member;
 
-use super::topic_renaming::{CONSUMERS, Renaming};
+use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{
     groups,
     session::{Session, names::Names},
-    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::IncrementalClaim, request_limits::distinct},
 };
 
 /// The state of a group that does not exist.
 const DEAD: &str = "Dead";
 
-/// Describes the groups, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeGroupsRequest>()?;
-    let mut memory = session.memory().growing();
-    let response = answer(member, session, &mut memory, header.version, request).await;
+    let mut memory = session.memory().incremental();
+    let response = handle(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
-async fn answer(
+async fn handle(
     member: &Arc<Member>,
     session: &Session,
-    memory: &mut Growing<'_>,
+    memory: &mut IncrementalClaim<'_>,
     version: i16,
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
@@ -46,12 +46,12 @@ async fn answer(
         };
         let response = match info.await {
             Ok(info) => described(&session.names, info),
-            Err(refusal) => {
-                // Before version 6, the state alone says that there is no such group.
-                let is_told = version >= 6 || refusal.code != ErrorCode::GROUP_ID_NOT_FOUND;
+            Err(error) => {
+                // Before version 6, only the state indicates that the group does not exist.
+                let is_reported = version >= 6 || error.code != ErrorCode::GROUP_ID_NOT_FOUND;
                 DescribeGroupsResponseGroup {
-                    error_code: if is_told { refusal.code } else { ErrorCode::NONE },
-                    error_message: refusal.message,
+                    error_code: if is_reported { error.code } else { ErrorCode::NONE },
+                    error_message: error.message,
                     group_state: DEAD.to_owned(),
                     ..DescribeGroupsResponseGroup::default()
                 }
@@ -64,13 +64,13 @@ async fn answer(
 
 async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<KafkaGroupInfo, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::DescribeGroups, group)?;
-    match groups::ask(member, session, &group, KafkaRequest::Describe { group: group.clone() }).await? {
+    match groups::send(member, session, &group, KafkaRequest::Describe { group: group.clone() }).await? {
         KafkaAnswer::Group(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }
 }
 
-/// The most bytes that a group takes in an answer, with names of the group's own.
+/// Returns an upper bound on the size of a group in a response, in bytes, before topics are renamed.
 fn size(info: &KafkaGroupInfo) -> usize {
     let member = |member: &KafkaMemberInfo| {
         let texts = [&member.id, &member.client, &member.host].into_iter().chain(&member.instance).map(String::len);
@@ -80,7 +80,7 @@ fn size(info: &KafkaGroupInfo) -> usize {
 }
 
 fn described(names: &Names, info: KafkaGroupInfo) -> DescribeGroupsResponseGroup {
-    let (mut renaming, is_consumer) = (Renaming::for_member(names), info.kind == CONSUMERS);
+    let (mut renaming, is_consumer) = (Renaming::for_member(names), info.kind == CONSUMER_PROTOCOL_TYPE);
     let member = |member: KafkaMemberInfo| DescribeGroupsResponseMember {
         member_id: member.id,
         group_instance_id: member.instance,

@@ -1,4 +1,4 @@
-//! FindCoordinator.
+//! FindCoordinator: finds the node that coordinates a consumer group.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -24,8 +24,8 @@ use crate::{
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-/// Up to version 3, the request has one key, and the response one coordinator.
-pub(crate) async fn answer(
+/// Handles the request. Up to version 3, it has one key and the response has one coordinator.
+pub(crate) async fn handle(
     session: &Session,
     member: &Arc<Member>,
     version: i16,
@@ -33,13 +33,14 @@ pub(crate) async fn answer(
 ) -> FindCoordinatorResponse {
     let keys = if version < 4 { vec![request.key] } else { distinct(request.coordinator_keys, String::clone) };
     let groups: Vec<_> = keys.iter().map(|key| group(session, member, request.key_type, key)).collect();
-    // One look for all of them: it goes through all replicas.
-    let known = if groups.iter().any(Result::is_ok) { look(session, member).await } else { Ok(HashMap::new()) };
+    // One lookup serves all keys, because it scans all replicas.
+    let known =
+        if groups.iter().any(Result::is_ok) { find_coordinators(session, member).await } else { Ok(HashMap::new()) };
     let find = |(key, group): (String, Result<Name, KafkaError>)| {
         let found = group.and_then(|group| {
             let coordinator = known.as_ref()?.get(&coordinator_of(&group));
             coordinator.cloned().ok_or_else(|| {
-                KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group has no coordinator at the moment")
+                KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group currently has no coordinator")
             })
         });
         let found = found.unwrap_or_else(|KafkaError { code, message }| FindCoordinatorResponseCoordinator {
@@ -66,11 +67,11 @@ pub(crate) async fn answer(
     }
 }
 
-/// The group that a key stands for.
+/// Returns the group that a coordinator key identifies.
 fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name, KafkaError> {
     match kind {
         GROUP => groups::parse(member, &session.names, ApiKey::FindCoordinator, key),
-        // The one code after which all clients stop, instead of asking again for ever.
+        // The only error code that all clients treat as fatal instead of retrying forever.
         TRANSACTION => {
             Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported"))
         }
@@ -78,15 +79,16 @@ fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name
     }
 }
 
-/// The nodes that coordinate groups, by the partitions that hold the groups.
-async fn look(
+/// Returns the coordinator for each partition of the internal consumer groups topic.
+async fn find_coordinators(
     session: &Session,
     member: &Arc<Member>,
 ) -> Result<HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>, KafkaError> {
     member.meet_others().await;
-    member.metadata.state().kafka_batches().map_err(groups::not_yet)?;
+    member.metadata.state().kafka_batches().map_err(groups::not_upgraded)?;
     let groups = coordinators::topic(member, default_deadline()).await.map_err(groups::unavailable)?;
-    let (nodes, topics) = describe_cluster::look(session, member, &member.metadata.state(), |topic| topic == groups);
+    let (nodes, topics) =
+        describe_cluster::cluster_view(session, member, &member.metadata.state(), |topic| topic == groups);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions.filter_map(|partition| {
         let (node, node_id) = brokers(&nodes).find(|(node, _)| Some(node.id) == partition.leader)?;

@@ -1,4 +1,4 @@
-//! Heartbeat.
+//! Heartbeat: keeps the session of a member alive in the classic protocol.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use quorate_node_cluster::Member;
 
 use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(crate) async fn answer(member: &Arc<Member>, session: &Session, request: HeartbeatRequest) -> HeartbeatResponse {
+pub(crate) async fn handle(member: &Arc<Member>, session: &Session, request: HeartbeatRequest) -> HeartbeatResponse {
     match beat(member, session, request).await {
         Ok(()) => HeartbeatResponse::default(),
-        Err(refusal) => HeartbeatResponse { error_code: refusal.code, ..HeartbeatResponse::default() },
+        Err(error) => HeartbeatResponse { error_code: error.code, ..HeartbeatResponse::default() },
     }
 }
 
@@ -22,5 +22,5 @@ async fn beat(member: &Arc<Member>, session: &Session, request: HeartbeatRequest
     let group = groups::parse(member, &session.names, ApiKey::Heartbeat, &request.group_id)?;
     let caller =
         Caller { member: request.member_id, instance: request.group_instance_id, generation: request.generation_id };
-    groups::ask(member, session, &group, KafkaRequest::Heartbeat { group: group.clone(), caller }).await.map(drop)
+    groups::send(member, session, &group, KafkaRequest::Heartbeat { group: group.clone(), caller }).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! JoinGroup.
+//! JoinGroup: the first phase of a rebalance in the classic protocol.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,15 +11,15 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_cluster::{Member, budget::Claim};
 
-use super::topic_renaming::{CONSUMERS, Renaming};
+use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{groups, session::Session, wire::error::KafkaError};
 
-/// From this version on, clients join in two steps, so that an answer that got lost leaves no member behind.
-const IN_TWO_STEPS: i16 = 4;
-/// From this version on, leaders can be told to leave the assignment as it is.
-const MAY_SKIP: i16 = 9;
+/// The first version in which clients join in two steps, so that a lost response leaves no orphaned member.
+const TWO_STEP_JOIN_SINCE: i16 = 4;
+/// The first version in which the group leader can be instructed to skip the assignment.
+const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     session: &Session,
     member: &Arc<Member>,
     version: i16,
@@ -29,8 +29,8 @@ pub(crate) async fn answer(
     let own_id = request.member_id.clone();
     match join(session, member, version, request, claim).await {
         Ok(response) => response,
-        Err((refusal, member_id)) => JoinGroupResponse {
-            error_code: refusal.code,
+        Err((error, member_id)) => JoinGroupResponse {
+            error_code: error.code,
             // Null from version 7 on, and empty before.
             protocol_name: (version < 7).then(String::new),
             member_id: member_id.unwrap_or(own_id),
@@ -39,7 +39,7 @@ pub(crate) async fn answer(
     }
 }
 
-/// Joins. A refusal may come with the id with which the client is to join again.
+/// Joins the group. An error may include the member id with which the client must rejoin.
 async fn join(
     session: &Session,
     member: &Arc<Member>,
@@ -48,7 +48,7 @@ async fn join(
     claim: Claim,
 ) -> Result<JoinGroupResponse, (KafkaError, Option<String>)> {
     let group = groups::parse(member, &session.names, ApiKey::JoinGroup, &request.group_id);
-    let group = group.map_err(|refusal| (refusal, None))?;
+    let group = group.map_err(|error| (error, None))?;
     let milliseconds = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let session_timeout = milliseconds(request.session_timeout_ms);
     let rebalance_timeout = match request.rebalance_timeout_ms {
@@ -58,11 +58,11 @@ async fn join(
     let client = session.client_name();
     let new_member = CoordinatorState::new_member_id(&client, rand::random());
     let mut renaming = Renaming::for_group(&session.names);
-    let mut full = |metadata| match request.protocol_type == CONSUMERS {
+    let mut full = |metadata| match request.protocol_type == CONSUMER_PROTOCOL_TYPE {
         true => renaming.subscription(metadata),
         false => metadata,
     };
-    // Copies, since the group keeps them for much longer than the request.
+    // Copied, because the group keeps the metadata much longer than the request lives.
     let protocols = request.protocols.into_iter();
     let protocols = protocols.map(|protocol| (protocol.name, full(Bytes::copy_from_slice(&protocol.metadata))));
     let join = KafkaJoin {
@@ -73,22 +73,23 @@ async fn join(
         client,
         host: String::new(),
         session_timeout,
-        // Some programs mean for ever, and there is no error for that.
+        // Clamped, because some applications request an unlimited timeout and Kafka has no error code for that.
         rebalance_timeout: rebalance_timeout.clamp(*REBALANCE_TIMEOUT_BOUNDS.start(), *REBALANCE_TIMEOUT_BOUNDS.end()),
         protocols: protocols.collect(),
         kind: request.protocol_type,
-        in_two_steps: version >= IN_TWO_STEPS,
-        may_skip: version >= MAY_SKIP,
+        in_two_steps: version >= TWO_STEP_JOIN_SINCE,
+        may_skip: version >= SKIP_ASSIGNMENT_SINCE,
     };
-    let joined = groups::wait(member, session, &group, KafkaRequest::Join(join), claim).await.map_err(|refusal| {
-        let id = (refusal.code == ErrorCode::MEMBER_ID_REQUIRED).then_some(new_member);
-        (refusal, id)
-    })?;
+    let joined =
+        groups::send_and_wait(member, session, &group, KafkaRequest::Join(join), claim).await.map_err(|error| {
+            let id = (error.code == ErrorCode::MEMBER_ID_REQUIRED).then_some(new_member);
+            (error, id)
+        })?;
     let KafkaAnswer::Joined { generation, kind, protocol, leader, skip_assignment, member, members } = joined else {
         return Err((groups::unexpected(&joined), None));
     };
     let mut renaming = Renaming::for_member(&session.names);
-    let is_consumer = kind == CONSUMERS;
+    let is_consumer = kind == CONSUMER_PROTOCOL_TYPE;
     let described = |(member_id, group_instance_id, metadata)| JoinGroupResponseMember {
         member_id,
         group_instance_id,

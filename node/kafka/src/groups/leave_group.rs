@@ -1,4 +1,4 @@
-//! LeaveGroup.
+//! LeaveGroup: removes members from a group in the classic protocol.
 
 use std::sync::Arc;
 
@@ -11,24 +11,23 @@ use quorate_node_cluster::Member;
 
 use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
     let leaving = match version {
-        // One member, whose result is that of the request.
+        // A single member, whose result is the result of the request.
         ..3 => vec![LeaveGroupRequestMember { member_id: request.member_id, ..LeaveGroupRequestMember::default() }],
         _ => request.members,
     };
     let left = match leave(member, session, &request.group_id, &leaving).await {
         Ok(left) => left,
-        Err(refusal) => return LeaveGroupResponse { error_code: refusal.code, ..LeaveGroupResponse::default() },
+        Err(error) => return LeaveGroupResponse { error_code: error.code, ..LeaveGroupResponse::default() },
     };
-    let code = |left: Result<(), KafkaRefusal>| {
-        left.map_or_else(|refusal| KafkaError::from(refusal).code, |()| ErrorCode::NONE)
-    };
+    let code =
+        |left: Result<(), KafkaRefusal>| left.map_or_else(|error| KafkaError::from(error).code, |()| ErrorCode::NONE);
     let mut codes = left.into_iter().map(code);
     if version < 3 {
         return LeaveGroupResponse { error_code: codes.next().unwrap_or_default(), ..LeaveGroupResponse::default() };
@@ -52,7 +51,7 @@ async fn leave(
 ) -> Result<Vec<Result<(), KafkaRefusal>>, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::LeaveGroup, group)?;
     let members = leaving.iter().map(|member| (member.member_id.clone(), member.group_instance_id.clone())).collect();
-    match groups::ask(member, session, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
+    match groups::send(member, session, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
         KafkaAnswer::Left(left) => Ok(left),
         other => Err(groups::unexpected(&other)),
     }

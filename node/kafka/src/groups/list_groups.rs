@@ -18,34 +18,35 @@ use crate::{
     wire::{EncodedResponse, error::KafkaError, frames::Frame, request_limits::default_deadline},
 };
 
-/// Kafka's tools ask for the details of a group in the protocol that its type names. All groups can be described in this one.
+/// Group types. Kafka's tools choose the API for describing a group by its type. Every group can be described as a
+/// classic group.
 const CLASSIC: &str = "classic";
-const MODERN: &str = "consumer";
+const CONSUMER: &str = "consumer";
 
 fn type_of(group: &KafkaGroupSummary) -> &'static str {
-    if group.is_modern { MODERN } else { CLASSIC }
+    if group.is_modern { CONSUMER } else { CLASSIC }
 }
 
-/// What a group takes in an answer, bytes.
+/// The estimated size of a group in a response, in bytes.
 const GROUP_BYTES: usize = 64;
 
-/// Lists the groups, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListGroupsRequest>()?;
     let groups = usize::try_from(session.client.broker.coordinators.counts(member).groups).unwrap_or(usize::MAX);
     let claim = session.memory().extend(claim, groups.saturating_mul(GROUP_BYTES)).await?;
-    let response = answer(member, session, request).await;
+    let response = handle(member, session, request).await;
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
-async fn answer(member: &Arc<Member>, session: &Session, request: ListGroupsRequest) -> ListGroupsResponse {
+async fn handle(member: &Arc<Member>, session: &Session, request: ListGroupsRequest) -> ListGroupsResponse {
     let is_wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
     let summaries = match list(member, session).await {
         Ok(summaries) => summaries,
-        Err(refusal) => return ListGroupsResponse { error_code: refusal.code, ..ListGroupsResponse::default() },
+        Err(error) => return ListGroupsResponse { error_code: error.code, ..ListGroupsResponse::default() },
     };
     let state = member.metadata.state();
     let is_seen = |group: &KafkaGroupSummary| session.names.access().on_group(&state, &group.name) >= GroupAccess::See;
@@ -64,16 +65,16 @@ async fn answer(member: &Arc<Member>, session: &Session, request: ListGroupsRequ
 async fn list(member: &Arc<Member>, session: &Session) -> Result<Vec<KafkaGroupSummary>, KafkaError> {
     let deadline = default_deadline();
     let list = || (Requester::default(), KafkaRequest::List);
-    let lists =
-        (0..COORDINATOR_GROUPS).map(|index| groups::ask_coordinator(member, session, index, list(), deadline, None));
+    let lists = (0..COORDINATOR_GROUPS)
+        .map(|index| groups::send_to_coordinator(member, session, index, list(), deadline, None));
     let mut all = Vec::new();
     for list in join_all(lists).await {
         match list {
             Ok(KafkaAnswer::Groups(groups)) => all.extend(groups),
             Ok(other) => return Err(groups::unexpected(&other)),
-            // The client asks all nodes.
-            Err(refusal) if refusal.code == ErrorCode::NOT_COORDINATOR => {}
-            Err(refusal) => return Err(refusal),
+            // The client sends the request to every node.
+            Err(error) if error.code == ErrorCode::NOT_COORDINATOR => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(all)

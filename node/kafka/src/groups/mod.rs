@@ -1,4 +1,5 @@
-//! Asks the coordinators of consumer groups, and says what they refuse in Kafka's codes.
+//! The Kafka APIs for consumer groups and committed offsets. This module sends requests to the group coordinators and
+//! maps their errors to Kafka error codes.
 
 pub(crate) mod consumer_group_describe;
 pub(crate) mod consumer_group_heartbeat;
@@ -35,21 +36,22 @@ use crate::{
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
-/// The name of a group, if the client may do with it what a request needs. Whether there is such a group does not matter, so the answer
-/// does not tell.
+/// Parses a group id and checks that the client has the permission that `api` requires. The result does not reveal
+/// whether the group exists.
 pub(super) fn parse(member: &Member, names: &Names, api: ApiKey, name: &str) -> Result<Name, KafkaError> {
     let group = Name::parse(name).map_err(|error| KafkaError::new(ErrorCode::INVALID_GROUP_ID, error.to_string()))?;
     let needed = permissions::on_groups(api);
     if names.access().on_group(&member.metadata.state(), &group) < needed {
         names.access().audit_denial(&access::group_permission(&group, needed));
-        let message = format!("this user has no right to do that with the group {group}");
+        let message = format!("this user does not have permission for this operation on group {group}");
         return Err(KafkaError::new(ErrorCode::GROUP_AUTHORIZATION_FAILED, message));
     }
     Ok(group)
 }
 
-/// Asks the coordinator of a group, which this node must be. A change from outside of the group has its record in the audit.
-pub(super) async fn ask(
+/// Sends a request to the coordinator of a group, which must be this node. Changes made from outside the group are
+/// recorded in the audit log.
+pub(super) async fn send(
     member: &Arc<Member>,
     session: &Session,
     group: &Name,
@@ -58,51 +60,52 @@ pub(super) async fn ask(
     let access = session.names.access();
     let change = if access.audit().is_on() { GroupChange::of_kafka(&request) } else { None };
     let request = (access.as_member(&member.metadata.state(), group), request);
-    let answer = ask_coordinator(member, session, coordinator_of(group), request, default_deadline(), None).await;
+    let response = send_to_coordinator(member, session, coordinator_of(group), request, default_deadline(), None).await;
     if let Some(change) = change {
-        let outcome = match &answer {
+        let outcome = match &response {
             Ok(_) => Some(AuditOutcome::Done),
-            // No answer came: it may have been done.
-            Err(refusal) if refusal.code == ErrorCode::COORDINATOR_NOT_AVAILABLE => Some(AuditOutcome::Unknown),
+            // There was no response, so the change may have been applied.
+            Err(error) if error.code == ErrorCode::COORDINATOR_NOT_AVAILABLE => Some(AuditOutcome::Unknown),
             Err(_) => None,
         };
         outcome.into_iter().for_each(|outcome| access.audit_group_change(&member.metadata.state(), &change, outcome));
     }
-    answer.inspect_err(|refusal| log(group, refusal))
+    response.inspect_err(|error| log(group, error))
 }
 
-/// Asks for something that depends on other clients. The claim on the node's memory ends once the coordinator has the request.
-pub(super) async fn wait(
+/// Sends a request whose response depends on other clients. The memory claim is released once the coordinator has
+/// received the request.
+pub(super) async fn send_and_wait(
     member: &Arc<Member>,
     session: &Session,
     group: &Name,
     request: KafkaRequest,
     claim: Claim,
 ) -> Result<KafkaAnswer, KafkaError> {
-    // The coordinator itself waits no longer than the timeouts of the members say.
+    // The coordinator bounds its own wait by the members' timeouts.
     let deadline = Instant::now() + 3 * *REBALANCE_TIMEOUT_BOUNDS.end();
     let request = (session.names.access().as_member(&member.metadata.state(), group), request);
-    let answer = ask_coordinator(member, session, coordinator_of(group), request, deadline, Some(claim)).await;
-    answer.inspect_err(|refusal| log(group, refusal))
+    let response = send_to_coordinator(member, session, coordinator_of(group), request, deadline, Some(claim)).await;
+    response.inspect_err(|error| log(group, error))
 }
 
-/// Says what clients cannot tell their users, as most codes have no text in Kafka's protocol.
-fn log(group: &Name, refusal: &KafkaError) {
-    let (code, reason) = (refusal.code, refusal.message.as_deref().unwrap_or_default());
+/// Logs an error that clients cannot explain to their users, because most Kafka responses have no error message.
+fn log(group: &Name, error: &KafkaError) {
+    let (code, reason) = (error.code, error.message.as_deref().unwrap_or_default());
     match code {
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL
         | ErrorCode::GROUP_MAX_SIZE_REACHED
         | ErrorCode::INVALID_SESSION_TIMEOUT
         | ErrorCode::POLICY_VIOLATION
         | ErrorCode::UNKNOWN_SERVER_ERROR => {
-            log::REFUSED_KAFKA_REQUEST.count(format_args!("group {group}: {code}: {reason}"));
+            log::REJECTED_KAFKA_REQUEST.count(format_args!("group {group}: {code}: {reason}"));
         }
-        _ => tracing::debug!(target: log::TARGET, %group, %code, reason, "refused a request of a Kafka client"),
+        _ => tracing::debug!(target: log::TARGET, %group, %code, reason, "rejected a Kafka group request"),
     }
 }
 
-/// Asks one of the coordinators.
-pub(super) async fn ask_coordinator(
+/// Sends a request to the coordinator with the given index.
+pub(super) async fn send_to_coordinator(
     member: &Arc<Member>,
     session: &Session,
     index: PartitionIndex,
@@ -115,24 +118,24 @@ pub(super) async fn ask_coordinator(
         KafkaRequest::ModernHeartbeat(_) => state.modern_groups(),
         _ => state.kafka_batches(),
     };
-    let understood = understood.map_err(not_yet)?;
+    let understood = understood.map_err(not_upgraded)?;
     let topic = coordinators::topic(member, deadline.min(default_deadline())).await.map_err(unavailable)?;
     let coordinator = PartitionId { topic, index };
-    let reply = session
+    let respond = session
         .client
         .broker
         .coordinators
         .coordinate_kafka(member, understood, coordinator, (by, request), claim, deadline)
         .await;
-    reply.map_err(unavailable)?.map_err(KafkaError::from)
+    respond.map_err(unavailable)?.map_err(KafkaError::from)
 }
 
-/// A node may run an older build, which would not understand the group. The client tries again.
-pub(super) fn not_yet(error: impl std::fmt::Display) -> KafkaError {
+/// Returns the retriable error for a cluster in which a node may run an older build that does not support the group.
+pub(super) fn not_upgraded(error: impl std::fmt::Display) -> KafkaError {
     KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.to_string())
 }
 
-/// Clients look for the coordinator again and go on, whatever kept it from answering.
+/// Maps a failure to reach the coordinator to an error after which clients rediscover the coordinator and retry.
 pub(super) fn unavailable(error: ApiError) -> KafkaError {
     let code = match error.code {
         ApiCode::NotLeader | ApiCode::NotReady | ApiCode::UnknownPartition => ErrorCode::NOT_COORDINATOR,
@@ -141,14 +144,14 @@ pub(super) fn unavailable(error: ApiError) -> KafkaError {
     KafkaError::new(code, error.message)
 }
 
-/// The error for an answer of the wrong kind: a bug.
-pub(super) fn unexpected(answer: &KafkaAnswer) -> KafkaError {
-    KafkaError::new(ErrorCode::UNKNOWN_SERVER_ERROR, format!("unexpected answer {answer:?}"))
+/// Returns the error for a coordinator response of the wrong type, which indicates a bug.
+pub(super) fn unexpected(response: &KafkaAnswer) -> KafkaError {
+    KafkaError::new(ErrorCode::UNKNOWN_SERVER_ERROR, format!("unexpected coordinator response {response:?}"))
 }
 
 impl From<KafkaRefusal> for KafkaError {
-    fn from(refusal: KafkaRefusal) -> Self {
-        let code = match &refusal {
+    fn from(error: KafkaRefusal) -> Self {
+        let code = match &error {
             KafkaRefusal::MemberIdRequired(_) => ErrorCode::MEMBER_ID_REQUIRED,
             KafkaRefusal::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
             KafkaRefusal::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
@@ -168,11 +171,11 @@ impl From<KafkaRefusal> for KafkaError {
             KafkaRefusal::UnknownGroup | KafkaRefusal::NotModern => ErrorCode::GROUP_ID_NOT_FOUND,
             KafkaRefusal::SessionTimeout => ErrorCode::INVALID_SESSION_TIMEOUT,
             KafkaRefusal::GroupFull => ErrorCode::GROUP_MAX_SIZE_REACHED,
-            // What Kafka says, too, if it cannot save an assignment.
+            // Kafka returns the same code if it cannot store an assignment.
             KafkaRefusal::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
             KafkaRefusal::LimitReached(_) => ErrorCode::POLICY_VIOLATION,
             KafkaRefusal::NotesTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         };
-        Self::new(code, refusal.to_string())
+        Self::new(code, error.to_string())
     }
 }

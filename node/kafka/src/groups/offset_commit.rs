@@ -1,4 +1,4 @@
-//! OffsetCommit.
+//! OffsetCommit: stores the committed offsets of a group.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::{
     wire::error::KafkaError,
 };
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     request: OffsetCommitRequest,
@@ -37,12 +37,12 @@ pub(crate) async fn answer(
         instance: request.group_instance_id,
         generation: request.generation_id_or_member_epoch,
     };
-    if let Err(refusal) = commit(member, session, &request.group_id, caller, offsets).await {
-        // What was not refused by itself shares the fate of the whole.
+    if let Err(error) = commit(member, session, &request.group_id, caller, offsets).await {
+        // Partitions without an error of their own get the error of the request.
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions
             .filter(|partition| partition.error_code == ErrorCode::NONE)
-            .for_each(|partition| partition.error_code = refusal.code);
+            .for_each(|partition| partition.error_code = error.code);
     }
     OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
 }
@@ -55,10 +55,12 @@ async fn commit(
     offsets: Vec<(PartitionId, KafkaOffset)>,
 ) -> Result<(), KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::OffsetCommit, group)?;
-    groups::ask(member, session, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets }).await.map(drop)
+    groups::send(member, session, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets })
+        .await
+        .map(drop)
 }
 
-/// Collects the offsets of a topic that can be committed, and says why others cannot.
+/// Adds the valid offsets of a topic to `offsets`, and returns the topic's response with errors for the others.
 fn check(
     names: &Names,
     state: &MetadataState,

@@ -1,4 +1,4 @@
-//! OffsetDelete.
+//! OffsetDelete: deletes committed offsets of a group.
 
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ use crate::{
     wire::error::KafkaError,
 };
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
     match delete(member, session, &request).await {
         Ok(topics) => OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() },
-        Err(refusal) => OffsetDeleteResponse { error_code: refusal.code, ..OffsetDeleteResponse::default() },
+        Err(error) => OffsetDeleteResponse { error_code: error.code, ..OffsetDeleteResponse::default() },
     }
 }
 
@@ -43,14 +43,14 @@ async fn delete(
             index: names::partition(number)?,
         })
     };
-    let of_topic = |topic: &OffsetDeleteRequestTopic| {
+    let for_topic = |topic: &OffsetDeleteRequestTopic| {
         let partitions = topic.partitions.iter();
         partitions.map(|partition| id(topic, partition.partition_index)).collect::<Vec<_>>()
     };
-    let ids: Vec<Vec<Result<PartitionId, ErrorCode>>> = request.topics.iter().map(of_topic).collect();
+    let ids: Vec<Vec<Result<PartitionId, ErrorCode>>> = request.topics.iter().map(for_topic).collect();
     let partitions = ids.iter().flatten().filter_map(|id| id.ok()).collect();
-    let asked = KafkaRequest::DeleteOffsets { group: group.clone(), partitions };
-    let mut deleted = match groups::ask(member, session, &group, asked).await? {
+    let deletion = KafkaRequest::DeleteOffsets { group: group.clone(), partitions };
+    let mut deleted = match groups::send(member, session, &group, deletion).await? {
         KafkaAnswer::OffsetsDeleted(deleted) => deleted.into_iter(),
         other => return Err(groups::unexpected(&other)),
     };

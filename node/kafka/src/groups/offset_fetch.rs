@@ -1,4 +1,4 @@
-//! OffsetFetch.
+//! OffsetFetch: returns the committed offsets of groups.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,28 +20,28 @@ use crate::{
         Session,
         names::{self, Names},
     },
-    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::Growing, request_limits::distinct},
+    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::IncrementalClaim, request_limits::distinct},
 };
 
-/// Looks up the offsets, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetFetchRequest>()?;
-    let mut memory = session.memory().growing();
-    let response = answer(member, session, &mut memory, header.version, request).await;
+    let mut memory = session.memory().incremental();
+    let response = handle(member, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
-/// Up to version 7, request and response are about one group.
-async fn answer(
+/// Builds the response. Up to version 7, a request covers a single group.
+async fn handle(
     member: &Arc<Member>,
     session: &Session,
-    memory: &mut Growing<'_>,
+    memory: &mut IncrementalClaim<'_>,
     version: i16,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
-    let asked = match version {
+    let requested = match version {
         ..8 => vec![OffsetFetchRequestGroup {
             group_id: request.group_id,
             topics: request.topics,
@@ -49,16 +49,16 @@ async fn answer(
         }],
         _ => distinct(request.groups, |group| group.group_id.clone()),
     };
-    let mut groups = Vec::with_capacity(asked.len());
-    for OffsetFetchRequestGroup { group_id, member_id, member_epoch, topics } in asked {
+    let mut groups = Vec::with_capacity(requested.len());
+    for OffsetFetchRequestGroup { group_id, member_id, member_epoch, topics } in requested {
         let reader = member_id.map(|id| (id, member_epoch));
         let found = async {
-            let found = of_group(member, session, &group_id, reader, topics.as_deref()).await?;
+            let found = for_group(member, session, &group_id, reader, topics.as_deref()).await?;
             memory.take(size(&found)).await.map(|()| found)
         };
         let response = match found.await {
             Ok(topics) => OffsetFetchResponseGroup { topics, ..OffsetFetchResponseGroup::default() },
-            Err(refusal) => refused(code(refusal.code), topics.unwrap_or_default()),
+            Err(error) => error_response(code(error.code), topics.unwrap_or_default()),
         };
         groups.push(OffsetFetchResponseGroup { group_id, ..response });
     }
@@ -69,7 +69,7 @@ async fn answer(
     OffsetFetchResponse { topics, error_code, ..OffsetFetchResponse::default() }
 }
 
-/// The most bytes that this takes in an answer.
+/// Returns an upper bound on the size of these topics in a response, in bytes.
 fn size(topics: &[OffsetFetchResponseTopic]) -> usize {
     let partition = |found: &OffsetFetchResponsePartition| 32 + found.metadata.as_ref().map_or(0, String::len);
     let topic = |found: &OffsetFetchResponseTopic| {
@@ -78,13 +78,15 @@ fn size(topics: &[OffsetFetchResponseTopic]) -> usize {
     topics.iter().map(topic).sum()
 }
 
-/// Java's consumers look for the coordinator again after one of these codes, and give up after the other one.
+/// Maps `COORDINATOR_NOT_AVAILABLE`, which is fatal for the Java consumer, to `NOT_COORDINATOR`, which makes it
+/// rediscover the coordinator.
 fn code(code: ErrorCode) -> ErrorCode {
     if code == ErrorCode::COORDINATOR_NOT_AVAILABLE { ErrorCode::NOT_COORDINATOR } else { code }
 }
 
-/// Version 1 has room for an error only beside each partition.
-fn refused(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -> OffsetFetchResponseGroup {
+/// Returns the response for a failed group. The error is repeated for each partition, because version 1 has no other
+/// error field.
+fn error_response(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -> OffsetFetchResponseGroup {
     let partition = |partition_index| OffsetFetchResponsePartition { error_code, ..none(partition_index) };
     let topic = |topic: OffsetFetchRequestTopic| OffsetFetchResponseTopic {
         name: topic.name,
@@ -98,47 +100,50 @@ fn refused(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -> Offse
     }
 }
 
-async fn of_group(
+async fn for_group(
     member: &Arc<Member>,
     session: &Session,
     group: &str,
     reader: Option<(String, i32)>,
-    asked: Option<&[OffsetFetchRequestTopic]>,
+    requested: Option<&[OffsetFetchRequestTopic]>,
 ) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::OffsetFetch, group)?;
     let request = KafkaRequest::Committed { group: group.clone(), reader, partitions: None };
-    let committed: BTreeMap<PartitionId, KafkaOffset> = match groups::ask(member, session, &group, request).await? {
+    let committed: BTreeMap<PartitionId, KafkaOffset> = match groups::send(member, session, &group, request).await? {
         KafkaAnswer::Committed(committed) => committed.into_iter().collect(),
         other => return Err(groups::unexpected(&other)),
     };
     let state = member.metadata.state();
-    // The offsets may be those of a topic that this node has not heard of yet. A consumer that was told of none would skip records.
-    let is_unheard = |id: &PartitionId| state.topic(id.topic).is_none() && !state.was_deleted(id.topic);
+    // The offsets may belong to a topic that is not yet in this node's metadata. Reporting no committed offset could
+    // make the consumer skip records.
+    let is_missing_from_metadata = |id: &PartitionId| state.topic(id.topic).is_none() && !state.was_deleted(id.topic);
     let is_unknown = |topic: &OffsetFetchRequestTopic| {
         session.names.find(&state, &topic.name, topic.topic_id, ApiKey::OffsetFetch).is_err()
     };
-    if committed.keys().any(is_unheard) && asked.is_some_and(|asked| asked.iter().any(is_unknown)) {
-        let message = "this node has not heard yet of a topic with committed offsets";
+    if committed.keys().any(is_missing_from_metadata)
+        && requested.is_some_and(|requested| requested.iter().any(is_unknown))
+    {
+        let message = "a topic with committed offsets is not yet in this node's metadata";
         return Err(KafkaError::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
     }
-    Ok(match asked {
-        Some(asked) => asked.iter().map(|topic| of_topic(&session.names, &state, topic, &committed)).collect(),
+    Ok(match requested {
+        Some(requested) => requested.iter().map(|topic| for_topic(&session.names, &state, topic, &committed)).collect(),
         None => all(&session.names, &state, &committed),
     })
 }
 
-fn of_topic(
+fn for_topic(
     names: &Names,
     state: &MetadataState,
-    asked: &OffsetFetchRequestTopic,
+    requested: &OffsetFetchRequestTopic,
     committed: &BTreeMap<PartitionId, KafkaOffset>,
 ) -> OffsetFetchResponseTopic {
-    let topic = names.find(state, &asked.name, asked.topic_id, ApiKey::OffsetFetch).map(|topic| topic.id);
+    let topic = names.find(state, &requested.name, requested.topic_id, ApiKey::OffsetFetch).map(|topic| topic.id);
     let partition = |number: &i32| {
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(*number)? }));
         match id {
             Ok(id) => committed.get(&id).map_or_else(|| none(*number), |offset| some(*number, offset)),
-            // A topic that is named but unknown has no offsets, and that is no error.
+            // An unknown topic id is an error. An unknown topic name is not: it has no offsets.
             Err(ErrorCode::UNKNOWN_TOPIC_ID) => {
                 OffsetFetchResponsePartition { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(*number) }
             }
@@ -146,13 +151,13 @@ fn of_topic(
         }
     };
     OffsetFetchResponseTopic {
-        name: asked.name.clone(),
-        topic_id: asked.topic_id,
-        partitions: asked.partition_indexes.iter().map(partition).collect(),
+        name: requested.name.clone(),
+        topic_id: requested.topic_id,
+        partitions: requested.partition_indexes.iter().map(partition).collect(),
     }
 }
 
-/// All offsets of topics that still exist and that the client sees.
+/// Returns the offsets of all topics that still exist and are visible to the client.
 fn all(
     names: &Names,
     state: &MetadataState,
@@ -165,8 +170,8 @@ fn all(
         }
     }
     let described = |(id, partitions)| {
-        let topic = state.topic(id).filter(|topic| names.sees(state, topic))?;
-        let name = names.shown(&topic.name)?;
+        let topic = state.topic(id).filter(|topic| names.is_visible(state, topic))?;
+        let name = names.visible_name(&topic.name)?;
         Some(OffsetFetchResponseTopic { name, topic_id: names::uuid(id), partitions })
     };
     by_topic.into_iter().filter_map(described).collect()

@@ -1,4 +1,4 @@
-//! SyncGroup.
+//! SyncGroup: distributes the group leader's assignment in the classic protocol.
 
 use std::sync::Arc;
 
@@ -10,17 +10,18 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_cluster::{Member, budget::Claim};
 
-use super::topic_renaming::{CONSUMERS, Renaming};
+use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{groups, session::Session, wire::error::KafkaError};
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Arc<Member>,
     session: &Session,
     request: SyncGroupRequest,
     claim: Claim,
 ) -> SyncGroupResponse {
-    let refused = |refusal: KafkaError| SyncGroupResponse { error_code: refusal.code, ..SyncGroupResponse::default() };
-    sync(member, session, request, claim).await.unwrap_or_else(refused)
+    let error_response =
+        |error: KafkaError| SyncGroupResponse { error_code: error.code, ..SyncGroupResponse::default() };
+    sync(member, session, request, claim).await.unwrap_or_else(error_response)
 }
 
 async fn sync(
@@ -31,8 +32,8 @@ async fn sync(
 ) -> Result<SyncGroupResponse, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::SyncGroup, &request.group_id)?;
     let mut renaming = Renaming::for_group(&session.names);
-    // Older clients do not say of what kind they are. What other kinds are told has another form.
-    let may_name_topics = request.protocol_type.as_deref().is_none_or(|kind| kind == CONSUMERS);
+    // Older clients do not send their protocol type. Other protocol types have a different assignment format.
+    let may_name_topics = request.protocol_type.as_deref().is_none_or(|kind| kind == CONSUMER_PROTOCOL_TYPE);
     let mut full = |assignment| if may_name_topics { renaming.assignment(assignment) } else { assignment };
     let sync = KafkaSync {
         group: group.clone(),
@@ -43,16 +44,16 @@ async fn sync(
         },
         kind: request.protocol_type,
         protocol: request.protocol_name,
-        // Copies, since the group keeps them for much longer than the request.
+        // Copied, because the group keeps the assignments much longer than the request lives.
         assignments: request
             .assignments
             .into_iter()
             .map(|assigned| (assigned.member_id, full(Bytes::copy_from_slice(&assigned.assignment))))
             .collect(),
     };
-    match groups::wait(member, session, &group, KafkaRequest::Sync(sync), claim).await? {
+    match groups::send_and_wait(member, session, &group, KafkaRequest::Sync(sync), claim).await? {
         KafkaAnswer::Assigned { kind, protocol, assignment } => Ok(SyncGroupResponse {
-            assignment: match kind == CONSUMERS {
+            assignment: match kind == CONSUMER_PROTOCOL_TYPE {
                 true => Renaming::for_member(&session.names).assignment(assignment),
                 false => assignment,
             },

@@ -1,56 +1,57 @@
-//! Renames topics in what the members of a consumer group tell each other.
+//! Rewrites the topic names in the subscriptions and assignments that the members of a classic group exchange.
 //!
-//! Members that came by a listener of a stream leave the stream out. Groups know topics by their full names. So a group may have
-//! members at different listeners, and its coordinator knows which topics it reads.
+//! Members that connect through a listener bound to a stream omit the stream from topic names, while groups store full
+//! names. This lets a group have members on different listeners, and lets its coordinator identify the topics that it
+//! reads.
 
 use bytes::Bytes;
 use quorate_cluster_config::limits::{KAFKA_ASSIGNMENTS_BYTES_MAX, KAFKA_MEMBERS_BYTES_MAX};
 
 use crate::session::names::Names;
 
-/// The kind of group whose members read topics.
-pub(super) const CONSUMERS: &str = "consumer";
+/// The protocol type of groups whose members consume topics.
+pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// More bytes than a coordinator takes of one request.
+/// A size that exceeds what a coordinator accepts in one request.
 const TOO_LARGE: usize = if KAFKA_MEMBERS_BYTES_MAX > KAFKA_ASSIGNMENTS_BYTES_MAX {
     KAFKA_MEMBERS_BYTES_MAX + 1
 } else {
     KAFKA_ASSIGNMENTS_BYTES_MAX + 1
 };
 
-/// A change of names in one request or answer. What has another form stays as it is.
+/// Renames the topics in one request or response. Data in an unrecognized format is left unchanged.
 #[derive(Clone, Copy)]
 pub(super) struct Renaming<'a> {
     names: &'a Names,
     rename: fn(&Names, &str) -> String,
-    /// The most bytes that are still written. Full names may take a hundred times as much memory as the request.
-    room: usize,
+    /// The remaining output limit, in bytes. Full names can take a hundred times as much memory as the request.
+    bytes_left: usize,
 }
 
 impl<'a> Renaming<'a> {
-    /// From the names of a listener to those of its groups.
+    /// Converts a listener's topic names to full names.
     pub(super) fn for_group(names: &'a Names) -> Self {
-        Self { names, rename: Names::full_name, room: TOO_LARGE }
+        Self { names, rename: Names::full_name, bytes_left: TOO_LARGE }
     }
 
-    /// From the names of groups to those of a listener.
+    /// Converts full names to a listener's topic names.
     pub(super) fn for_member(names: &'a Names) -> Self {
-        Self { names, rename: Names::own_name, room: usize::MAX }
+        Self { names, rename: Names::local_name, bytes_left: usize::MAX }
     }
 
-    /// The topics that a member wants, and those that it has.
+    /// Rewrites a subscription: a member's subscribed topics and owned partitions.
     pub(super) fn subscription(&mut self, metadata: Bytes) -> Bytes {
         self.rewritten(metadata, |text| {
             let version = i16::from_be_bytes(text.copy()?);
             (0..text.count()?).try_for_each(|_| text.topic())?;
-            // What the assignor of the client adds.
+            // The user data of the client's assignor.
             let size = i32::from_be_bytes(text.copy()?);
             text.skip(usize::try_from(size).unwrap_or(0))?;
             if version >= 1 { text.partitions() } else { Some(()) }
         })
     }
 
-    /// The partitions that a member gets.
+    /// Rewrites the assignment of a member.
     pub(super) fn assignment(&mut self, assignment: Bytes) -> Bytes {
         self.rewritten(assignment, |text| {
             text.copy::<2>()?;
@@ -59,23 +60,23 @@ impl<'a> Renaming<'a> {
     }
 
     fn rewritten(&mut self, from: Bytes, rewrite: impl FnOnce(&mut Rewriting<'_>) -> Option<()>) -> Bytes {
-        if self.names.are_full() || self.room == 0 {
+        if self.names.uses_full_names() || self.bytes_left == 0 {
             return from;
         }
         let mut text = Rewriting { renaming: *self, rest: &from, written: Vec::with_capacity(from.len()) };
         let rewritten = rewrite(&mut text);
         let Rewriting { rest, mut written, .. } = text;
-        if written.len() >= self.room {
-            // The coordinator refuses it for its size.
-            self.room = 0;
+        if written.len() >= self.bytes_left {
+            // The coordinator will reject it as too large.
+            self.bytes_left = 0;
             return written.into();
         }
         if rewritten.is_none() {
             return from;
         }
-        // Newer versions add to the end.
+        // Newer versions append fields.
         written.extend_from_slice(rest);
-        self.room = self.room.saturating_sub(written.len());
+        self.bytes_left = self.bytes_left.saturating_sub(written.len());
         written.into()
     }
 }
@@ -112,10 +113,10 @@ impl Rewriting<'_> {
         self.written.extend_from_slice(&u16::try_from(name.len()).ok()?.to_be_bytes());
         self.written.extend_from_slice(name.as_bytes());
         self.rest = rest;
-        (self.written.len() < self.renaming.room).then_some(())
+        (self.written.len() < self.renaming.bytes_left).then_some(())
     }
 
-    /// Topics, each with the numbers of its partitions.
+    /// Rewrites a list of topics, each with its partition indexes.
     fn partitions(&mut self) -> Option<()> {
         for _ in 0..self.count()? {
             self.topic()?;
@@ -138,7 +139,7 @@ mod tests {
         bytes.extend_from_slice(text.as_bytes());
     }
 
-    /// Two topics of which the member has partitions 3 and 4 of the first one.
+    /// Returns a subscription to two topics. The member owns partitions 3 and 4 of the first.
     fn subscription(version: i16, topics: [&str; 2]) -> Bytes {
         let mut bytes = version.to_be_bytes().to_vec();
         bytes.extend_from_slice(&2_u32.to_be_bytes());
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_another_form_stays_as_it_is() {
+    fn unrecognized_data_is_left_unchanged() {
         let shop = Names::of(Some(Name::parse("shop").unwrap()));
         let whole = subscription(1, ["orders", "returns"]);
         for size in 0..whole.len() {
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_grow_beyond_all_bounds_are_not_written_out_and_refused_for_their_size() {
+    fn oversized_output_is_truncated_at_a_size_that_the_coordinator_rejects() {
         let shop = Names::of(Some(Name::parse(&"s".repeat(249)).unwrap()));
         let mut request = vec![0, 0];
         request.extend_from_slice(&500_000_u32.to_be_bytes());

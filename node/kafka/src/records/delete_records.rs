@@ -1,4 +1,4 @@
-//! DeleteRecords.
+//! DeleteRecords: advances the log start offset of partitions.
 
 use std::sync::Arc;
 
@@ -25,27 +25,27 @@ use crate::{
         EncodedResponse,
         error::KafkaError,
         frames::Frame,
-        request_limits::{self, Named, deadline},
+        request_limits::{self, SeenPartitions, deadline},
     },
 };
 
-/// Stands for the end of the partition.
-const END: i64 = -1;
+/// The special offset that selects the high watermark.
+const HIGH_WATERMARK: i64 = -1;
 
-/// Deletes the records, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DeleteRecordsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = deadline(request.timeout_ms);
     let state = member.metadata.state();
-    let mut named = Named::default();
+    let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
-        let ids = named.find(
+        let ids = seen.find(
             session.names.find(&state, &topic.name, 0, ApiKey::DeleteRecords),
-            topic.partitions.iter().map(|asked| asked.partition_index),
+            topic.partitions.iter().map(|requested| requested.partition_index),
         );
-        of_topic(member, session.names.access(), ids, topic, deadline)
+        for_topic(member, session.names.access(), ids, topic, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -54,38 +54,38 @@ pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
     session.encode(&header, DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() }, 0).await
 }
 
-/// `ids` has the topic for each of the partitions.
-async fn of_topic(
+/// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
+async fn for_topic(
     member: &Arc<Member>,
     access: &Access,
     ids: Vec<Result<TopicId, ErrorCode>>,
-    asked: DeleteRecordsRequestTopic,
+    requested: DeleteRecordsRequestTopic,
     deadline: Instant,
 ) -> DeleteRecordsResponseTopic {
-    let DeleteRecordsRequestTopic { name, partitions } = asked;
+    let DeleteRecordsRequestTopic { name, partitions } = requested;
     let deleted = partitions.into_iter().zip(ids).map(async |(partition, id)| {
         consume_budget().await;
         let deleted = delete(member, access, id, &partition, deadline).await;
         let (low_watermark, error_code) = match deleted {
             Ok(offset) => (offset.cast_signed(), ErrorCode::NONE),
-            Err(refusal) => (-1, refusal.code),
+            Err(error) => (-1, error.code),
         };
         DeleteRecordsResponsePartition { partition_index: partition.partition_index, low_watermark, error_code }
     });
     DeleteRecordsResponseTopic { partitions: join_all(deleted).await, name }
 }
 
-/// Deletes the records before an offset; returns where the partition begins now.
+/// Deletes the records before an offset and returns the new log start offset.
 async fn delete(
     member: &Arc<Member>,
     access: &Access,
     topic: Result<TopicId, ErrorCode>,
-    asked: &DeleteRecordsRequestPartition,
+    requested: &DeleteRecordsRequestPartition,
     deadline: Instant,
 ) -> Result<u64, KafkaError> {
-    let (topic, partition) = (topic?, names::partition(asked.partition_index)?);
-    let before = match asked.offset {
-        END => {
+    let (topic, partition) = (topic?, names::partition(requested.partition_index)?);
+    let before = match requested.offset {
+        HIGH_WATERMARK => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };
             lookups::offsets(member, last, deadline).await?.offset
         }

@@ -1,4 +1,5 @@
-//! Tells clients that asked the wrong node for a partition who leads it. So they need not ask for the metadata first.
+//! Leader hints (KIP-951). A client that sends a request to the wrong node receives the partition's current leader in
+//! the response, which saves it a Metadata request.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,36 +10,36 @@ use quorate_kafka_protocol::{
 };
 
 use crate::{
-    admin::describe_cluster::{brokers, look},
+    admin::describe_cluster::{brokers, cluster_view},
     session::{
         Session,
         names::{self, broker},
     },
 };
 
-/// A partition that a client has asked the wrong node for, as the answer names it.
-pub(super) struct Misplaced<'a> {
+/// A partition in a response that failed with `NOT_LEADER_OR_FOLLOWER`.
+pub(super) struct MisdirectedPartition<'a> {
     pub(super) topic: &'a str,
     pub(super) topic_id: u128,
     pub(super) index: i32,
     pub(super) current_leader: &'a mut CurrentLeader,
 }
 
-/// Fills in the leaders as far as this node knows them, and returns their addresses for this client.
-pub(super) fn name(session: &Session, misplaced: Vec<Misplaced<'_>>) -> Vec<NodeEndpoint> {
-    let Some(member) = session.client.member().ok().filter(|_| !misplaced.is_empty()) else { return Vec::new() };
+/// Fills in the leaders that are known to this node, and returns their endpoints for this client.
+pub(super) fn fill(session: &Session, misdirected: Vec<MisdirectedPartition<'_>>) -> Vec<NodeEndpoint> {
+    let Some(member) = session.client.member().ok().filter(|_| !misdirected.is_empty()) else { return Vec::new() };
     let state = member.metadata.state();
-    let found = misplaced.into_iter().filter_map(|asked| {
-        let topic = session.names.find(&state, asked.topic, asked.topic_id, ApiKey::Metadata).ok()?.id;
-        Some((PartitionId { topic, index: names::partition(asked.index).ok()? }, asked.current_leader))
+    let found = misdirected.into_iter().filter_map(|requested| {
+        let topic = session.names.find(&state, requested.topic, requested.topic_id, ApiKey::Metadata).ok()?.id;
+        Some((PartitionId { topic, index: names::partition(requested.index).ok()? }, requested.current_leader))
     });
     let found: Vec<_> = found.collect();
     let wanted: BTreeSet<TopicId> = found.iter().map(|(id, _)| id.topic).collect();
-    let (nodes, topics) = look(session, member, &state, |id| wanted.contains(&id));
+    let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let leaders: HashMap<PartitionId, CurrentLeader> = partitions
         .filter_map(|(topic, partition)| {
-            // This node has just found out that it does not lead: what it has heard before is outdated.
+            // This node has just found that it is not the leader, so a status that says otherwise is stale.
             let leader = partition.leader.filter(|leader| *leader != member.identity.node)?;
             let leader_epoch = i32::try_from(partition.leader_epoch).ok()?;
             let current = CurrentLeader { leader_id: broker(leader)?, leader_epoch };

@@ -1,6 +1,7 @@
-//! ListOffsets: the first offset, the end, and records by their own timestamps.
+//! ListOffsets: looks up the earliest offset, the latest offset, or an offset by record timestamp.
 //!
-//! Quorate's own clients ask by the time at which the leader has received the records: not here.
+//! Lookups by time use the producers' timestamps, unlike those of the native protocol, which use the time at which the
+//! leader received the records.
 
 use std::sync::Arc;
 
@@ -25,34 +26,34 @@ use crate::{
         EncodedResponse,
         error::KafkaError,
         frames::Frame,
-        request_limits::{self, Named, default_deadline},
+        request_limits::{self, SeenPartitions, default_deadline},
     },
 };
 
-/// Questions that stand in the place of a time.
-const END: i64 = -1;
-const FIRST: i64 = -2;
-/// The record of the greatest timestamp.
-const GREATEST: i64 = -3;
-/// The first offset on the broker's own disks: all records are there.
-const FIRST_LOCAL: i64 = -4;
-/// The last offset in remote storage, of which there is none.
-const LAST_REMOTE: i64 = -5;
+/// Special timestamp values.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+/// The record with the largest timestamp.
+const MAX_TIMESTAMP: i64 = -3;
+/// The earliest offset on the broker's local disks, which hold all records.
+const EARLIEST_LOCAL: i64 = -4;
+/// The latest offset in tiered storage, which is not supported.
+const LATEST_TIERED: i64 = -5;
 
-/// Looks up the offsets, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListOffsetsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = default_deadline();
     let state = member.metadata.state();
-    let mut named = Named::default();
+    let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
-        let ids = named.find(
+        let ids = seen.find(
             session.names.find_for_group(&state, &topic.name, 0, ApiKey::ListOffsets),
-            topic.partitions.iter().map(|asked| asked.partition_index),
+            topic.partitions.iter().map(|requested| requested.partition_index),
         );
-        of_topic(member, ids, topic, deadline)
+        for_topic(member, ids, topic, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -61,14 +62,14 @@ pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
     session.encode(&header, ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }, 0).await
 }
 
-/// `ids` has the topic for each of the partitions.
-async fn of_topic(
+/// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
+async fn for_topic(
     member: &Arc<Member>,
     ids: Vec<Result<TopicId, ErrorCode>>,
-    asked: ListOffsetsRequestTopic,
+    requested: ListOffsetsRequestTopic,
     deadline: Instant,
 ) -> ListOffsetsResponseTopic {
-    let ListOffsetsRequestTopic { name, partitions } = asked;
+    let ListOffsetsRequestTopic { name, partitions } = requested;
     let found = partitions.into_iter().zip(ids).map(async |(partition, id)| {
         consume_budget().await;
         let found = find(member, id, &partition, deadline).await;
@@ -85,15 +86,15 @@ async fn of_topic(
     ListOffsetsResponseTopic { partitions: join_all(found).await, name }
 }
 
-/// The offset with what is known of its record, -1 for what there is not.
+/// Returns the offset with the timestamp and leader epoch of its record. Unknown values are -1.
 async fn find(
     member: &Arc<Member>,
     topic: Result<TopicId, ErrorCode>,
-    asked: &ListOffsetsRequestPartition,
+    requested: &ListOffsetsRequestPartition,
     deadline: Instant,
 ) -> Result<ListOffsetsResponsePartition, KafkaError> {
-    let id = PartitionId { topic: topic?, index: names::partition(asked.partition_index)? };
-    let place = async |query| {
+    let id = PartitionId { topic: topic?, index: names::partition(requested.partition_index)? };
+    let boundary = async |query| {
         let request = OffsetsRequest { topic: id.topic, partition: id.index, query };
         let offset = lookups::offsets(member, request, deadline).await?.offset.cast_signed();
         Ok::<_, KafkaError>(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
@@ -109,11 +110,11 @@ async fn find(
             ..ListOffsetsResponsePartition::default()
         })
     };
-    match asked.timestamp {
-        END => place(OffsetQuery::Last).await,
-        FIRST | FIRST_LOCAL => place(OffsetQuery::First).await,
-        LAST_REMOTE => Ok(ListOffsetsResponsePartition::default()),
-        GREATEST => record(RecordTime::Greatest).await,
+    match requested.timestamp {
+        LATEST => boundary(OffsetQuery::Last).await,
+        EARLIEST | EARLIEST_LOCAL => boundary(OffsetQuery::First).await,
+        LATEST_TIERED => Ok(ListOffsetsResponsePartition::default()),
+        MAX_TIMESTAMP => record(RecordTime::Greatest).await,
         time_ms if time_ms >= 0 => record(RecordTime::From(time_ms)).await,
         _ => Err(ErrorCode::UNSUPPORTED_VERSION.into()),
     }

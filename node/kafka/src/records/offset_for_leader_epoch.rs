@@ -1,9 +1,9 @@
-//! OffsetForLeaderEpoch: where the records of a leader epoch end.
+//! OffsetForLeaderEpoch: returns the end offset of a leader epoch.
 //!
-//! Consumers ask when a partition gets another leader. They compare their position with the answer, and take a position behind it for
-//! records that were lost. So a question without a sure answer is refused, and they ask again.
+//! Consumers send this request after a leader change, and treat a position beyond the returned offset as log
+//! truncation. If the result is not certain, the request therefore fails and they retry.
 //!
-//! Fetches and ListOffsets do not compare the leader epoch that a client knows: committed records are never lost here, so they are the
+//! Fetch and ListOffsets do not validate the client's leader epoch: committed records are never lost, so they are the
 //! same in every epoch.
 
 use std::sync::Arc;
@@ -28,24 +28,24 @@ use crate::{
         EncodedResponse,
         error::KafkaError,
         frames::Frame,
-        request_limits::{self, Named, default_deadline},
+        request_limits::{self, SeenPartitions, default_deadline},
     },
 };
 
-/// Looks up the ends, and encodes the answer.
-pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+/// Handles the request and encodes the response.
+pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetForLeaderEpochRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = default_deadline();
     let state = member.metadata.state();
-    let mut named = Named::default();
+    let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
-        let ids = named.find(
+        let ids = seen.find(
             session.names.find(&state, &topic.topic, 0, ApiKey::OffsetForLeaderEpoch),
-            topic.partitions.iter().map(|asked| asked.partition),
+            topic.partitions.iter().map(|requested| requested.partition),
         );
-        of_topic(member, ids, topic, deadline)
+        for_topic(member, ids, topic, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -54,19 +54,19 @@ pub(crate) async fn reply(session: &Session, member: &Arc<Member>, frame: Frame)
     session.encode(&header, response, 0).await
 }
 
-/// `ids` has the topic for each of the partitions.
-async fn of_topic(
+/// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
+async fn for_topic(
     member: &Member,
     ids: Vec<Result<TopicId, ErrorCode>>,
-    asked: OffsetForLeaderEpochRequestTopic,
+    requested: OffsetForLeaderEpochRequestTopic,
     deadline: Instant,
 ) -> OffsetForLeaderEpochResponseTopic {
-    let OffsetForLeaderEpochRequestTopic { topic, partitions } = asked;
-    let found = partitions.into_iter().zip(ids).map(async |(asked, id)| {
+    let OffsetForLeaderEpochRequestTopic { topic, partitions } = requested;
+    let found = partitions.into_iter().zip(ids).map(async |(requested, id)| {
         consume_budget().await;
-        let partition = asked.partition;
-        match find(member, id, &asked, deadline).await {
-            // Both are -1 if there was no such epoch, as with Kafka.
+        let partition = requested.partition;
+        match find(member, id, &requested, deadline).await {
+            // Both are -1 if there was no such epoch, as in Kafka.
             Ok((leader_epoch, end_offset)) => OffsetForLeaderEpochResponsePartition {
                 partition,
                 leader_epoch,
@@ -83,24 +83,24 @@ async fn of_topic(
     OffsetForLeaderEpochResponseTopic { partitions: join_all(found).await, topic }
 }
 
-/// An epoch and the offset after it.
+/// Returns a leader epoch and its end offset.
 async fn find(
     member: &Member,
     topic: Result<TopicId, ErrorCode>,
-    asked: &OffsetForLeaderEpochRequestPartition,
+    requested: &OffsetForLeaderEpochRequestPartition,
     deadline: Instant,
 ) -> Result<(i32, i64), KafkaError> {
-    let id = PartitionId { topic: topic?, index: names::partition(asked.partition)? };
-    let epoch = u64::try_from(asked.leader_epoch).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    let id = PartitionId { topic: topic?, index: names::partition(requested.partition)? };
+    let epoch = u64::try_from(requested.leader_epoch).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     let EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;
-    // The client has heard of another leader than this one, or not yet of this one.
-    match u64::try_from(asked.current_leader_epoch) {
+    // The client's leader epoch is older or newer than this leader's.
+    match u64::try_from(requested.current_leader_epoch) {
         Ok(known) if known < current => return Err(ErrorCode::FENCED_LEADER_EPOCH.into()),
         Ok(known) if known > current => return Err(ErrorCode::UNKNOWN_LEADER_EPOCH.into()),
         _ => {}
     }
     let Some((epoch, end_offset)) = end else { return Ok((-1, -1)) };
-    // Records of later terms have the greatest epoch that there is, so their ends cannot be told apart.
+    // Records of later terms all carry the maximum epoch, so their end offsets cannot be distinguished.
     let epoch = i32::try_from(epoch).map_err(|_| ErrorCode::UNKNOWN_LEADER_EPOCH)?;
     Ok((epoch, end_offset.cast_signed()))
 }

@@ -1,4 +1,5 @@
-//! Produce: one batch a partition, for any number of partitions. What happens to one of them does not concern the others.
+//! Produce: appends one batch per partition, to any number of partitions. Each partition succeeds or fails
+//! independently.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,8 +23,8 @@ use quorate_record::BatchHeader;
 use tokio::task::consume_budget;
 
 use super::{
-    leader_hints::{self, Misplaced},
-    producer_order::{RejectedBatches, Sequenced, Unsettled},
+    leader_hints::{self, MisdirectedPartition},
+    producer_order::{InFlightGuard, RejectedBatches, SequencedBatch},
 };
 use crate::{
     session::{Session, names},
@@ -32,91 +33,93 @@ use crate::{
         close_reason::CloseReason,
         error::KafkaError,
         frames::Frame,
-        request_limits::{self, Named},
+        request_limits::{self, SeenPartitions},
     },
 };
 
-/// Clients that do not care for other replicas may give them no time.
+/// The minimum timeout. Clients that do not expect to wait for replication may send a timeout of 0.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// The client wants no answer.
+/// The client expects no response.
 const ACKS_NONE: i16 = 0;
-/// Acknowledgements of the leader alone, or of all replicas. Both are given once a majority has the batch on stable storage.
+/// The valid values of `acks`. Both 1 and -1 (all) are acknowledged once a majority has the batch on stable storage.
 const ACKS: [i16; 3] = [ACKS_NONE, 1, -1];
 
-/// From this version on, an answer has room for the leaders of partitions.
-const LEADERS_SINCE: i16 = 10;
+/// The first version whose response can include partition leaders.
+const LEADER_HINTS_SINCE: i16 = 10;
 
-type Admission = Result<(Admitted, Option<Unsettled>), KafkaError>;
+type Admission = Result<(Admitted, Option<InFlightGuard>), KafkaError>;
 
-/// What the appends of one connection share.
+/// The ordering state shared by the Produce requests of one connection.
 #[derive(Default)]
-pub(crate) struct Order {
-    places: AppendQueue<BoxFuture<'static, Admission>>,
-    refused: RejectedBatches,
+pub(crate) struct ProduceOrder {
+    queue: AppendQueue<BoxFuture<'static, Admission>>,
+    rejected: RejectedBatches,
 }
 
-/// A batch that has its place, or waits for it.
+/// A batch that is queued for its partition or already appended.
 struct StartedAppend {
-    place: QueuedAppend<Admission>,
-    sequenced: Option<Sequenced>,
+    queued: QueuedAppend<Admission>,
+    sequenced: Option<SequencedBatch>,
 }
 
-/// Gives the batches of a request their places behind those that came before. The future waits for the majorities, and answers.
+/// Queues the batches of a request behind earlier ones. The returned future waits for them to commit and produces the
+/// response.
 pub(crate) async fn begin(
     session: &Arc<Session>,
-    order: &mut Order,
+    order: &mut ProduceOrder,
     frame: Frame,
 ) -> Result<impl Future<Output = EncodedResponse> + Send + use<>, CloseReason> {
-    order.refused.check_room()?;
+    order.rejected.check_capacity()?;
     let (member, session) = (session.allowed()?, session.clone());
     let (header, size) = (frame.header.clone(), frame.size());
     let (request, claim) = frame.decode::<ProduceRequest>()?;
     request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
-    // Nothing more is read meanwhile. A refusal would let the batches behind these get ahead of them, and plain producers send many.
+    // Wait for memory, and read no further requests meanwhile. Rejecting this request would let later batches overtake
+    // it, and non-idempotent producers have many in flight.
     let is_led = || leads_any(&session, member, &request);
     let budget = session.client.append_budget();
     let mut claimed = append::claim(&budget, size, is_led).await?;
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
-    let refused = refusal(&request);
+    let request_error = validate(&request);
     let state = member.metadata.state();
     let author = state.kafka_batches().map(Author::Kafka);
-    // All clients try again after this code.
+    // All clients retry after this code.
     let author = author.map_err(|error| KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
-    let (mut topics, mut named) = (Vec::with_capacity(request.topic_data.len()), Named::default());
+    let (mut topics, mut seen) = (Vec::with_capacity(request.topic_data.len()), SeenPartitions::default());
     for topic in request.topic_data {
         let found = session
             .names
             .find(&state, &topic.name, topic.topic_id, ApiKey::Produce)
             .map(|topic| topic.id)
             .map_err(KafkaError::from);
-        let found = refused.clone().map_or(found, Err);
+        let found = request_error.clone().map_or(found, Err);
         let mut partitions = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
             consume_budget().await;
             let index = partition.index;
-            let batch = partition.records.map(|records| alone(records.into_bytes(), size)).unwrap_or_default();
+            let batch = partition.records.map(|records| detach(records.into_bytes(), size)).unwrap_or_default();
             let sequenced = BatchHeader::parse(&batch).ok();
             let sequenced =
-                sequenced.and_then(|header| order.refused.follow(&topic.name, topic.topic_id, index, &header));
+                sequenced.and_then(|header| order.rejected.track(&topic.name, topic.topic_id, index, &header));
             let check = || {
-                let (topic, author) = (named.add(*found.as_ref()?, index)?, *author.as_ref()?);
+                let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
                 Ok::<_, KafkaError>(append::check(member, &budget, append, author, claimed.as_mut())?)
             };
             let started = match check() {
                 Ok(checked) => {
-                    let place = order.places.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
-                    Ok(StartedAppend { place, sequenced })
+                    let queued = order.queue.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
+                    Ok(StartedAppend { queued, sequenced })
                 }
-                Err(refusal) => Err(noted(refusal, sequenced.as_ref(), None)),
+                Err(error) => Err(record_rejection(error, sequenced.as_ref(), None)),
             };
             partitions.push((index, started));
         }
         topics.push((topic.name, topic.topic_id, partitions));
     }
-    // From here on, the batches count among the appends of the node.
+    // From here on, the batches count against the node's append budget.
     drop(claim);
     Ok(async move {
         let responses = join_all(topics.into_iter().map(|(name, topic_id, partitions)| async move {
@@ -124,14 +127,14 @@ pub(crate) async fn begin(
             ProduceResponseTopic { name, topic_id, partition_responses: join_all(partitions).await }
         }));
         let mut response = ProduceResponse { responses: responses.await, ..ProduceResponse::default() };
-        if header.version >= LEADERS_SINCE {
-            name_leaders(&session, &mut response);
+        if header.version >= LEADER_HINTS_SINCE {
+            add_leader_hints(&session, &mut response);
         }
-        if acks == ACKS_NONE { unanswered(&response) } else { session.encode(&header, response, 0).await }
+        if acks == ACKS_NONE { finish_without_response(&response) } else { session.encode(&header, response, 0).await }
     })
 }
 
-/// Whether this node leads a partition of the request.
+/// Returns true if this node leads any partition of the request.
 fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bool {
     let state = member.metadata.state();
     request.topic_data.iter().any(|topic| {
@@ -141,55 +144,62 @@ fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bo
     })
 }
 
-/// What is wrong with a request as a whole.
-fn refusal(request: &ProduceRequest) -> Option<KafkaError> {
+/// Returns the error that applies to the whole request, if any.
+fn validate(request: &ProduceRequest) -> Option<KafkaError> {
     if request.transactional_id.is_some() {
-        let message = "there are no transactions: do not set a transactional id";
+        let message = "transactions are not supported: do not set transactional.id";
         return Some(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
     }
     let message = || format!("acks is {}, but must be 0, 1 or all", request.acks);
     (!ACKS.contains(&request.acks)).then(|| KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message()))
 }
 
-/// A batch that does not keep much else in memory: recent batches stay there, and each of them would keep its whole request. A batch
-/// that came alone is not copied.
-fn alone(batch: Bytes, request_size: usize) -> Bytes {
+/// Copies a batch out of its request buffer. Recent batches stay in memory, and each would otherwise keep its whole
+/// request alive. A batch that makes up at least half of the request is not copied.
+fn detach(batch: Bytes, request_size: usize) -> Bytes {
     if batch.len() >= request_size / 2 { batch } else { Bytes::copy_from_slice(&batch) }
 }
 
-/// Appends a batch when it is its turn. A refusal is noted before the next batch has its turn, unless it comes from Raft's core. Then the
-/// next ones are refused, too: they are for the same term, or the partition sees the gap.
-async fn append(checked: Checked, sequenced: Option<Sequenced>) -> Admission {
-    let mut unsettled = None;
+/// Appends a batch when it reaches the head of the queue. A rejection is recorded before the next batch is processed,
+/// unless it comes from the Raft core. In that case the following batches are rejected too: either they are bound to
+/// the same term, or the partition detects the sequence gap.
+async fn append(checked: Checked, sequenced: Option<SequencedBatch>) -> Admission {
+    let mut in_flight = None;
     let admitted = async {
         if let Some(sequenced) = &sequenced {
-            unsettled = Some(sequenced.bind(|| checked.current_term()));
+            in_flight = Some(sequenced.bind(|| checked.current_term()));
             sequenced.check(|| checked.next_sequence())?;
         }
-        Ok::<_, KafkaError>(checked.within(unsettled.as_ref().map(Unsettled::term)).append().await?)
+        Ok::<_, KafkaError>(checked.within(in_flight.as_ref().map(InFlightGuard::term)).append().await?)
     };
-    let admitted = admitted.await.map_err(|refusal| noted(refusal, sequenced.as_ref(), unsettled.as_ref()))?;
-    Ok((admitted, unsettled))
+    let admitted = admitted.await.map_err(|error| record_rejection(error, sequenced.as_ref(), in_flight.as_ref()))?;
+    Ok((admitted, in_flight))
 }
 
-fn noted(mut refusal: KafkaError, sequenced: Option<&Sequenced>, unsettled: Option<&Unsettled>) -> KafkaError {
-    if let Some(unsettled) = unsettled {
-        refusal = unsettled.for_client(refusal);
+fn record_rejection(
+    mut error: KafkaError,
+    sequenced: Option<&SequencedBatch>,
+    in_flight: Option<&InFlightGuard>,
+) -> KafkaError {
+    if let Some(in_flight) = in_flight {
+        error = in_flight.for_client(error);
     }
     if let Some(sequenced) = sequenced {
-        sequenced.note(&refusal);
+        sequenced.record_rejection(&error);
     }
-    refusal
+    error
 }
 
 async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> ProduceResponsePartition {
     let appended = async {
-        let StartedAppend { place, sequenced } = started?;
-        let (admitted, unsettled) = place.taken().await?;
-        // Its outcome may be unknown. Then it comes again, and is recognised if it is there.
-        let outcome =
-            admitted.finish().await.map_err(|error| noted(error.into(), sequenced.as_ref(), unsettled.as_ref()));
-        drop(unsettled);
+        let StartedAppend { queued, sequenced } = started?;
+        let (admitted, in_flight) = queued.taken().await?;
+        // The outcome may be unknown. The client then retries, and the batch is deduplicated if it was written.
+        let outcome = admitted
+            .finish()
+            .await
+            .map_err(|error| record_rejection(error.into(), sequenced.as_ref(), in_flight.as_ref()));
+        drop(in_flight);
         outcome
     };
     match appended.await {
@@ -208,20 +218,26 @@ async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> Produ
     }
 }
 
-fn name_leaders(session: &Session, response: &mut ProduceResponse) {
-    let mut misplaced = Vec::new();
+fn add_leader_hints(session: &Session, response: &mut ProduceResponse) {
+    let mut misdirected = Vec::new();
     for topic in &mut response.responses {
         let partitions = topic.partition_responses.iter_mut();
         for partition in partitions.filter(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER) {
             let (index, current_leader) = (partition.index, &mut partition.current_leader);
-            misplaced.push(Misplaced { topic: &topic.name, topic_id: topic.topic_id, index, current_leader });
+            misdirected.push(MisdirectedPartition {
+                topic: &topic.name,
+                topic_id: topic.topic_id,
+                index,
+                current_leader,
+            });
         }
     }
-    response.node_endpoints = leader_hints::name(session, misplaced);
+    response.node_endpoints = leader_hints::fill(session, misdirected);
 }
 
-/// A client that wants no answers learns of a failure only by the end of its connection. It then asks for the leaders again.
-fn unanswered(response: &ProduceResponse) -> EncodedResponse {
+/// Completes a request with `acks=0`. A failure can only be signaled by closing the connection, after which the client
+/// refreshes its metadata.
+fn finish_without_response(response: &ProduceResponse) -> EncodedResponse {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     match partitions.into_iter().find(|partition| partition.error_code != ErrorCode::NONE) {
         Some(failed) => {

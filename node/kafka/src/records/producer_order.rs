@@ -1,10 +1,11 @@
-//! Keeps the batches of a producer behind one that was refused.
+//! Preserves the order of an idempotent producer's batches after one is rejected.
 //!
-//! A partition takes any sequence as the first one of a producer that it does not know. Clients send up to five batches without
-//! waiting for answers. So if the first one is refused, the second one would get ahead of it, and the first one could never be written.
+//! A partition accepts any first sequence number from an unknown producer, and clients keep up to five batches in
+//! flight. If the first batch is rejected, the second would overtake it, and the first could never be written.
 //!
-//! If the partition knows the producer, it refuses the second one as out of order. The client must not see that error: librdkafka would
-//! start a new epoch in all partitions, and append once more the batches whose outcome it does not know.
+//! If the partition knows the producer, it rejects the second batch as out of order. The client must not see that
+//! error: librdkafka would bump the epoch for all partitions and append the batches with unknown outcomes a second
+//! time.
 
 use std::{
     cmp::Ordering,
@@ -19,72 +20,74 @@ use quorate_record::BatchHeader;
 
 use crate::wire::{close_reason::CloseReason, error::KafkaError};
 
-/// The most refused batches that a connection remembers. A producer has one for each partition at most.
-const REFUSED_MAX: usize = 10_000;
+/// The maximum number of rejections that a connection tracks. A producer has at most one per partition.
+const REJECTED_MAX: usize = 10_000;
 
-/// A producer in a partition. The topic is a hash of what the client calls it, because the refusal may be that there is none.
+/// A producer in a partition. The topic is a hash of the name and id in the request, because the batch may have been
+/// rejected for an unknown topic.
 type Key = (u64, i32, i64);
 
-/// Where a producer has to go on.
+/// The epoch and sequence number at which a producer must resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Position {
     epoch: i16,
     sequence: i32,
 }
 
-/// The earliest and the latest refused batch of a producer.
+/// The earliest and the latest rejected batch of a producer.
 #[derive(Clone, Copy, Debug)]
 struct Awaited {
     first: Position,
     last_sequence: i32,
 }
 
-/// The refused batches of one connection that have not come again.
+/// The rejected batches of one connection that have not been retried yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RejectedBatches {
     awaited: Arc<Mutex<HashMap<Key, Awaited>>>,
-    unsettled: Arc<Mutex<HashMap<Key, InFlight>>>,
+    in_flight: Arc<Mutex<HashMap<Key, InFlight>>>,
 }
 
-/// The batches of a producer that were handed to a partition and have no outcome yet.
+/// The batches of a producer that were submitted to a partition and have no outcome yet.
 #[derive(Debug)]
 struct InFlight {
     term: u64,
     count: usize,
 }
 
-/// A batch whose outcome is not known. Drop it once a refusal is noted.
+/// A guard for a batch whose outcome is not yet known. Drop it only after recording any rejection.
 ///
-/// The leader may lose the lead and win it again between two batches. The first one is then refused, and the second one must not be
-/// taken before that is noted. So all unsettled batches of a producer in a partition are for one term.
+/// The leader may lose and regain leadership between two batches. The first is then rejected, and the second must not
+/// be accepted before that rejection is recorded. All in-flight batches of a producer in a partition are therefore
+/// bound to one term.
 #[derive(Debug)]
-pub(super) struct Unsettled {
+pub(super) struct InFlightGuard {
     of: RejectedBatches,
     key: Key,
     term: u64,
-    /// Whether an earlier batch was unsettled or refused when it was the turn of this one.
+    /// True if an earlier batch was in flight or rejected when this one reached the head of the queue.
     follows_another: bool,
 }
 
-impl Unsettled {
-    /// The only term in which the batch may be appended.
+impl InFlightGuard {
+    /// Returns the only term in which the batch may be appended.
     pub(super) fn term(&self) -> u64 {
         self.term
     }
 
-    /// Makes a gap in the sequences retriable if an earlier batch may have caused it. A real gap is reported when the batch comes
-    /// again and follows no other.
-    pub(super) fn for_client(&self, refusal: KafkaError) -> KafkaError {
-        if self.follows_another && refusal.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
-            return KafkaError { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..refusal };
+    /// Makes a sequence gap retriable if an earlier batch may have caused it. A real gap is reported when the batch is
+    /// retried with no earlier batch outstanding.
+    pub(super) fn for_client(&self, error: KafkaError) -> KafkaError {
+        if self.follows_another && error.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+            return KafkaError { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..error };
         }
-        refusal
+        error
     }
 }
 
-impl Drop for Unsettled {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut entry) = self.of.unsettled.lock().entry(self.key) {
+        if let Entry::Occupied(mut entry) = self.of.in_flight.lock().entry(self.key) {
             entry.get_mut().count -= 1;
             if entry.get().count == 0 {
                 entry.remove();
@@ -93,43 +96,55 @@ impl Drop for Unsettled {
     }
 }
 
-/// A batch of a producer on its way into a partition.
+/// A batch of an idempotent producer that is being appended to a partition.
 #[derive(Clone, Debug)]
-pub(super) struct Sequenced {
-    refused: RejectedBatches,
+pub(super) struct SequencedBatch {
+    rejected: RejectedBatches,
     key: Key,
     begin: Position,
-    /// The number of sequences after the first one.
-    further: i32,
+    /// The number of sequence numbers after the first.
+    last_delta: i32,
 }
 
 impl RejectedBatches {
-    /// Follows a batch of this partition; `None` if it has no producer, and so no order.
-    pub(super) fn follow(&self, topic: &str, topic_id: u128, index: i32, header: &BatchHeader) -> Option<Sequenced> {
+    /// Starts tracking a batch. Returns `None` if it has no producer id, and therefore no ordering guarantee.
+    pub(super) fn track(
+        &self,
+        topic: &str,
+        topic_id: u128,
+        index: i32,
+        header: &BatchHeader,
+    ) -> Option<SequencedBatch> {
         let topic = self.awaited.lock().hasher().hash_one((topic, topic_id));
-        (header.producer_id >= 0).then(|| Sequenced {
-            refused: self.clone(),
+        (header.producer_id >= 0).then(|| SequencedBatch {
+            rejected: self.clone(),
             key: (topic, index, header.producer_id),
             begin: Position { epoch: header.producer_epoch, sequence: header.base_sequence },
-            further: header.last_offset_delta,
+            last_delta: header.last_offset_delta,
         })
     }
 
-    /// Whether there is room to remember more. To end the connection is safe, too: nothing that was sent on it can come late.
-    pub(super) fn check_room(&self) -> Result<(), CloseReason> {
-        if self.awaited.lock().len() > REFUSED_MAX { Err(CloseReason::Refusals(REFUSED_MAX)) } else { Ok(()) }
+    /// Fails if too many rejections are tracked. Closing the connection is also safe for ordering: nothing that was
+    /// sent on it can arrive later.
+    pub(super) fn check_capacity(&self) -> Result<(), CloseReason> {
+        if self.awaited.lock().len() > REJECTED_MAX {
+            Err(CloseReason::TooManyRejections(REJECTED_MAX))
+        } else {
+            Ok(())
+        }
     }
 }
 
-impl Sequenced {
-    /// Refuses the batch if an earlier one was refused and has not come again. Call it when it is the turn of this batch, after
-    /// [`bind`](Self::bind): then an earlier batch is either unsettled there or noted here.
+impl SequencedBatch {
+    /// Rejects the batch if an earlier one was rejected and has not been retried. Call this when the batch reaches the
+    /// head of the queue, after [`bind`](Self::bind), so that an earlier batch is either seen there as in flight or
+    /// here as rejected.
     ///
-    /// `next` is the sequence with which the partition goes on. The refused batch may have come to it by another node, which led the
-    /// partition in between.
+    /// `next` returns the sequence number that the partition expects. The rejected batch may have reached the partition
+    /// through another node that was the leader in the meantime.
     pub(super) fn check(&self, next: impl FnOnce() -> Option<i32>) -> Result<(), KafkaError> {
-        let mut refused = self.refused.awaited.lock();
-        let Some(&Awaited { first, last_sequence }) = refused.get(&self.key) else { return Ok(()) };
+        let mut rejected = self.rejected.awaited.lock();
+        let Some(&Awaited { first, last_sequence }) = rejected.get(&self.key) else { return Ok(()) };
         if first.epoch > self.begin.epoch {
             return Ok(());
         }
@@ -137,48 +152,48 @@ impl Sequenced {
         if first.epoch == self.begin.epoch && missing < 0 {
             let mut awaited = first.sequence;
             if let Some(next) = next().filter(|next| distance(first.sequence, *next) > 0) {
-                refused.remove(&self.key);
+                rejected.remove(&self.key);
                 if distance(self.begin.sequence, last_sequence) > 0 {
                     let first = Position { sequence: last_sequence, ..first };
-                    refused.insert(self.key, Awaited { first, last_sequence });
+                    rejected.insert(self.key, Awaited { first, last_sequence });
                 }
-                // A batch between the first one and this one may have been refused, too.
+                // A batch between the first one and this one may also have been rejected.
                 if distance(next, self.begin.sequence) <= 0 {
                     return Ok(());
                 }
                 awaited = next;
             }
-            let message = format!("the batch with sequence {awaited} was refused and has to come first");
+            let message = format!("the batch with sequence number {awaited} was rejected and must be retried first");
             return Err(KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
-        // A new epoch begins anew. Otherwise this is the refused batch, or an earlier one.
-        if first.epoch < self.begin.epoch || missing <= self.further {
-            refused.remove(&self.key);
+        // A new epoch resets the sequence. Otherwise, this is the rejected batch or an earlier one.
+        if first.epoch < self.begin.epoch || missing <= self.last_delta {
+            rejected.remove(&self.key);
         }
         Ok(())
     }
 
-    /// Binds the batch to the term of those before it, if they have no outcome yet, or else to the current one.
-    pub(super) fn bind(&self, current: impl FnOnce() -> u64) -> Unsettled {
-        let mut unsettled = self.refused.unsettled.lock();
+    /// Binds the batch to the term of earlier in-flight batches or, if there are none, to the current term.
+    pub(super) fn bind(&self, current: impl FnOnce() -> u64) -> InFlightGuard {
+        let mut in_flight = self.rejected.in_flight.lock();
         let InFlight { term, count } =
-            unsettled.entry(self.key).or_insert_with(|| InFlight { term: current(), count: 0 });
+            in_flight.entry(self.key).or_insert_with(|| InFlight { term: current(), count: 0 });
         *count += 1;
         let is_earlier = |Awaited { first, .. }: &Awaited| distance(first.sequence, self.begin.sequence) > 0;
-        let follows_another = *count > 1 || self.refused.awaited.lock().get(&self.key).is_some_and(is_earlier);
-        Unsettled { of: self.refused.clone(), key: self.key, term: *term, follows_another }
+        let follows_another = *count > 1 || self.rejected.awaited.lock().get(&self.key).is_some_and(is_earlier);
+        InFlightGuard { of: self.rejected.clone(), key: self.key, term: *term, follows_another }
     }
 
-    /// Notes the outcome of the batch.
-    pub(super) fn note(&self, refusal: &KafkaError) {
-        // Java's and others split a batch that is too large, and send the parts with its sequences.
-        let is_split = refusal.code == ErrorCode::MESSAGE_TOO_LARGE && self.further > 0;
-        if !is_split && !comes_again(refusal.code) {
+    /// Records that the batch was rejected, if the client will retry it.
+    pub(super) fn record_rejection(&self, error: &KafkaError) {
+        // The Java client and others split an oversized batch and send the parts with its sequence numbers.
+        let is_split = error.code == ErrorCode::MESSAGE_TOO_LARGE && self.last_delta > 0;
+        if !is_split && !is_retried(error.code) {
             return;
         }
-        let mut refused = self.refused.awaited.lock();
+        let mut rejected = self.rejected.awaited.lock();
         let only = Awaited { first: self.begin, last_sequence: self.begin.sequence };
-        let awaited = refused.entry(self.key).or_insert(only);
+        let awaited = rejected.entry(self.key).or_insert(only);
         match self.begin.epoch.cmp(&awaited.first.epoch) {
             Ordering::Greater => *awaited = only,
             Ordering::Equal if distance(self.begin.sequence, awaited.first.sequence) > 0 => awaited.first = self.begin,
@@ -190,14 +205,15 @@ impl Sequenced {
     }
 }
 
-/// How far it is from one sequence to another. After the greatest one comes 0 again.
+/// Returns the signed distance between two sequence numbers, which wrap to 0 after `i32::MAX`.
 fn distance(from: i32, to: i32) -> i32 {
-    // Shifted by a bit, sequences wrap as the numbers of the processor do.
+    // Shifted left by one bit, sequence numbers wrap like 32-bit integers.
     (to << 1).wrapping_sub(from << 1) >> 1
 }
 
-/// Whether clients send the same batch again after this error. After others they give it up and go on.
-fn comes_again(code: ErrorCode) -> bool {
+/// Returns true if clients resend the same batch after this error. After other errors, they drop the batch and
+/// continue.
+fn is_retried(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::CORRUPT_MESSAGE
@@ -219,67 +235,67 @@ mod tests {
 
     const OVERLOADED: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
-    fn batch(refused: &RejectedBatches, producer_epoch: i16, base_sequence: i32) -> Sequenced {
+    fn batch(rejected: &RejectedBatches, producer_epoch: i16, base_sequence: i32) -> SequencedBatch {
         let mut batch = BatchBuilder::new(Compression::None);
         (0..5).for_each(|_| _ = batch.push(&Record::new("value", 0)));
         let batch = batch.build(ProducerStamp { producer_id: 7, producer_epoch, base_sequence }).unwrap();
-        refused.follow("topic", 0, 3, &BatchHeader::parse(&batch).unwrap()).unwrap()
+        rejected.track("topic", 0, 3, &BatchHeader::parse(&batch).unwrap()).unwrap()
     }
 
     #[test]
-    fn later_batches_wait_for_the_first_refused_one_to_come_again() {
+    fn later_batches_wait_for_the_retry_of_the_first_rejected_one() {
         for start in [0, i32::MAX - 4, i32::MAX - 9] {
-            let refused = RejectedBatches::default();
+            let rejected = RejectedBatches::default();
             let [first, second, third] =
-                [0, 5, 10].map(|after| batch(&refused, 0, start.wrapping_add(after) & i32::MAX));
-            // The first one still waits for its turn while the second one is refused.
-            second.note(&OVERLOADED.into());
+                [0, 5, 10].map(|after| batch(&rejected, 0, start.wrapping_add(after) & i32::MAX));
+            // The first batch is still queued when the second is rejected.
+            second.record_rejection(&OVERLOADED.into());
             assert_eq!(third.check(|| None).unwrap_err().code, OVERLOADED);
             assert_eq!(first.check(|| None), Ok(()));
-            first.note(&OVERLOADED.into());
+            first.record_rejection(&OVERLOADED.into());
             assert!(second.check(|| None).is_err() && third.check(|| None).is_err());
-            assert_eq!(first.check(|| None), Ok(()), "it comes again");
+            assert_eq!(first.check(|| None), Ok(()), "it is retried");
             assert_eq!((second.check(|| None), third.check(|| None)), (Ok(()), Ok(())));
-            assert!(refused.awaited.lock().is_empty());
+            assert!(rejected.awaited.lock().is_empty());
         }
     }
 
     #[test]
     fn later_batches_wait_for_the_parts_of_one_that_was_too_large() {
-        let refused = RejectedBatches::default();
-        batch(&refused, 0, 0).note(&ErrorCode::MESSAGE_TOO_LARGE.into());
-        assert!(batch(&refused, 0, 5).check(|| None).is_err());
-        let part = Sequenced { further: 1, ..batch(&refused, 0, 0) };
-        assert_eq!((part.check(|| None), batch(&refused, 0, 5).check(|| None)), (Ok(()), Ok(())));
+        let rejected = RejectedBatches::default();
+        batch(&rejected, 0, 0).record_rejection(&ErrorCode::MESSAGE_TOO_LARGE.into());
+        assert!(batch(&rejected, 0, 5).check(|| None).is_err());
+        let part = SequencedBatch { last_delta: 1, ..batch(&rejected, 0, 0) };
+        assert_eq!((part.check(|| None), batch(&rejected, 0, 5).check(|| None)), (Ok(()), Ok(())));
     }
 
     #[test]
-    fn a_refused_batch_that_has_come_by_another_node_holds_up_nothing() {
-        let refused = RejectedBatches::default();
-        batch(&refused, 0, 5).note(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+    fn a_rejected_batch_written_through_another_node_blocks_nothing() {
+        let rejected = RejectedBatches::default();
+        batch(&rejected, 0, 5).record_rejection(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         for unwritten in [None, Some(0), Some(5)] {
-            assert!(batch(&refused, 0, 10).check(|| unwritten).is_err(), "{unwritten:?}");
+            assert!(batch(&rejected, 0, 10).check(|| unwritten).is_err(), "{unwritten:?}");
         }
-        assert_eq!(batch(&refused, 0, 20).check(|| Some(20)), Ok(()));
-        assert!(refused.awaited.lock().is_empty());
+        assert_eq!(batch(&rejected, 0, 20).check(|| Some(20)), Ok(()));
+        assert!(rejected.awaited.lock().is_empty());
     }
 
     #[test]
-    fn a_batch_waits_for_the_second_refused_one_if_only_the_first_was_written() {
-        let refused = RejectedBatches::default();
-        let [first, second, third] = [0, 5, 10].map(|sequence| batch(&refused, 0, sequence));
-        first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
-        second.note(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
-        let refusal = third.check(|| Some(5)).unwrap_err();
-        assert_eq!(refusal.code, OVERLOADED);
-        third.note(&refusal);
-        assert_eq!(third.check(|| Some(5)), Ok(()), "if it comes again with the same gap, the partition decides");
+    fn a_batch_waits_for_the_second_rejected_one_if_only_the_first_was_written() {
+        let rejected = RejectedBatches::default();
+        let [first, second, third] = [0, 5, 10].map(|sequence| batch(&rejected, 0, sequence));
+        first.record_rejection(&ErrorCode::REQUEST_TIMED_OUT.into());
+        second.record_rejection(&ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+        let error = third.check(|| Some(5)).unwrap_err();
+        assert_eq!(error.code, OVERLOADED);
+        third.record_rejection(&error);
+        assert_eq!(third.check(|| Some(5)), Ok(()), "on a retry with the same gap, the partition decides");
     }
 
     #[test]
     fn only_the_oldest_batch_in_flight_is_out_of_order() {
-        let (refused, gap) = (RejectedBatches::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
-        let bound = |sequence| batch(&refused, 0, sequence).bind(|| 1);
+        let (rejected, gap) = (RejectedBatches::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let bound = |sequence| batch(&rejected, 0, sequence).bind(|| 1);
         let (first, second) = (bound(5), bound(10));
         assert_eq!(first.for_client(gap.into()).code, gap);
         drop(first);
@@ -290,11 +306,11 @@ mod tests {
     }
 
     #[test]
-    fn a_later_refusal_is_remembered_when_an_earlier_refused_batch_turns_out_to_be_written() {
-        let refused = RejectedBatches::default();
-        let [first, second, third, fourth] = [0, 5, 10, 15].map(|sequence| batch(&refused, 0, sequence));
-        third.note(&OVERLOADED.into());
-        first.note(&ErrorCode::REQUEST_TIMED_OUT.into());
+    fn a_later_rejection_is_kept_when_an_earlier_rejected_batch_was_written() {
+        let rejected = RejectedBatches::default();
+        let [first, second, third, fourth] = [0, 5, 10, 15].map(|sequence| batch(&rejected, 0, sequence));
+        third.record_rejection(&OVERLOADED.into());
+        first.record_rejection(&ErrorCode::REQUEST_TIMED_OUT.into());
         // The first one is not committed, so it may still be lost.
         let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
         assert_eq!(second.bind(|| 1).for_client(gap.into()).code, OVERLOADED);
@@ -304,29 +320,29 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_for_the_term_of_the_first_one_until_all_have_an_outcome() {
-        let refused = RejectedBatches::default();
-        let bound = |term| batch(&refused, 0, 0).bind(|| term);
+    fn in_flight_batches_are_bound_to_the_term_of_the_first() {
+        let rejected = RejectedBatches::default();
+        let bound = |term| batch(&rejected, 0, 0).bind(|| term);
         let [first, second, third] = [3, 5, 5].map(bound);
         assert_eq!(
-            [&first, &second, &third].map(Unsettled::term),
+            [&first, &second, &third].map(InFlightGuard::term),
             [3; 3],
-            "the leader has lost the lead and won it again"
+            "the leader has lost and regained leadership"
         );
         drop((first, third));
         assert_eq!(bound(5).term(), 3);
         drop(second);
         assert_eq!(bound(5).term(), 5);
-        assert!(refused.unsettled.lock().is_empty());
+        assert!(rejected.in_flight.lock().is_empty());
     }
 
     #[test]
-    fn a_new_epoch_and_a_batch_that_was_given_up_hold_up_nothing() {
-        let refused = RejectedBatches::default();
-        batch(&refused, 0, 0).note(&ErrorCode::INVALID_RECORD.into());
-        assert_eq!(batch(&refused, 0, 5).check(|| None), Ok(()));
-        batch(&refused, 0, 5).note(&OVERLOADED.into());
-        assert_eq!(batch(&refused, 1, 0).check(|| None), Ok(()));
-        assert!(refused.awaited.lock().is_empty());
+    fn a_new_epoch_and_an_abandoned_batch_block_nothing() {
+        let rejected = RejectedBatches::default();
+        batch(&rejected, 0, 0).record_rejection(&ErrorCode::INVALID_RECORD.into());
+        assert_eq!(batch(&rejected, 0, 5).check(|| None), Ok(()));
+        batch(&rejected, 0, 5).record_rejection(&OVERLOADED.into());
+        assert_eq!(batch(&rejected, 1, 0).check(|| None), Ok(()));
+        assert!(rejected.awaited.lock().is_empty());
     }
 }

@@ -1,13 +1,14 @@
-//! Which ACLs a filter means.
+//! Matching of ACLs against the filters of DescribeAcls and DeleteAcls.
 //!
-//! A filter for an operation means the right that stands for it. So what was allowed can be taken back with the same words.
+//! A filter on an operation matches the permission that the operation maps to, so an ACL can be deleted with the same
+//! arguments that created it.
 
 use quorate_cluster_config::Name;
 use quorate_kafka_protocol::messages::{DeleteAclsRequestFilter, DescribeAclsRequest};
 
 use super::acls::{ALLOW, ANY, ANY_HOST, Acl, LITERAL, PREFIXED, RESOURCES, Resource, user};
 
-/// All patterns that hold for a name.
+/// The pattern type that selects all patterns that apply to a name.
 const MATCH: i8 = 2;
 
 /// A filter for ACLs.
@@ -15,7 +16,7 @@ const MATCH: i8 = 2;
 pub(super) struct Filter {
     resource_type: i8,
     pattern_type: i8,
-    /// What its name may stand for; `None` for any name.
+    /// The resources that the name in the filter can refer to, or `None` for any name.
     named: Option<Vec<Resource>>,
     /// `None` for any user.
     user: Option<Name>,
@@ -23,12 +24,12 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// The filter of a client at a listener, which may be bound to a stream. `None` if there is nothing that fits.
-    pub(super) fn new(stream: Option<&Name>, asked: &DeleteAclsRequestFilter) -> Option<Self> {
+    /// Parses a filter received on a listener that may be bound to a stream. Returns `None` if no ACL can match.
+    pub(super) fn new(stream: Option<&Name>, requested: &DeleteAclsRequestFilter) -> Option<Self> {
         let DeleteAclsRequestFilter { resource_type_filter: resource_type, pattern_type_filter: pattern_type, .. } =
-            *asked;
-        let is_allowed = [ANY, ALLOW].contains(&asked.permission_type);
-        if !is_allowed || asked.host_filter.as_ref().is_some_and(|host| host != ANY_HOST) {
+            *requested;
+        let is_allowed = [ANY, ALLOW].contains(&requested.permission_type);
+        if !is_allowed || requested.host_filter.as_ref().is_some_and(|host| host != ANY_HOST) {
             return None;
         }
         let patterns = match pattern_type {
@@ -36,20 +37,20 @@ impl Filter {
             MATCH => &[LITERAL],
             _ => std::slice::from_ref(&pattern_type),
         };
-        let meant = |name: &str| -> Vec<Resource> {
+        let resources = |name: &str| -> Vec<Resource> {
             let kinds = RESOURCES.iter().filter(|kind| [ANY, **kind].contains(&resource_type));
             let named = kinds.flat_map(|kind| patterns.iter().map(move |pattern| (*kind, *pattern)));
             named.filter_map(|(kind, pattern)| Resource::parse(stream, kind, pattern, name).ok()).collect()
         };
-        let user = match &asked.principal_filter {
+        let user = match &requested.principal_filter {
             Some(principal) => Some(user(principal).ok()?),
             None => None,
         };
-        let named = asked.resource_name_filter.as_deref().map(meant);
-        Some(Self { resource_type, pattern_type, named, user, operation: asked.operation })
+        let named = requested.resource_name_filter.as_deref().map(resources);
+        Some(Self { resource_type, pattern_type, named, user, operation: requested.operation })
     }
 
-    pub(super) fn fits(&self, acl: &Acl) -> bool {
+    pub(super) fn matches(&self, acl: &Acl) -> bool {
         let is_named = match &self.named {
             None => [ANY, MATCH, acl.pattern_type].contains(&self.pattern_type),
             Some(named) if self.pattern_type == MATCH => named.iter().any(|named| acl.resource.covers(named)),
@@ -62,8 +63,8 @@ impl Filter {
     }
 }
 
-/// The filter in a question for ACLs.
-pub(super) fn of_description(request: DescribeAclsRequest) -> DeleteAclsRequestFilter {
+/// Returns the filter of a DescribeAcls request.
+pub(super) fn from_describe_request(request: DescribeAclsRequest) -> DeleteAclsRequestFilter {
     let DescribeAclsRequest {
         resource_type_filter,
         resource_name_filter,
@@ -97,28 +98,28 @@ mod tests {
     const CREATE: i8 = 5;
     const DESCRIBE: i8 = 8;
 
-    /// The rights that fit, with their users. A filter without changes means all of them.
+    /// Returns the matching permissions with their users. The unmodified filter matches all of them.
     fn found(change: impl FnOnce(&mut DeleteAclsRequestFilter)) -> Vec<String> {
         let mut state = MetadataState::default();
-        for (name, rights) in [
+        for (name, permissions) in [
             ("anna", &["manage orders", "read orders", "read or*", "read shop/orders", "admin"][..]),
             ("anonymous", &["read public"]),
             ("bob", &["read */*", "read group:orders"]),
         ] {
-            let grants = rights.iter().map(|right| Grant::parse(right).unwrap()).collect();
+            let grants = permissions.iter().map(|permission| Grant::parse(permission).unwrap()).collect();
             state.load(vec![Row::User(UserRow { name: Name::parse(name).unwrap(), grants, credentials: Vec::new() })]);
         }
-        let mut asked = DeleteAclsRequestFilter {
+        let mut requested = DeleteAclsRequestFilter {
             resource_type_filter: ANY,
             pattern_type_filter: ANY,
             operation: ANY,
             permission_type: ANY,
             ..DeleteAclsRequestFilter::default()
         };
-        change(&mut asked);
-        let Some(filter) = Filter::new(None, &asked) else { return Vec::new() };
-        let fitting = Acl::all(None, &state).into_iter().filter(|acl| filter.fits(acl));
-        fitting.map(|acl| format!("{} {}", acl.user, acl.grant)).collect()
+        change(&mut requested);
+        let Some(filter) = Filter::new(None, &requested) else { return Vec::new() };
+        let matching = Acl::all(None, &state).into_iter().filter(|acl| filter.matches(acl));
+        matching.map(|acl| format!("{} {}", acl.user, acl.grant)).collect()
     }
 
     fn name(filter: &mut DeleteAclsRequestFilter, pattern_type: i8, name: &str) {
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_means_itself_or_a_prefix_or_all_that_hold_for_it() {
+    fn a_name_is_matched_according_to_the_pattern_type() {
         assert_eq!(found(|_| {}).len(), 8);
         assert_eq!(found(|filter| name(filter, LITERAL, "orders")), ["anna manage orders", "anna read orders"]);
         assert_eq!(found(|filter| name(filter, PREFIXED, "or")), ["anna read or*"]);
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_means_the_right_that_stands_for_it() {
+    fn an_operation_matches_the_permission_that_it_maps_to() {
         let on_orders = |operation| {
             found(|filter| {
                 name(filter, LITERAL, "orders");
@@ -151,11 +152,11 @@ mod tests {
         };
         assert_eq!(on_orders(CREATE), ["anna manage orders"]);
         assert_eq!(on_orders(READ), ["anna read orders"]);
-        assert!(on_orders(DESCRIBE).is_empty(), "it is allowed by other rights, which stay");
+        assert!(on_orders(DESCRIBE).is_empty(), "other permissions allow it, and they are kept");
     }
 
     #[test]
-    fn users_are_found_by_their_names_and_nobody_is_denied_anything() {
+    fn filters_match_principals_but_never_deny_or_a_specific_host() {
         let of = |principal: &str| found(|filter| filter.principal_filter = Some(principal.to_owned()));
         assert_eq!(of("User:bob"), ["bob read */*", "bob read group:orders"]);
         assert_eq!((of("User:*"), of("User:carl")), (vec!["anonymous read public".to_owned()], Vec::new()));

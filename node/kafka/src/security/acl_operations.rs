@@ -1,7 +1,7 @@
-//! Which rights stand for the operations that Kafka's ACLs allow.
+//! The mapping between Kafka's ACL operations and permissions.
 //!
-//! An ACL allows one operation. A right allows several, and holds the lower rights. It is listed with the first of its operations in the
-//! tables below. To describe a topic or a group takes any right on it.
+//! An ACL allows one operation. A permission allows several and includes the lower permissions. It is listed as the
+//! first of its operations in the tables below. Any permission on a topic or group allows describing it.
 
 use quorate_cluster_config::{ClusterRight, Grant, GroupRight, TopicRight};
 
@@ -18,7 +18,7 @@ const DESCRIBE_CONFIGS: i8 = 10;
 const ALTER_CONFIGS: i8 = 11;
 const IDEMPOTENT_WRITE: i8 = 12;
 
-/// The operations by their numbers.
+/// The names of the operations, indexed by their codes.
 const NAMES: [&str; 16] = [
     "Unknown",
     "Any",
@@ -47,52 +47,60 @@ const ON_TOPICS: [(TopicRight, Operations); 3] = [
 ];
 const ON_GROUPS: [(GroupRight, Operations); 2] =
     [(GroupRight::Read, &[READ]), (GroupRight::Manage, &[ALL, DELETE, ALTER, ALTER_CONFIGS])];
-/// Who may alter the cluster may give himself all rights.
+/// Alter on the cluster maps to `admin`, because it lets users grant themselves any permission.
 const ON_CLUSTER: [(ClusterRight, Operations); 2] =
     [(ClusterRight::Monitor, &[DESCRIBE, DESCRIBE_CONFIGS]), (ClusterRight::Admin, &[ALL, ALTER])];
 
-/// What it takes to allow an operation.
+/// The permission that an operation requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
-    /// This right.
-    Right(Grant),
-    /// This right or any other on the same.
+pub(super) enum RequiredPermission {
+    /// This permission.
+    Exactly(Grant),
+    /// This permission or any other on the same resource.
     Any(Grant),
-    /// Nothing: everybody who logs in may do it.
+    /// No permission: every authenticated user may perform the operation.
     Nothing,
 }
 
-fn right<T: Copy>(table: &[(T, Operations)], operation: i8) -> Option<T> {
-    table.iter().find(|(_, operations)| operations.contains(&operation)).map(|(right, _)| *right)
+fn permission<T: Copy>(table: &[(T, Operations)], operation: i8) -> Option<T> {
+    table.iter().find(|(_, operations)| operations.contains(&operation)).map(|(permission, _)| *permission)
 }
 
 fn operations<T: PartialEq>(table: &[(T, Operations)], wanted: &T) -> Operations {
-    table.iter().find(|(right, _)| right == wanted).map_or(&[][..], |(_, operations)| *operations)
+    table.iter().find(|(permission, _)| permission == wanted).map_or(&[][..], |(_, operations)| *operations)
 }
 
-/// What it takes to allow an operation on a resource.
-pub(super) fn allow(resource: Resource, operation: i8) -> Result<Wanted, String> {
+/// Returns the permission that an operation on a resource requires.
+pub(super) fn allow(resource: Resource, operation: i8) -> Result<RequiredPermission, String> {
     let is_description = matches!(operation, DESCRIBE | DESCRIBE_CONFIGS);
-    let (right, what) = match resource {
-        Resource::Topics(topics) if is_description => return Ok(Wanted::Any(Grant::Topics(TopicRight::Read, topics))),
-        Resource::Groups(groups) if is_description => return Ok(Wanted::Any(Grant::Groups(GroupRight::Read, groups))),
-        Resource::Cluster if operation == IDEMPOTENT_WRITE => return Ok(Wanted::Nothing),
-        Resource::Topics(topics) => (right(&ON_TOPICS, operation).map(|right| Grant::Topics(right, topics)), "topics"),
-        Resource::Groups(groups) => (right(&ON_GROUPS, operation).map(|right| Grant::Groups(right, groups)), "groups"),
-        Resource::Cluster => (right(&ON_CLUSTER, operation).map(Grant::Cluster), "the cluster"),
+    let (permission, what) = match resource {
+        Resource::Topics(topics) if is_description => {
+            return Ok(RequiredPermission::Any(Grant::Topics(TopicRight::Read, topics)));
+        }
+        Resource::Groups(groups) if is_description => {
+            return Ok(RequiredPermission::Any(Grant::Groups(GroupRight::Read, groups)));
+        }
+        Resource::Cluster if operation == IDEMPOTENT_WRITE => return Ok(RequiredPermission::Nothing),
+        Resource::Topics(topics) => {
+            (permission(&ON_TOPICS, operation).map(|permission| Grant::Topics(permission, topics)), "topics")
+        }
+        Resource::Groups(groups) => {
+            (permission(&ON_GROUPS, operation).map(|permission| Grant::Groups(permission, groups)), "groups")
+        }
+        Resource::Cluster => (permission(&ON_CLUSTER, operation).map(Grant::Cluster), "the cluster"),
     };
-    right.map(Wanted::Right).ok_or_else(|| {
+    permission.map(RequiredPermission::Exactly).ok_or_else(|| {
         let name = usize::try_from(operation).ok().and_then(|number| NAMES.get(number));
-        format!("no right on {what} stands for the operation {}", name.unwrap_or(&NAMES[0]))
+        format!("no permission on {what} corresponds to the operation {}", name.unwrap_or(&NAMES[0]))
     })
 }
 
-/// The operations that a right stands for. It is listed with the first of them.
-pub(super) fn of_right(grant: &Grant) -> Operations {
+/// Returns the operations that map to a permission. It is listed as the first of them.
+pub(super) fn of_permission(grant: &Grant) -> Operations {
     match grant {
-        Grant::Topics(right, _) => operations(&ON_TOPICS, right),
-        Grant::Groups(right, _) => operations(&ON_GROUPS, right),
-        Grant::Cluster(right) => operations(&ON_CLUSTER, right),
+        Grant::Topics(permission, _) => operations(&ON_TOPICS, permission),
+        Grant::Groups(permission, _) => operations(&ON_GROUPS, permission),
+        Grant::Cluster(permission) => operations(&ON_CLUSTER, permission),
     }
 }
 
@@ -104,10 +112,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_are_allowed_by_the_right_that_holds_them() {
+    fn operations_map_to_the_permission_that_includes_them() {
         let topics = || Resource::Topics(TopicPattern::parse("orders").unwrap());
         let groups = || Resource::Groups(NamePattern::parse("bill*").unwrap());
-        for (resource, operation, right) in [
+        for (resource, operation, permission) in [
             (topics(), READ, "read orders"),
             (topics(), WRITE, "write orders"),
             (topics(), CREATE, "manage orders"),
@@ -117,25 +125,25 @@ mod tests {
             (Resource::Cluster, DESCRIBE, "monitor"),
             (Resource::Cluster, ALTER, "admin"),
         ] {
-            let right = Grant::parse(right).unwrap();
-            assert!(of_right(&right).contains(&operation), "{right}");
-            assert_eq!(allow(resource, operation), Ok(Wanted::Right(right)));
+            let permission = Grant::parse(permission).unwrap();
+            assert!(of_permission(&permission).contains(&operation), "{permission}");
+            assert_eq!(allow(resource, operation), Ok(RequiredPermission::Exactly(permission)));
         }
-        assert_eq!(allow(topics(), DESCRIBE), Ok(Wanted::Any(Grant::parse("read orders").unwrap())));
-        assert_eq!(allow(Resource::Cluster, IDEMPOTENT_WRITE), Ok(Wanted::Nothing));
+        assert_eq!(allow(topics(), DESCRIBE), Ok(RequiredPermission::Any(Grant::parse("read orders").unwrap())));
+        assert_eq!(allow(Resource::Cluster, IDEMPOTENT_WRITE), Ok(RequiredPermission::Nothing));
     }
 
     #[test]
-    fn operations_that_no_right_stands_for_are_refused_by_their_names() {
+    fn errors_name_the_unsupported_operation() {
         let groups = Resource::Groups(NamePattern::Any);
         for (resource, operation, part) in [
-            (Resource::Cluster, 9, "the cluster stands for the operation ClusterAction"),
+            (Resource::Cluster, 9, "the cluster corresponds to the operation ClusterAction"),
             (Resource::Cluster, CREATE, "Create"),
-            (groups.clone(), WRITE, "groups stands for the operation Write"),
+            (groups.clone(), WRITE, "groups corresponds to the operation Write"),
             (groups, 99, "Unknown"),
         ] {
-            let refused = allow(resource, operation).unwrap_err();
-            assert!(refused.contains(part), "{refused}");
+            let error = allow(resource, operation).unwrap_err();
+            assert!(error.contains(part), "{error}");
         }
     }
 }

@@ -1,33 +1,33 @@
-//! Rights as Kafka's ACLs: their users, and the topics, groups and the cluster that they are on, in Kafka's words.
+//! Permissions represented as Kafka ACLs: principals, and resource patterns for topics, groups and the cluster.
 //!
-//! Not here: which right an operation takes (`acl_operations`), and the requests about ACLs.
+//! Operations are mapped in `acl_operations`, and each ACL API has its own module.
 
 use quorate_cluster_config::{ANONYMOUS, Grant, Name, NamePattern, TopicPattern};
 use quorate_metadata::MetadataState;
 
 use super::acl_operations;
 
-/// Any resource, pattern, operation or permission, in filters.
+/// The filter value that matches any resource type, pattern type, operation or permission type.
 pub(super) const ANY: i8 = 1;
 
-/// Kinds of resources.
+/// Resource types.
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
-/// The kinds that rights are on.
+/// The resource types that have permissions.
 pub(super) const RESOURCES: [i8; 3] = [TOPIC, GROUP, CLUSTER];
-/// The name of the cluster as a resource.
+/// The resource name of the cluster.
 const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// The name of a resource means this one only, or all that begin so.
+/// Pattern types: an exact name, or a name prefix.
 pub(super) const LITERAL: i8 = 3;
 pub(super) const PREFIXED: i8 = 4;
 
 pub(super) const ALLOW: i8 = 3;
-/// Users may come from any address.
+/// The only supported host: permissions apply from any address.
 pub(super) const ANY_HOST: &str = "*";
 
-/// What a right is on.
+/// The resource that a permission applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
     Topics(TopicPattern),
@@ -35,7 +35,7 @@ pub(super) enum Resource {
     Cluster,
 }
 
-/// A right of a user as an ACL.
+/// A user's permission as an ACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Acl {
     pub(super) user: Name,
@@ -47,7 +47,7 @@ pub(super) struct Acl {
 }
 
 impl Resource {
-    /// The resource that a client names at a listener, which may be bound to a stream.
+    /// Parses a resource pattern received on a listener that may be bound to a stream.
     pub(super) fn parse(
         stream: Option<&Name>,
         resource_type: i8,
@@ -57,37 +57,39 @@ impl Resource {
         let text = match pattern_type {
             LITERAL => name.to_owned(),
             PREFIXED if name.is_empty() || name.contains('*') => {
-                return Err(format!("{name:?} is no prefix: names have letters, digits, dots, dashes and underscores"));
+                return Err(format!(
+                    "{name:?} is not a valid prefix: use letters, digits, dots, dashes and underscores"
+                ));
             }
             PREFIXED => format!("{name}*"),
-            _ => return Err("an ACL is on one name (LITERAL) or on those with a prefix (PREFIXED)".to_owned()),
+            _ => return Err("the pattern type of an ACL must be LITERAL or PREFIXED".to_owned()),
         };
         let pattern = |text: &str| NamePattern::parse(text).map_err(|error| error.to_string());
         match (resource_type, stream) {
             (TOPIC, Some(stream)) => {
                 Ok(Self::Topics(TopicPattern { stream: NamePattern::Exactly(stream.clone()), topic: pattern(&text)? }))
             }
-            // All that clients see here, whatever their stream.
+            // All topics that are visible on this listener, in any stream.
             (TOPIC, None) if text == "*" => {
                 Ok(Self::Topics(TopicPattern { stream: NamePattern::Any, topic: NamePattern::Any }))
             }
             (TOPIC, None) => TopicPattern::parse(&text).map(Self::Topics).map_err(|error| error.to_string()),
             (GROUP, _) => pattern(&text).map(Self::Groups),
             (CLUSTER, _) if text == CLUSTER_NAME => Ok(Self::Cluster),
-            (CLUSTER, _) => Err(format!("the cluster is called {CLUSTER_NAME} in ACLs, not {name:?}")),
+            (CLUSTER, _) => Err(format!("the cluster resource must be named {CLUSTER_NAME}, not {name:?}")),
             (other, _) => {
                 let what = match other {
                     5 => "transactional ids",
                     6 => "delegation tokens",
                     7 => "users",
-                    _ => "such resources",
+                    _ => "this resource type",
                 };
-                Err(format!("there are no rights on {what}, only on topics, groups and the cluster"))
+                Err(format!("ACLs are not supported on {what}, only on topics, groups and the cluster"))
             }
         }
     }
 
-    /// Whether all that another one means belongs to it.
+    /// Returns true if this pattern matches everything that `other` matches.
     pub(super) fn covers(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Topics(topics), Self::Topics(others)) => topics.covers(others),
@@ -96,8 +98,9 @@ impl Resource {
         }
     }
 
-    /// What clients call it at a listener: its kind, the kind of pattern, and the name. `None` if they see nothing of it there.
-    fn shown(&self, stream: Option<&Name>) -> Option<(i8, i8, String)> {
+    /// Returns the resource type, pattern type and name as shown on a listener, or `None` if the resource is not
+    /// visible there.
+    fn to_kafka(&self, stream: Option<&Name>) -> Option<(i8, i8, String)> {
         let (resource_type, (pattern_type, name)) = match self {
             Self::Topics(topics) => (TOPIC, shown_topics(stream, topics)?),
             Self::Groups(groups) => (GROUP, shown_names(groups)),
@@ -122,18 +125,18 @@ fn shown_topics(bound: Option<&Name>, topics: &TopicPattern) -> Option<(i8, Stri
         (NamePattern::Exactly(_), NamePattern::Prefix(_) | NamePattern::Any, None) => {
             Some((PREFIXED, topics.to_string().trim_end_matches('*').to_owned()))
         }
-        // What Kafka has no pattern for is written as in `quorate grant`.
+        // Patterns that Kafka cannot express use the syntax of `quorate grant`.
         _ => Some((LITERAL, topics.to_string())),
     }
 }
 
 impl Acl {
-    /// All rights that clients of a listener can name.
+    /// Returns all permissions that can be expressed on a listener.
     pub(super) fn all(stream: Option<&Name>, state: &MetadataState) -> Vec<Self> {
         let unchanged = state.unchanged_anonymous();
         let rows = state.users().chain(&unchanged);
-        let rights = rows.flat_map(|row| row.grants.iter().map(move |grant| (row.name.clone(), grant.clone())));
-        rights.filter_map(|(user, grant)| Self::new(stream, user, grant)).collect()
+        let permissions = rows.flat_map(|row| row.grants.iter().map(move |grant| (row.name.clone(), grant.clone())));
+        permissions.filter_map(|(user, grant)| Self::new(stream, user, grant)).collect()
     }
 
     fn new(stream: Option<&Name>, user: Name, grant: Grant) -> Option<Self> {
@@ -142,17 +145,17 @@ impl Acl {
             Grant::Groups(_, groups) => Resource::Groups(groups.clone()),
             Grant::Cluster(_) => Resource::Cluster,
         };
-        let (resource_type, pattern_type, resource_name) = resource.shown(stream)?;
+        let (resource_type, pattern_type, resource_name) = resource.to_kafka(stream)?;
         Some(Self { user, grant, resource, resource_type, pattern_type, resource_name })
     }
 
-    /// The operations that the right stands for. It is listed with the first of them.
+    /// Returns the operations that map to the permission. It is listed as the first of them.
     pub(super) fn operations(&self) -> &'static [i8] {
-        acl_operations::of_right(&self.grant)
+        acl_operations::of_permission(&self.grant)
     }
 
-    /// The user in Kafka's words. Everybody has the rights of `anonymous` on topics and groups, but only who has not logged in those on
-    /// the cluster.
+    /// Returns the Kafka principal. The topic and group permissions of `anonymous` apply to all users, but its cluster
+    /// permissions apply only to unauthenticated clients.
     pub(super) fn principal(&self) -> String {
         match (self.user.as_str(), &self.resource) {
             (ANONYMOUS, Resource::Cluster) => "User:ANONYMOUS".to_owned(),
@@ -162,30 +165,30 @@ impl Acl {
     }
 }
 
-/// The user that a client means.
+/// Returns the user that a Kafka principal refers to.
 pub(super) fn user(principal: &str) -> Result<Name, String> {
     let name = match principal.split_once(':') {
         Some(("User", "*" | "ANONYMOUS")) => ANONYMOUS,
         Some(("User", name)) => name,
-        _ => return Err(format!("{principal:?} is no user: write User:NAME")),
+        _ => return Err(format!("{principal:?} is not a valid principal: use User:NAME")),
     };
-    Name::parse(name).map_err(|error| format!("there is no such user, {error}"))
+    Name::parse(name).map_err(|error| format!("invalid principal: {error}"))
 }
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::security::acl_operations::{Wanted, allow};
+    use crate::security::acl_operations::{RequiredPermission, allow};
 
-    fn acl(stream: Option<&Name>, right: &str) -> Option<Acl> {
-        Acl::new(stream, user("User:anna").unwrap(), Grant::parse(right).unwrap())
+    fn acl(stream: Option<&Name>, permission: &str) -> Option<Acl> {
+        Acl::new(stream, user("User:anna").unwrap(), Grant::parse(permission).unwrap())
     }
 
     #[test]
-    fn what_is_listed_can_be_created_and_is_the_same_right() {
+    fn listed_acls_round_trip_to_the_same_permission() {
         let shop = Name::parse("shop").unwrap();
-        for right in [
+        for permission in [
             "read orders",
             "write default/or*",
             "manage default/*",
@@ -202,21 +205,25 @@ mod tests {
             "admin",
         ] {
             for stream in [None, Some(&shop)] {
-                let Some(acl) = acl(stream, right) else {
-                    assert!(stream.is_some() && !right.contains(" shop/"), "{right}");
+                let Some(acl) = acl(stream, permission) else {
+                    assert!(stream.is_some() && !permission.contains(" shop/"), "{permission}");
                     continue;
                 };
                 let again = Resource::parse(stream, acl.resource_type, acl.pattern_type, &acl.resource_name).unwrap();
-                assert_eq!(again, acl.resource, "{right}");
-                assert_eq!(allow(again, acl.operations()[0]), Ok(Wanted::Right(acl.grant)), "{right}");
+                assert_eq!(again, acl.resource, "{permission}");
+                assert_eq!(
+                    allow(again, acl.operations()[0]),
+                    Ok(RequiredPermission::Exactly(acl.grant)),
+                    "{permission}"
+                );
             }
         }
     }
 
     #[test]
-    fn topics_have_the_names_that_clients_know_them_by() {
+    fn topic_patterns_use_the_names_of_the_listener() {
         let shop = Name::parse("shop").unwrap();
-        for (stream, right, pattern_type, name) in [
+        for (stream, permission, pattern_type, name) in [
             (None, "read orders", LITERAL, "orders"),
             (None, "read or*", PREFIXED, "or"),
             (None, "read shop/*", PREFIXED, "shop/"),
@@ -225,25 +232,25 @@ mod tests {
             (Some(&shop), "read shop/or*", PREFIXED, "or"),
             (Some(&shop), "read shop/*", LITERAL, "*"),
         ] {
-            let acl = acl(stream, right).unwrap();
-            assert_eq!((acl.pattern_type, acl.resource_name.as_str()), (pattern_type, name), "{right}");
+            let acl = acl(stream, permission).unwrap();
+            assert_eq!((acl.pattern_type, acl.resource_name.as_str()), (pattern_type, name), "{permission}");
         }
         assert_eq!((acl(Some(&shop), "read orders"), acl(Some(&shop), "read */*")), (None, None));
     }
 
     #[test]
-    fn what_has_no_counterpart_is_refused_with_the_reason() {
+    fn unsupported_acls_are_rejected_with_a_reason() {
         for (resource_type, pattern_type, name, part) in [
             (5, LITERAL, "payments", "transactional ids"),
             (6, LITERAL, "token", "delegation tokens"),
-            (TOPIC, PREFIXED, "or*", "no prefix"),
-            (TOPIC, PREFIXED, "", "no prefix"),
+            (TOPIC, PREFIXED, "or*", "not a valid prefix"),
+            (TOPIC, PREFIXED, "", "not a valid prefix"),
             (TOPIC, ANY, "orders", "LITERAL"),
             (TOPIC, LITERAL, "a/b/c", "STREAM/TOPIC"),
             (CLUSTER, LITERAL, "mine", CLUSTER_NAME),
         ] {
-            let refused = Resource::parse(None, resource_type, pattern_type, name).unwrap_err();
-            assert!(refused.contains(part), "{resource_type} {name}: {refused}");
+            let error = Resource::parse(None, resource_type, pattern_type, name).unwrap_err();
+            assert!(error.contains(part), "{resource_type} {name}: {error}");
         }
         for principal in ["anna", "Group:staff", "User:anna/ci", "User:CN=anna"] {
             assert!(user(principal).is_err(), "{principal}");

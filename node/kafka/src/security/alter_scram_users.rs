@@ -1,7 +1,7 @@
 //! AlterUserScramCredentials: sets and removes passwords, and creates users.
 //!
-//! A client sends the hash of a password for each mechanism that it wants. A user has one password, so all of them belong to that, and a new
-//! one replaces the former one for all mechanisms.
+//! A client sends a salted password for each mechanism. A user has only one password, so all of these count as that
+//! password, and a new password replaces the old one for all mechanisms.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -28,15 +28,15 @@ use crate::{
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
-/// What changes about the password of one user.
+/// The changes to one user's password.
 #[derive(Default)]
 struct Change {
-    /// The mechanisms for which it is removed.
+    /// The mechanisms for which the password is removed.
     removed: Vec<i8>,
     set: Vec<Upsertion>,
 }
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     session: &Session,
     member: &Arc<Member>,
     request: AlterUserScramCredentialsRequest,
@@ -52,7 +52,7 @@ pub(crate) async fn answer(
     for (user, change) in by_user {
         let altered = alter(session, member, &user, change, deadline).await;
         let (error_code, error_message) =
-            altered.map_or_else(|refusal| (refusal.code, refusal.message), |()| (ErrorCode::NONE, None));
+            altered.map_or_else(|error| (error.code, error.message), |()| (ErrorCode::NONE, None));
         results.push(AlterUserScramCredentialsResponseUser { user, error_code, error_message });
     }
     AlterUserScramCredentialsResponse { results, ..AlterUserScramCredentialsResponse::default() }
@@ -68,8 +68,8 @@ async fn alter(
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterUserScramCredentials)?;
     if !change.set.is_empty() && !session.client.caller.may_log_in() {
-        let message =
-            "whoever reads this connection could log in with the new password: set security.protocol=SASL_SSL";
+        let message = "setting a password requires TLS, because an eavesdropper could log in with it: \
+                       set security.protocol=SASL_SSL";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let request = change.request(&state, user)?;
@@ -78,13 +78,13 @@ async fn alter(
 }
 
 impl Change {
-    /// The same in our protocol.
+    /// Converts the changes to a request of the native protocol.
     fn request(self, state: &MetadataState, user: &str) -> Result<SecurityRequest, KafkaError> {
         let name = Name::parse(user).map_err(|error| KafkaError::new(ErrorCode::INVALID_REQUEST, error.to_string()))?;
         let mut mechanisms: Vec<i8> = self.set.iter().map(|set| set.mechanism).chain(self.removed.clone()).collect();
         mechanisms.sort_unstable();
         if mechanisms.windows(2).any(|pair| pair[0] == pair[1]) {
-            let message = format!("a mechanism of {user} is named twice");
+            let message = format!("the request contains the same mechanism twice for {user}");
             return Err(KafkaError::new(ErrorCode::DUPLICATE_RESOURCE, message));
         }
         let (is_known, login) = (state.user(&name).is_some(), LoginName::of_password(name.clone()));
@@ -110,8 +110,8 @@ impl Change {
         }
         if !left.is_empty() {
             let message = format!(
-                "the password of {login} is one for SCRAM-SHA-256 and SCRAM-SHA-512: remove it for both, or set a new one for the \
-                 mechanism that is to stay"
+                "the password of {login} applies to both SCRAM-SHA-256 and SCRAM-SHA-512: remove it for both, or set a \
+                 new one for the mechanism to keep"
             );
             return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
         }
@@ -119,17 +119,21 @@ impl Change {
     }
 }
 
-/// What is kept of a password that the client has hashed.
+/// Returns the verifier to store for a password that the client has salted and hashed.
 fn verifier(set: &Upsertion) -> Result<Verifier, KafkaError> {
     let hash = MECHANISMS.iter().find(|(number, _)| *number == set.mechanism).map(|(_, hash)| *hash);
-    let unknown =
-        || KafkaError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "passwords are for SCRAM-SHA-256 and SCRAM-SHA-512");
+    let unknown = || {
+        KafkaError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512")
+    };
     let hash = hash.ok_or_else(unknown)?;
     let unacceptable = |message: String| Err(KafkaError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     let iterations = u32::try_from(set.iterations).unwrap_or(0);
     if !SCRAM_ITERATIONS_BOUNDS.contains(&iterations) {
         let (least, most) = SCRAM_ITERATIONS_BOUNDS.into_inner();
-        return unacceptable(format!("{} iterations are not possible: give {least} to {most}", set.iterations));
+        return unacceptable(format!(
+            "the iteration count is {}, but must be between {least} and {most}",
+            set.iterations
+        ));
     }
     let size = match hash {
         ScramHash::Sha256 => 32,
@@ -138,7 +142,7 @@ fn verifier(set: &Upsertion) -> Result<Verifier, KafkaError> {
     if set.salted_password.len() != size || !SALT_BYTES_BOUNDS.contains(&set.salt.len()) {
         let found = (set.salted_password.len(), set.salt.len());
         return unacceptable(format!(
-            "a hashed password of {} bytes with a salt of {} is none: it has {size}, and its salt {} to {}",
+            "the salted password has {} bytes and the salt {}, but they must have {size} and between {} and {}",
             found.0,
             found.1,
             SALT_BYTES_BOUNDS.start(),
@@ -168,7 +172,7 @@ mod tests {
         set
     }
 
-    /// A state with the user anna, who has a password for these mechanisms.
+    /// Returns a state in which the user anna has a password for these mechanisms.
     fn state(mechanisms: &[i8]) -> MetadataState {
         let (mut state, name) = (MetadataState::default(), |text| Name::parse(text).unwrap());
         let credential = Credential {
@@ -182,27 +186,27 @@ mod tests {
         state
     }
 
-    fn asked(state: &MetadataState, set: Vec<Upsertion>, removed: &[i8]) -> Result<SecurityRequest, ErrorCode> {
-        Change { removed: removed.to_vec(), set }.request(state, "anna").map_err(|refusal| refusal.code)
+    fn convert(state: &MetadataState, set: Vec<Upsertion>, removed: &[i8]) -> Result<SecurityRequest, ErrorCode> {
+        Change { removed: removed.to_vec(), set }.request(state, "anna").map_err(|error| error.code)
     }
 
     #[test]
-    fn a_password_has_what_was_sent_for_each_mechanism() {
+    fn a_password_has_a_verifier_for_each_mechanism_sent() {
         let both = || vec![set(2, |_| {}), set(1, |_| {})];
         let hashes = |verifiers: &[Verifier]| verifiers.iter().map(|verifier| verifier.hash).collect::<Vec<_>>();
-        match asked(&MetadataState::default(), both(), &[]) {
+        match convert(&MetadataState::default(), both(), &[]) {
             Ok(SecurityRequest::CreateUser { password: Some(verifiers), grants, .. }) => {
                 assert_eq!((hashes(&verifiers), grants), (vec![ScramHash::Sha256, ScramHash::Sha512], Vec::new()));
             }
             other => panic!("{other:?}"),
         }
-        match asked(&state(&[1, 2]), vec![set(2, |_| {})], &[1]) {
+        match convert(&state(&[1, 2]), vec![set(2, |_| {})], &[1]) {
             Ok(SecurityRequest::SetCredential { verifiers, replace: true, .. }) => {
                 assert_eq!(hashes(&verifiers), [ScramHash::Sha512]);
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!(asked(&state(&[1]), vec![set(1, |_| {})], &[1]), Err(ErrorCode::DUPLICATE_RESOURCE));
+        assert_eq!(convert(&state(&[1]), vec![set(1, |_| {})], &[1]), Err(ErrorCode::DUPLICATE_RESOURCE));
     }
 
     #[test]
@@ -214,16 +218,16 @@ mod tests {
             (&[1], &[1, 2], Some(ErrorCode::RESOURCE_NOT_FOUND)),
             (&[1, 2], &[1], Some(ErrorCode::INVALID_REQUEST)),
         ] {
-            let asked = asked(&state(has), Vec::new(), removed);
-            assert_eq!(asked.as_ref().err(), expected.as_ref(), "{has:?} {removed:?}");
-            assert!(expected.is_some() || matches!(asked, Ok(SecurityRequest::RevokeCredential { .. })));
+            let result = convert(&state(has), Vec::new(), removed);
+            assert_eq!(result.as_ref().err(), expected.as_ref(), "{has:?} {removed:?}");
+            assert!(expected.is_some() || matches!(result, Ok(SecurityRequest::RevokeCredential { .. })));
         }
     }
 
     #[test]
-    fn what_no_login_could_use_is_refused() {
-        let refused = |set| verifier(&set).unwrap_err().code;
-        assert_eq!(refused(set(3, |_| {})), ErrorCode::UNSUPPORTED_SASL_MECHANISM);
+    fn unusable_credentials_are_rejected() {
+        let error_code = |set| verifier(&set).unwrap_err().code;
+        assert_eq!(error_code(set(3, |_| {})), ErrorCode::UNSUPPORTED_SASL_MECHANISM);
         for broken in [
             set(1, |set| set.iterations = 4_095),
             set(1, |set| set.iterations = -1),
@@ -232,7 +236,7 @@ mod tests {
             set(1, |set| set.salted_password = vec![9; 64].into()),
             set(2, |set| set.salted_password = vec![9; 32].into()),
         ] {
-            assert_eq!(refused(broken), ErrorCode::UNACCEPTABLE_CREDENTIAL);
+            assert_eq!(error_code(broken), ErrorCode::UNACCEPTABLE_CREDENTIAL);
         }
     }
 }

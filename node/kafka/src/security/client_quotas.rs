@@ -1,4 +1,4 @@
-//! DescribeClientQuotas and AlterClientQuotas: the quotas of users that Kafka has names for.
+//! DescribeClientQuotas and AlterClientQuotas: the user quotas that have a Kafka equivalent.
 
 use std::sync::Arc;
 
@@ -23,11 +23,11 @@ use crate::{
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
-/// The only kind of client that has quotas here.
+/// The only entity type that has quotas.
 const USER: &str = "user";
 const IN: &str = "producer_byte_rate";
 const OUT: &str = "consumer_byte_rate";
-/// How a name is looked for: this one, or the default. Any other number means all.
+/// Match types: an exact name, or the default entity. Any other value matches all entities.
 const EXACTLY: i8 = 0;
 const DEFAULT: i8 = 1;
 
@@ -55,15 +55,16 @@ fn find(
 ) -> Result<Vec<DescribeClientQuotasResponseEntry>, KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::DescribeClientQuotas)?;
-    // With nothing to look for, this means quotas that belong to nobody.
+    // A strict filter without components matches only quotas that have no entity.
     if request.strict && request.components.is_empty() {
         return Ok(Vec::new());
     }
-    let found = state.quotas().filter(|(of, _)| request.components.iter().all(|component| fits(of, component)));
+    let found =
+        state.quotas().filter(|(of, _)| request.components.iter().all(|component| matches_component(of, component)));
     Ok(found.filter_map(|(of, quota)| entry(of, quota)).collect())
 }
 
-fn fits(of: &QuotaOf, component: &DescribeClientQuotasRequestComponent) -> bool {
+fn matches_component(of: &QuotaOf, component: &DescribeClientQuotasRequestComponent) -> bool {
     component.entity_type == USER
         && match component.match_type {
             EXACTLY => matches!(of, QuotaOf::User(user) if component._match.as_deref() == Some(user.as_str())),
@@ -72,7 +73,7 @@ fn fits(of: &QuotaOf, component: &DescribeClientQuotasRequestComponent) -> bool 
         }
 }
 
-/// What Kafka has a name for; `None` if that is nothing.
+/// Returns the values of a quota that have a Kafka equivalent, or `None` if there are none.
 fn entry(of: &QuotaOf, quota: &Quota) -> Option<DescribeClientQuotasResponseEntry> {
     let numbers = [(IN, quota.in_bytes_per_second), (OUT, quota.out_bytes_per_second)];
     let value = |(key, number): (&str, Option<u64>)| {
@@ -111,10 +112,10 @@ async fn alter_one(
 ) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterClientQuotas)?;
-    let of = whose(&entry.entity)?;
+    let of = parse_entity(&entry.entity)?;
     let numbers = entry.ops.iter().map(number).collect::<Result<Vec<_>, _>>()?;
     if validate_only {
-        state.check_quotas_understood().map_err(|refused| invalid(refused.to_string()))?;
+        state.check_quotas_understood().map_err(|error| invalid(error.to_string()))?;
         let change = ChangeUsers { by: session.client.access.identity(), change: UserChange::SetQuota { of, numbers } };
         return dry_run(&state, &MetadataCommand::ChangeUsers(change), default_deadline()).await;
     }
@@ -127,7 +128,7 @@ fn invalid(message: impl Into<String>) -> KafkaError {
     KafkaError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn whose(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, KafkaError> {
+fn parse_entity(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, KafkaError> {
     match entity {
         [one] if one.entity_type == USER => match &one.entity_name {
             None => Ok(QuotaOf::Default),
@@ -135,10 +136,7 @@ fn whose(entity: &[ClientQuotaEntity]) -> Result<QuotaOf, KafkaError> {
         },
         _ => {
             let types: Vec<_> = entity.iter().map(|part| part.entity_type.as_str()).collect();
-            Err(invalid(format!(
-                "only users have quotas, and not {:?}: name one entity of the type user",
-                types.join(", ")
-            )))
+            Err(invalid(format!("only users have quotas, not {:?}: specify one entity of type user", types.join(", "))))
         }
     }
 }
@@ -149,7 +147,8 @@ fn number(op: &AlterClientQuotasRequestOp) -> Result<(QuotaKind, Option<u64>), K
         OUT => QuotaKind::Out,
         other => {
             let message = format!(
-                "there is no quota {other:?}: set {IN} or {OUT}, and `quorate quota set` for numbers of requests and connections"
+                "the quota {other:?} is not supported: set {IN} or {OUT}, or use `quorate quota set` to limit \
+                 requests and connections"
             );
             return Err(invalid(message));
         }
@@ -157,7 +156,7 @@ fn number(op: &AlterClientQuotasRequestOp) -> Result<(QuotaKind, Option<u64>), K
     let value = f64::from(op.value);
     match op.remove {
         true => Ok((kind, None)),
-        // Beyond 64 bits, the conversion gives the greatest number.
+        // The conversion saturates at `u64::MAX`.
         false if value >= 1.0 => Ok((kind, Some(value as u64))),
         false => Err(invalid(format!("{} is {value}, but must be at least 1", op.key))),
     }
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_counterpart_is_refused_by_name() {
+    fn errors_name_the_unsupported_quota() {
         assert_eq!(number(&op(IN, 1_024.5, false)).unwrap(), (QuotaKind::In, Some(1_024)));
         assert_eq!(number(&op(OUT, 0.0, true)).unwrap(), (QuotaKind::Out, None));
         for (op, part) in [
@@ -182,16 +181,16 @@ mod tests {
             (op(IN, 0.5, false), "at least 1"),
             (op(IN, f64::NAN, false), "at least 1"),
         ] {
-            let refused = number(&op).unwrap_err();
-            assert!(refused.code == ErrorCode::INVALID_REQUEST && refused.message.unwrap().contains(part));
+            let error = number(&op).unwrap_err();
+            assert!(error.code == ErrorCode::INVALID_REQUEST && error.message.unwrap().contains(part));
         }
         let entity = |entity_type: &str| ClientQuotaEntity {
             entity_type: entity_type.to_owned(),
             entity_name: Some("a".into()),
         };
-        assert_eq!(whose(&[entity(USER)]).unwrap(), QuotaOf::User(Name::parse("a").unwrap()));
+        assert_eq!(parse_entity(&[entity(USER)]).unwrap(), QuotaOf::User(Name::parse("a").unwrap()));
         for other in [vec![entity("client-id")], vec![entity(USER), entity("client-id")], Vec::new()] {
-            assert!(whose(&other).unwrap_err().message.unwrap().contains("only users have quotas"));
+            assert!(parse_entity(&other).unwrap_err().message.unwrap().contains("only users have quotas"));
         }
     }
 
@@ -210,7 +209,7 @@ mod tests {
             (component(2, None), [true, true]),
             (DescribeClientQuotasRequestComponent { entity_type: "ip".to_owned(), ..component(2, None) }, [false; 2]),
         ] {
-            assert_eq!([&anna, &QuotaOf::Default].map(|of| fits(of, &component)), fit, "{component:?}");
+            assert_eq!([&anna, &QuotaOf::Default].map(|of| matches_component(of, &component)), fit, "{component:?}");
         }
         assert_eq!(entry(&anna, &Quota { connections: Some(1), ..Quota::default() }), None);
     }

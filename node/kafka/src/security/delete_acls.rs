@@ -1,4 +1,4 @@
-//! DeleteAcls: takes rights from users.
+//! DeleteAcls: revokes permissions from users.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,40 +22,41 @@ use crate::{
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
-/// Each filter is compared with all rights of the cluster.
+/// The maximum number of filters in a request. Each is compared with every permission in the cluster.
 const FILTERS_MAX: usize = 1_000;
 
-pub(crate) async fn answer(session: &Session, member: &Arc<Member>, request: DeleteAclsRequest) -> DeleteAclsResponse {
+pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let filter_results = match find(session, member, &request.filters) {
         Ok(found) => {
-            let refused = revoke(session, member, found.iter().flatten()).await;
-            found.into_iter().map(|acls| result(acls, &refused)).collect()
+            let errors = revoke(session, member, found.iter().flatten()).await;
+            found.into_iter().map(|acls| result(acls, &errors)).collect()
         }
         Err(KafkaError { code: error_code, message: error_message }) => {
-            let refused = DeleteAclsResponseFilter { error_code, error_message, matching_acls: Vec::new() };
-            vec![refused; request.filters.len()]
+            let failed = DeleteAclsResponseFilter { error_code, error_message, matching_acls: Vec::new() };
+            vec![failed; request.filters.len()]
         }
     };
     DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() }
 }
 
-/// What each filter means. An ACL belongs to the first one that it fits.
+/// Returns the ACLs that each filter matches. An ACL is assigned to the first filter that matches it.
 fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter]) -> Result<Vec<Vec<Acl>>, KafkaError> {
     let (state, names) = (member.metadata.state(), &session.names);
     names.check_cluster(&state, ApiKey::DeleteAcls)?;
     if filters.len() > FILTERS_MAX {
-        let message = format!("a request has at most {FILTERS_MAX} filters for ACLs: send several requests");
+        let message =
+            format!("a request may contain at most {FILTERS_MAX} ACL filters: split it into several requests");
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let mut acls = Acl::all(names.stream(), &state);
-    let found = filters.iter().map(|asked| match Filter::new(names.stream(), asked) {
-        Some(filter) => acls.extract_if(.., |acl| filter.fits(acl)).collect(),
+    let found = filters.iter().map(|requested| match Filter::new(names.stream(), requested) {
+        Some(filter) => acls.extract_if(.., |acl| filter.matches(acl)).collect(),
         None => Vec::new(),
     });
     Ok(found.collect())
 }
 
-/// Takes the rights from their users, all of a user together. Returns the refusals.
+/// Revokes the permissions with one request per user, and returns the errors by user.
 async fn revoke<'a>(
     session: &Session,
     member: &Arc<Member>,
@@ -65,22 +66,22 @@ async fn revoke<'a>(
     for acl in acls {
         by_user.entry(acl.user.clone()).or_default().push(acl.grant.clone());
     }
-    let (deadline, mut refused) = (default_deadline(), BTreeMap::new());
+    let (deadline, mut errors) = (default_deadline(), BTreeMap::new());
     for (user, grants) in by_user {
         let request = SecurityRequest::Revoke { user: user.clone(), grants };
         if let Err(error) = security::answer(member, &session.client, request, deadline).await {
-            refused.insert(user, error.into());
+            errors.insert(user, error.into());
         }
     }
-    refused
+    errors
 }
 
-fn result(acls: Vec<Acl>, refused: &BTreeMap<Name, KafkaError>) -> DeleteAclsResponseFilter {
+fn result(acls: Vec<Acl>, errors: &BTreeMap<Name, KafkaError>) -> DeleteAclsResponseFilter {
     let matching = |acl: Acl| {
-        let refusal = refused.get(&acl.user);
+        let error = errors.get(&acl.user);
         DeleteAclsResponseAcl {
-            error_code: refusal.map_or(ErrorCode::NONE, |refusal| refusal.code),
-            error_message: refusal.and_then(|refusal| refusal.message.clone()),
+            error_code: error.map_or(ErrorCode::NONE, |error| error.code),
+            error_message: error.and_then(|error| error.message.clone()),
             principal: acl.principal(),
             operation: acl.operations()[0],
             resource_type: acl.resource_type,

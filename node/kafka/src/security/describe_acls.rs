@@ -1,4 +1,4 @@
-//! DescribeAcls.
+//! DescribeAcls: lists permissions as ACLs.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use quorate_kafka_protocol::{
 use quorate_node_cluster::Member;
 
 use super::{
-    acl_filter::{Filter, of_description},
+    acl_filter::{Filter, from_describe_request},
     acls::{ALLOW, ANY_HOST, Acl},
 };
 use crate::{session::names::Names, wire::error::KafkaError};
 
-pub(crate) async fn answer(member: &Member, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(crate) async fn handle(member: &Member, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
     match describe(member, names, request) {
         Ok(resources) => DescribeAclsResponse { resources, ..DescribeAclsResponse::default() },
         Err(KafkaError { code: error_code, message: error_message }) => {
@@ -30,9 +30,9 @@ fn describe(
 ) -> Result<Vec<DescribeAclsResponseResource>, KafkaError> {
     let state = member.metadata.state();
     names.check_cluster(&state, ApiKey::DescribeAcls)?;
-    let Some(filter) = Filter::new(names.stream(), &of_description(request)) else { return Ok(Vec::new()) };
+    let Some(filter) = Filter::new(names.stream(), &from_describe_request(request)) else { return Ok(Vec::new()) };
     let mut by_resource: BTreeMap<(i8, i8, String), Vec<DescribeAclsResponseAcl>> = BTreeMap::new();
-    for acl in Acl::all(names.stream(), &state).into_iter().filter(|acl| filter.fits(acl)) {
+    for acl in Acl::all(names.stream(), &state).into_iter().filter(|acl| filter.matches(acl)) {
         let described = DescribeAclsResponseAcl {
             principal: acl.principal(),
             host: ANY_HOST.to_owned(),

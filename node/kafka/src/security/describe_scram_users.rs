@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials: who has a password.
+//! DescribeUserScramCredentials: lists the users that have a password.
 
 use quorate_cluster_config::{LoginName, Name, ScramHash};
 use quorate_kafka_protocol::{
@@ -13,21 +13,21 @@ use quorate_node_cluster::Member;
 
 use crate::{session::names::Names, wire::error::KafkaError};
 
-/// The numbers of the mechanisms.
+/// Kafka's codes for the SCRAM mechanisms.
 pub(super) const MECHANISMS: [(i8, ScramHash); 2] = [(1, ScramHash::Sha256), (2, ScramHash::Sha512)];
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     member: &Member,
     names: &Names,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let state = member.metadata.state();
-    if let Err(refused) = names.check_cluster(&state, ApiKey::DescribeUserScramCredentials) {
-        let KafkaError { code: error_code, message: error_message } = refused;
+    if let Err(error) = names.check_cluster(&state, ApiKey::DescribeUserScramCredentials) {
+        let KafkaError { code: error_code, message: error_message } = error;
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };
     }
-    let asked = request.users.unwrap_or_default().into_iter().map(|user| user.name);
-    let mut results: Vec<_> = asked.map(|user| describe(user.clone(), password(&state, &user))).collect();
+    let requested = request.users.unwrap_or_default().into_iter().map(|user| user.name);
+    let mut results: Vec<_> = requested.map(|user| describe(user.clone(), password(&state, &user))).collect();
     if results.is_empty() {
         let all = state.users().map(|row| (&row.name, password(&state, row.name.as_str())));
         let all = all.filter(|(_, password)| password.is_some());

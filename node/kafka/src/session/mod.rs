@@ -21,32 +21,33 @@ use tokio::time::Instant;
 use self::{names::Names, reauthentication::Reauthentication};
 use crate::wire::{EncodedResponse, close_reason::CloseReason, memory::ResponseMemory};
 
-/// What the requests of one connection share.
+/// The state shared by the requests of one connection.
 pub(super) struct Session {
     pub(super) client: ClientSession,
-    /// What topics are called at the listener of the connection.
+    /// The topic names on the connection's listener.
     pub(super) names: Names,
     memory: ResponseMemory,
-    /// The client's name for itself, for people.
+    /// The client id from the request header, for display.
     pub(crate) client_id: OnceLock<String>,
     /// The number of fetches so far.
     fetches: AtomicUsize,
-    pub(super) reauth: Reauthentication,
+    pub(super) reauthentication: Reauthentication,
 }
 
 impl Session {
     /// Creates the session of a client that has completed its handshake. It must reauthenticate by `expires`.
     pub(crate) fn new(client: ClientSession, expires: Option<Instant>) -> Self {
-        let names = Names::of(client.listener.stream().cloned()).used_by(client.access.clone());
-        let (memory, reauth) = (ResponseMemory(client.memory()), Reauthentication::new(expires));
-        Self { client, names, memory, client_id: OnceLock::new(), fetches: AtomicUsize::new(0), reauth }
+        let names = Names::of(client.listener.stream().cloned()).with_access(client.access.clone());
+        let (memory, reauthentication) = (ResponseMemory(client.memory()), Reauthentication::new(expires));
+        Self { client, names, memory, client_id: OnceLock::new(), fetches: AtomicUsize::new(0), reauthentication }
     }
 
     pub(super) fn memory(&self) -> &ResponseMemory {
         &self.memory
     }
 
-    /// Encodes a response, and claims its bytes until they are sent. The `records` in it have a claim already.
+    /// Encodes a response and claims memory for it until it is sent. `records` is the number of its bytes that are
+    /// already claimed.
     pub(super) async fn encode<R: Response>(
         &self,
         header: &RequestHeader,
@@ -56,33 +57,34 @@ impl Session {
         self.memory.encode(header, self.throttled(response), records).await
     }
 
-    /// A response that tells for how long the client is held back.
+    /// Sets the throttle time of a response.
     pub(super) fn throttled<R: Response>(&self, mut response: R) -> R {
         let delay = self.client.account.delay();
         response.throttle(i32::try_from(delay.as_millis()).unwrap_or(i32::MAX));
         response
     }
 
-    /// The client's name for itself, empty if it has none.
+    /// Returns the client id, or an empty string if the client sent none.
     pub(super) fn client_name(&self) -> String {
         self.client_id.get().cloned().unwrap_or_default()
     }
 
-    /// The node as a member of its cluster, if that serves this client at all.
+    /// Returns the node's cluster membership, or an error if the cluster does not serve this client.
     pub(super) fn allowed(&self) -> Result<&Arc<Member>, ApiError> {
         let member = self.client.member()?;
         self.client.access.check(&member.metadata.state(), Requirement::Known)?;
         Ok(member)
     }
 
-    /// Counts the fetches, so that each begins with another partition.
+    /// Returns the number of this fetch, which is used to rotate the starting partition.
     pub(super) fn next_fetch(&self) -> usize {
         self.fetches.fetch_add(1, Relaxed)
     }
 }
 
-/// Waits until a client has to go that came before logins were needed.
-pub(super) async fn shut_out(asked: ApiKey) -> CloseReason {
+/// Waits for a random delay before closing an unauthenticated connection that was opened before the cluster required
+/// authentication. The delay spreads out reconnections.
+pub(super) async fn close_unauthenticated(api: ApiKey) -> CloseReason {
     leave(KAFKA_LEAVE_MAX).await;
-    CloseReason::LoginNeeded(asked)
+    CloseReason::LoginNeeded(api)
 }

@@ -1,4 +1,4 @@
-//! Topics and nodes under the names and numbers that Kafka's protocol has for them.
+//! The mapping of topics and nodes to Kafka's topic names, topic ids and broker ids.
 
 use std::sync::Arc;
 
@@ -10,30 +10,31 @@ use quorate_node_broker::access::{self, Access, Requirement};
 use super::permissions;
 use crate::wire::error::KafkaError;
 
-/// The first half of the UUIDs of topics, the second one is the topic's id. Kafka keeps UUIDs with a first half of 0 to itself.
+/// The upper half of every topic UUID. The lower half is the topic's id. Kafka reserves UUIDs whose upper half is 0.
 const TOPIC_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
 
 pub(crate) fn uuid(topic: TopicId) -> u128 {
     u128::from(TOPIC_UUID) << 64 | u128::from(topic.0)
 }
 
-/// The topic that a UUID stands for, if it is of this cluster's kind.
+/// Returns the topic id in a UUID, or `None` if it is not a Quorate topic UUID.
 pub(crate) fn topic_id(uuid: u128) -> Option<TopicId> {
     (uuid >> 64 == u128::from(TOPIC_UUID)).then_some(TopicId(uuid as u64))
 }
 
-/// The number of a broker. Kafka has 31 bits for it, and no cluster has ever had so many nodes.
+/// Returns the broker id of a node. Broker ids have 31 bits, which is more than any cluster needs.
 pub(crate) fn broker(node: NodeId) -> Option<i32> {
     i32::try_from(node.0).ok()
 }
 
-/// The index of a partition.
+/// Converts a Kafka partition number to a partition index.
 pub(crate) fn partition(number: i32) -> Result<PartitionIndex, ErrorCode> {
     PartitionIndex::try_from(number).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
-/// The topics that clients of a listener see, and what they call them. At a listener that is bound to a stream, these are the topics
-/// of that stream, without its name. Topics on which a client has no right do not exist for it.
+/// The topics that are visible to a client, and their names on its listener. A listener that is bound to a stream shows
+/// only the topics of that stream, without the stream prefix. Topics on which the client has no permission appear not
+/// to exist.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     stream: Option<Name>,
@@ -41,32 +42,33 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// The names at a listener that is bound to this stream, or to none.
+    /// Creates the mapping for a listener that may be bound to a stream.
     pub(crate) fn of(stream: Option<Name>) -> Self {
         Self { stream, access: Arc::default() }
     }
 
-    /// The same for a client with these rights.
-    pub(super) fn used_by(self, access: Arc<Access>) -> Self {
+    /// Restricts the mapping to a client with these permissions.
+    pub(super) fn with_access(self, access: Arc<Access>) -> Self {
         Self { access, ..self }
     }
 
-    /// The rights of the client.
+    /// Returns the client's permissions.
     pub(crate) fn access(&self) -> &Access {
         &self.access
     }
 
-    /// Whether the client sees a topic, whatever it calls it.
-    pub(crate) fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
+    /// Returns true if the client's permissions let it see a topic, under any name.
+    pub(crate) fn is_visible(&self, state: &MetadataState, topic: &TopicRow) -> bool {
         self.access.on_topic(state, topic) >= TopicAccess::See
     }
 
-    /// The stream to which the listener is bound.
+    /// Returns the stream to which the listener is bound.
     pub(crate) fn stream(&self) -> Option<&Name> {
         self.stream.as_ref()
     }
 
-    /// Whether the client may do with a topic what a request needs; `unknown` if it may not even see it.
+    /// Checks that the client has the permission on a topic that `api` requires. Fails with `unknown` if the topic is
+    /// hidden from the client.
     fn allow<'a>(
         &self,
         state: &MetadataState,
@@ -84,7 +86,7 @@ impl Names {
         Err(if access == TopicAccess::Hidden { unknown } else { ErrorCode::TOPIC_AUTHORIZATION_FAILED })
     }
 
-    /// Whether the client may do this with a topic of this name, even if there is none.
+    /// Checks that the client has the permission that `api` requires on a topic name, whether or not the topic exists.
     pub(crate) fn check_name(&self, state: &MetadataState, name: &TopicName, api: ApiKey) -> Result<(), ErrorCode> {
         let needed = permissions::on_topics(api);
         if self.access.on_name(state, name) >= needed {
@@ -94,12 +96,12 @@ impl Names {
         Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
     }
 
-    /// Whether the client may make a request that is about neither topics nor groups.
+    /// Checks that the client has the cluster permission that `api` requires.
     pub(crate) fn check_cluster(&self, state: &MetadataState, api: ApiKey) -> Result<(), KafkaError> {
         Ok(self.access.check(state, Requirement::Cluster(permissions::on_cluster(api)))?)
     }
 
-    /// The name of a topic if it is valid, and one that clients may see.
+    /// Parses a topic name. Fails if it is invalid or names an internal topic that is hidden from clients.
     pub(crate) fn parse(&self, name: &str) -> Result<TopicName, ErrorCode> {
         let parsed = match &self.stream {
             None => TopicName::parse(name).ok(),
@@ -108,8 +110,8 @@ impl Names {
         parsed.filter(TopicName::is_for_readers).ok_or(ErrorCode::INVALID_TOPIC_EXCEPTION)
     }
 
-    /// What clients call a topic; `None` if they do not see it.
-    pub(crate) fn shown(&self, topic: &TopicName) -> Option<String> {
+    /// Returns the name of a topic on this listener, or `None` if it is not visible there.
+    pub(crate) fn visible_name(&self, topic: &TopicName) -> Option<String> {
         match &self.stream {
             _ if !topic.is_for_readers() => None,
             None => Some(topic.to_string()),
@@ -117,8 +119,8 @@ impl Names {
         }
     }
 
-    /// The topic of this name or, if that is empty, of this UUID. Which of them a request has depends on its version. Refused if the
-    /// client may not do with it what the request needs.
+    /// Finds a topic by name or, if the name is empty, by UUID. The request version determines which of them is set.
+    /// Fails if the client lacks the permission that `api` requires.
     pub(crate) fn find<'a>(
         &self,
         state: &'a MetadataState,
@@ -128,15 +130,16 @@ impl Names {
     ) -> Result<&'a TopicRow, ErrorCode> {
         if name.is_empty() {
             let topic = topic_id(uuid).and_then(|id| state.topic(id));
-            let topic = topic.filter(|topic| self.shown(&topic.name).is_some()).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
+            let topic =
+                topic.filter(|topic| self.visible_name(&topic.name).is_some()).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
             return self.allow(state, topic, api, ErrorCode::UNKNOWN_TOPIC_ID);
         }
         let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         self.allow(state, state.topic_named(&self.parse(name)?).ok_or(unknown)?, api, unknown)
     }
 
-    /// As [`find`](Self::find), for members of groups: the leader of a classic group also asks for topics of other streams that other
-    /// members read, by the names that [`own_name`](Self::own_name) gives them.
+    /// Like [`find`](Self::find), for group members. The leader of a classic group also requests the topics of other
+    /// streams that other members read, under the names that [`local_name`](Self::local_name) returns.
     pub(crate) fn find_for_group<'a>(
         &self,
         state: &'a MetadataState,
@@ -144,7 +147,7 @@ impl Names {
         uuid: u128,
         api: ApiKey,
     ) -> Result<&'a TopicRow, ErrorCode> {
-        let is_foreign = |topic: &TopicName| self.shown(topic).is_none() && topic.is_for_readers();
+        let is_foreign = |topic: &TopicName| self.visible_name(topic).is_none() && topic.is_for_readers();
         match TopicName::parse(name).ok().filter(|topic| name.contains('/') && is_foreign(topic)) {
             Some(topic) => {
                 let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -154,42 +157,46 @@ impl Names {
         }
     }
 
-    /// The name by which a consumer group knows the topic that one of its members names.
+    /// Converts a topic name from a member to the full name that its consumer group uses.
     pub(crate) fn full_name(&self, name: &str) -> String {
         if self.stream.is_none() {
             return name.to_owned();
         }
-        // A name with a stream is none of this listener: it came from the group.
+        // A name with a stream prefix is not local to this listener: it came from the group.
         if name.contains('/') {
             return TopicName::parse(name).map_or_else(|_| name.to_owned(), |topic| topic.to_string());
         }
         self.parse(name).map_or_else(|_| name.to_owned(), |topic| topic.to_string())
     }
 
-    /// The regular expression for the names of topics in a consumer group, from one for the names here.
+    /// Converts a regular expression over this listener's topic names to one over full names.
     pub(crate) fn full_pattern(&self, pattern: String) -> Result<String, KafkaError> {
         match &self.stream {
             _ if pattern.is_empty() => Ok(pattern),
             None => Ok(pattern),
             Some(stream) if stream.as_str() == DEFAULT_STREAM => {
-                // It would match topics of other streams, too.
-                let message = "the listener is bound to the stream default: name the topics";
+                // It would also match topics of other streams.
+                let message = "regular expressions are not supported on a listener bound to the default stream: \
+                               subscribe to topics by name";
                 Err(KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
             }
             Some(stream) => Ok(format!("{}/(?:{pattern})", stream.as_str().replace('.', "\\."))),
         }
     }
 
-    /// What a member calls the topic that its consumer group knows by this name. The other way around, the name is the same again.
-    pub(crate) fn own_name(&self, name: &str) -> String {
+    /// Converts a full topic name to the name that a member uses. This is the inverse of
+    /// [`full_name`](Self::full_name).
+    pub(crate) fn local_name(&self, name: &str) -> String {
         match (&self.stream, TopicName::parse(name)) {
-            (Some(_), Ok(topic)) => self.shown(&topic).unwrap_or_else(|| format!("{}/{}", topic.stream, topic.topic)),
+            (Some(_), Ok(topic)) => {
+                self.visible_name(&topic).unwrap_or_else(|| format!("{}/{}", topic.stream, topic.topic))
+            }
             _ => name.to_owned(),
         }
     }
 
-    /// Whether topics have the same names here and in consumer groups.
-    pub(crate) fn are_full(&self) -> bool {
+    /// Returns true if this listener uses the same topic names as consumer groups.
+    pub(crate) fn uses_full_names(&self) -> bool {
         self.stream.is_none()
     }
 }
@@ -200,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_has_a_uuid_of_its_own_and_others_belong_to_none() {
+    fn topic_uuids_round_trip_and_foreign_uuids_are_rejected() {
         let id = TopicId(u64::MAX - 3);
         assert_eq!(topic_id(uuid(id)), Some(id));
         assert_eq!([0, 1, u128::MAX, uuid(id) ^ 1 << 64].map(topic_id), [None; 4]);
@@ -211,30 +218,33 @@ mod tests {
     }
 
     #[test]
-    fn the_topics_of_the_cluster_itself_are_hidden() {
+    fn internal_topics_are_hidden() {
         let parse = |name| names("").parse(name).map(|name| name.to_string());
         assert_eq!(parse("_quorate/consumer-groups"), Err(ErrorCode::INVALID_TOPIC_EXCEPTION));
         assert_eq!(parse("orders"), Ok("orders".to_owned()));
         assert_eq!(parse("a/b/c"), Err(ErrorCode::INVALID_TOPIC_EXCEPTION));
-        assert_eq!(names("").shown(&TopicName::consumer_groups()), None);
+        assert_eq!(names("").visible_name(&TopicName::consumer_groups()), None);
         assert_eq!(names("_quorate").parse("consumer-groups"), Err(ErrorCode::INVALID_TOPIC_EXCEPTION));
         assert_eq!(parse("_quorate/audit"), Ok("_quorate/audit".to_owned()));
-        assert_eq!(names("").shown(&TopicName::audit()).as_deref(), Some("_quorate/audit"));
-        assert_eq!(names("shop").shown(&TopicName::audit()), None);
+        assert_eq!(names("").visible_name(&TopicName::audit()).as_deref(), Some("_quorate/audit"));
+        assert_eq!(names("shop").visible_name(&TopicName::audit()), None);
     }
 
     #[test]
-    fn at_a_listener_of_a_stream_its_topics_have_short_names_and_there_are_no_others() {
+    fn a_stream_listener_shows_only_its_topics_without_the_prefix() {
         for (stream, full) in [("shop", "shop/orders"), ("default", "orders")] {
             let topic = names(stream).parse("orders").unwrap();
-            assert_eq!((topic.to_string().as_str(), names(stream).shown(&topic).as_deref()), (full, Some("orders")));
+            assert_eq!(
+                (topic.to_string().as_str(), names(stream).visible_name(&topic).as_deref()),
+                (full, Some("orders"))
+            );
             assert_eq!(names(stream).parse(&format!("{stream}/orders")), Err(ErrorCode::INVALID_TOPIC_EXCEPTION));
-            assert_eq!(names(stream).shown(&TopicName::parse("other/orders").unwrap()), None);
+            assert_eq!(names(stream).visible_name(&TopicName::parse("other/orders").unwrap()), None);
         }
     }
 
     #[test]
-    fn members_of_a_group_mean_the_same_topic_whatever_they_call_it() {
+    fn local_and_full_topic_names_round_trip() {
         for (stream, name, in_group) in [
             ("", "orders", "orders"),
             ("", "shop/orders", "shop/orders"),
@@ -244,12 +254,12 @@ mod tests {
             ("default", "shop/orders", "shop/orders"),
         ] {
             assert_eq!(names(stream).full_name(name), in_group);
-            assert_eq!(names(stream).own_name(in_group), name);
+            assert_eq!(names(stream).local_name(in_group), name);
         }
         assert_eq!(names("").full_pattern("a|b".to_owned()).unwrap(), "a|b");
         assert_eq!(names("my.shop").full_pattern("a|b".to_owned()).unwrap(), "my\\.shop/(?:a|b)");
         assert!(names("default").full_pattern("a|b".to_owned()).is_err());
-        assert_eq!(names("shop").own_name("orders"), "default/orders");
+        assert_eq!(names("shop").local_name("orders"), "default/orders");
         assert_eq!(names("shop").full_name("no name"), "no name");
     }
 }

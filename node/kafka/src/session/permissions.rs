@@ -1,20 +1,21 @@
-//! What each request of Kafka's clients needs.
+//! The permissions that each Kafka API requires.
 
 use quorate_cluster_config::ClusterRight;
 use quorate_kafka_protocol::ApiKey;
 use quorate_metadata::{GroupAccess, TopicAccess};
 
-/// The access to each topic that a request names. Topics that a client may not see are left out of all answers.
+/// Returns the access required to each topic in a request. Topics that are hidden from a client are omitted from all
+/// responses.
 pub(crate) fn on_topics(api: ApiKey) -> TopicAccess {
     needs(api).0
 }
 
-/// The access to each consumer group that a request names.
+/// Returns the access required to each consumer group in a request.
 pub(crate) fn on_groups(api: ApiKey) -> GroupAccess {
     needs(api).1
 }
 
-/// The right on the cluster that a request needs which is about neither topics nor groups.
+/// Returns the cluster permission required by a request that concerns neither topics nor groups.
 pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
     match api {
         ApiKey::DescribeAcls
@@ -24,7 +25,7 @@ pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
         | ApiKey::AlterUserScramCredentials
         | ApiKey::DescribeClientQuotas
         | ApiKey::AlterClientQuotas => ClusterRight::Admin,
-        // Of these, only DescribeConfigs asks: for the settings of a broker.
+        // Of these, only DescribeConfigs checks a cluster permission, for broker configs.
         ApiKey::DescribeConfigs
         | ApiKey::Produce
         | ApiKey::Fetch
@@ -62,7 +63,7 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
     match api {
         ApiKey::Produce => (TopicAccess::Write, GroupAccess::Manage),
         ApiKey::Fetch => (TopicAccess::Read, GroupAccess::Manage),
-        // About the cluster, or about topics without their records.
+        // Requests for cluster or topic metadata, without records.
         ApiKey::Metadata
         | ApiKey::ListOffsets
         | ApiKey::OffsetForLeaderEpoch
@@ -72,7 +73,7 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::ApiVersions
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
-        // These need a right on the cluster.
+        // These require a cluster permission.
         | ApiKey::DescribeClientQuotas
         | ApiKey::AlterClientQuotas
         | ApiKey::DescribeAcls
@@ -86,7 +87,7 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::CreatePartitions
         | ApiKey::AlterConfigs
         | ApiKey::IncrementalAlterConfigs => (TopicAccess::Manage, GroupAccess::Manage),
-        // What members do.
+        // Requests from group members.
         ApiKey::JoinGroup
         | ApiKey::SyncGroup
         | ApiKey::Heartbeat
@@ -107,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafka_clients_need_the_same_rights() {
+    fn kafka_apis_require_the_same_permissions_as_native_requests() {
         for (api, topics) in [
             (ApiKey::Produce, TopicAccess::Write),
             (ApiKey::Fetch, TopicAccess::Read),

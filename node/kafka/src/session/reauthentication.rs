@@ -1,5 +1,5 @@
-//! Clients whose password or token expires log in again on the same connection (KIP-368): with the one that came in its place, or with
-//! another one of the same user.
+//! SASL reauthentication (KIP-368). A client whose password or token expires logs in again on the same connection, with
+//! its replacement or with another credential of the same user.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use tokio::{sync::Mutex, time::Instant};
 use super::Session;
 use crate::wire::sasl::{self, Login, Progress, SaslError};
 
-/// The login of a connection that is in use.
+/// The authentication state of an established connection.
 #[derive(Default)]
 pub(crate) struct Reauthentication {
     login: Mutex<Login>,
@@ -26,42 +26,43 @@ impl Reauthentication {
         Self { expires: parking_lot::Mutex::new(expires), ..Self::default() }
     }
 
-    /// Whether the client should have logged in again before now.
+    /// Returns true if the deadline for reauthentication has passed.
     pub(crate) fn is_overdue(&self) -> bool {
         self.expires.lock().is_some_and(|at| at <= Instant::now())
     }
 }
 
-/// Answers SaslHandshake.
+/// Handles SaslHandshake.
 pub(crate) async fn begin(session: &Session, version: i16, request: SaslHandshakeRequest) -> SaslHandshakeResponse {
-    // What follows the oldest version would be taken for requests.
+    // The headerless SASL messages that follow version 0 would be misread as requests.
     if version == 0 {
         return SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, ..SaslHandshakeResponse::default() };
     }
-    session.reauth.login.lock().await.choose(&session.client, &request)
+    session.reauthentication.login.lock().await.choose(&session.client, &request)
 }
 
-/// Answers SaslAuthenticate.
+/// Handles SaslAuthenticate.
 pub(crate) async fn advance(
     session: &Session,
     member: &Arc<Member>,
     request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
-    let outcome = session.reauth.login.lock().await.advance(&session.client, member, &request.auth_bytes).await;
+    let outcome =
+        session.reauthentication.login.lock().await.advance(&session.client, member, &request.auth_bytes).await;
     sasl::response(&outcome.and_then(|progress| renew(session, progress)))
 }
 
 fn renew(session: &Session, progress: Progress) -> Result<Progress, SaslError> {
     if let Some(user) = &progress.user {
         match session.client.access.identity() {
-            // With another password or token, its rights count from the next request on.
+            // The permissions of the new password or token apply from the next request.
             former if former.user() == Some(&user.login.user) => {
                 session.client.access.follow(&Identity::User(user.login.clone()));
             }
-            // Requests that are under way count on the user.
+            // In-flight requests rely on the user staying the same.
             _ => return Err(SaslError::OtherUser),
         }
-        *session.reauth.expires.lock() = user.expires_in.and_then(|left| Instant::now().checked_add(left));
+        *session.reauthentication.expires.lock() = user.expires_in.and_then(|left| Instant::now().checked_add(left));
     }
     Ok(progress)
 }

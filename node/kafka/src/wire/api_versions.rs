@@ -1,4 +1,4 @@
-//! The APIs that are served, and what clients are told of them.
+//! ApiVersions: the supported APIs and their versions.
 
 use bytes::Bytes;
 use quorate_kafka_protocol::{
@@ -8,8 +8,8 @@ use quorate_kafka_protocol::{
 
 use super::{close_reason::CloseReason, frames::Frame};
 
-/// The APIs that [`requests`](crate::connection::dispatch) answers, in all versions that the codec knows.
-pub(super) const SERVED: [ApiKey; 37] = [
+/// The APIs that the node supports, in all versions that the codec implements.
+pub(super) const SUPPORTED_APIS: [ApiKey; 37] = [
     ApiKey::Produce,
     ApiKey::Fetch,
     ApiKey::ListOffsets,
@@ -49,25 +49,28 @@ pub(super) const SERVED: [ApiKey; 37] = [
     ApiKey::ConsumerGroupDescribe,
 ];
 
-/// Answers ApiVersions, also in versions that this build does not know: a client begins with its newest one.
-pub(crate) fn answer(frame: Frame) -> Result<Vec<Bytes>, CloseReason> {
+/// Handles ApiVersions, including versions that this build does not support, because a client starts with its newest
+/// version.
+pub(crate) fn handle(frame: Frame) -> Result<Vec<Bytes>, CloseReason> {
     let header = frame.header.clone();
     if header.api.versions().contains(&header.version) {
         drop(frame.decode::<ApiVersionsRequest>()?);
         return Ok(encode_response(&header, &list(ErrorCode::NONE))?);
     }
-    Ok(refuse_version(&header)?)
+    Ok(unsupported_version(&header)?)
 }
 
-/// The list in the oldest version, which every client understands. It asks again in a version of the list.
-fn refuse_version(header: &RequestHeader) -> Result<Vec<Bytes>, CodecError> {
+/// Encodes the API list with `UNSUPPORTED_VERSION` in version 0, which every client understands. The client then
+/// retries with a listed version.
+fn unsupported_version(header: &RequestHeader) -> Result<Vec<Bytes>, CodecError> {
     encode_response(&RequestHeader { version: 0, ..header.clone() }, &list(ErrorCode::UNSUPPORTED_VERSION))
 }
 
 fn list(error_code: ErrorCode) -> ApiVersionsResponse {
-    let api_keys = SERVED.iter().map(|api| ApiVersionsResponseApi {
+    let api_keys = SUPPORTED_APIS.iter().map(|api| ApiVersionsResponseApi {
         api_key: api.key(),
-        // Nobody uses the oldest versions of Produce any more. But librdkafka 2.0 compresses nothing if they are missing.
+        // The oldest Produce versions are no longer used, but librdkafka 2.0 disables compression unless they are
+        // advertised.
         min_version: if *api == ApiKey::Produce { 0 } else { *api.versions().start() },
         max_version: *api.versions().end(),
     });
@@ -80,10 +83,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_documentation_lists_what_is_served() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/kafka.md")).unwrap();
+    fn the_documentation_lists_the_supported_apis() {
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka.md")).unwrap();
         let table = page.split("| request | versions |\n|---|---|\n").nth(1).unwrap().split("\n\n").next().unwrap();
         let row = |api: &ApiKey| format!("| {api:?} | {} to {} |", api.versions().start(), api.versions().end());
-        assert_eq!(table, SERVED.iter().map(row).collect::<Vec<_>>().join("\n"));
+        assert_eq!(table, SUPPORTED_APIS.iter().map(row).collect::<Vec<_>>().join("\n"));
     }
 }

@@ -1,4 +1,5 @@
-//! Why the node closes the connection of a Kafka client. Kafka's protocol has no message for that, so the node's log has to say it.
+//! The reasons for closing a Kafka connection. The Kafka protocol cannot send them to the client, so the node logs
+//! them.
 
 use std::{io, time::Duration};
 
@@ -8,45 +9,45 @@ use quorate_protocol::ApiError;
 
 use super::sasl::SaslError;
 
-/// Why a connection is closed.
+/// The reason for closing a connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
-    #[error("it announced a request of {size} bytes; the most are {size_max}")]
+    #[error("invalid request size of {size} bytes; the maximum is {size_max}")]
     Size { size: i32, size_max: usize },
-    #[error("it named {named} topics and partitions in one request; the most are {named_max}")]
-    TooManyPartitions { named: usize, named_max: usize },
-    #[error("it sent a part of a request, and the rest did not come within {0:?}")]
+    #[error("the request contains {count} topics and partitions; the maximum is {count_max}")]
+    TooManyPartitions { count: usize, count_max: usize },
+    #[error("the client sent a partial request, and the rest did not arrive within {0:?}")]
     Slow(Duration),
     #[error("{0}")]
     MemoryTimeout(#[from] MemoryTimeout),
-    #[error("it took its answer too slowly, or not at all")]
+    #[error("the client read the response too slowly or not at all")]
     Stalled,
-    #[error("it sent a request that this node does not understand: {0}")]
+    #[error("malformed or unsupported request: {0}")]
     Malformed(#[from] CodecError),
-    #[error("it asked for {0:?}, which this node does not serve")]
-    NotServed(ApiKey),
-    #[error("it asked for an API that this node does not know: {0}")]
+    #[error("this node does not support the {0:?} API")]
+    UnsupportedApi(ApiKey),
+    #[error("unknown API key {0}")]
     Unknown(i16),
     #[error("{0}")]
     NotReady(#[from] ApiError),
-    #[error("it asked for {0:?} without a login, which this cluster wants: set security.protocol and sasl.mechanism")]
+    #[error("authentication required for {0:?}: set security.protocol and sasl.mechanism")]
     LoginNeeded(ApiKey),
-    #[error("it did not log in within {0:?}")]
-    NoLogin(Duration),
-    #[error("it could not log in: {0}")]
-    LoginRefused(#[from] SaslError),
-    #[error("it has not logged in, and {0}")]
+    #[error("the client did not log in within {0:?}")]
+    LoginTimeout(Duration),
+    #[error("authentication failed: {0}")]
+    LoginFailed(#[from] SaslError),
+    #[error("the client has not logged in, and {0}")]
     AdmissionError(#[from] AdmissionError),
-    #[error("its password or token has expired, and it did not log in again")]
+    #[error("the client's password or token expired, and it did not reauthenticate")]
     LoginExpired,
-    #[error("an append failed, and the client wants no answers (acks=0): {0}")]
+    #[error("a produce request with acks=0 failed: {0}")]
     Unacknowledged(String),
-    #[error("more than {0} of its batches were refused and have not come again")]
-    Refusals(usize),
+    #[error("more than {0} batches were rejected and have not been retried")]
+    TooManyRejections(usize),
     #[error("{0}")]
     Revoked(String),
-    #[error("a request failed within the node")]
+    #[error("a request failed with an internal error")]
     Failed,
 }

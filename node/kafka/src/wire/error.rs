@@ -1,14 +1,14 @@
-//! Errors as Kafka's clients understand them.
+//! The mapping of errors to Kafka error codes.
 //!
-//! What matters is what a client does next. All clients try again after codes 6, 7, 19 and 56, and lose nothing. Some give up at
-//! once after others that Kafka's documentation calls retriable.
+//! Codes are chosen by how clients react to them. All clients retry after codes 6, 7, 19 and 56 without losing data.
+//! Some clients fail immediately on other codes that Kafka's documentation lists as retriable.
 
 use quorate_kafka_protocol::ErrorCode;
 use quorate_node_broker::{counters::COUNTERS, partitions::append::AppendRejection};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode};
 use quorate_record::BatchError;
 
-/// A refusal: the code for the client, and one line for a person where the protocol has room for it.
+/// A Kafka error code, with a one-line message for the responses that have a field for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KafkaError {
     pub(crate) code: ErrorCode,
@@ -28,8 +28,8 @@ impl From<ErrorCode> for KafkaError {
 }
 
 impl From<&Self> for KafkaError {
-    fn from(refusal: &Self) -> Self {
-        refusal.clone()
+    fn from(error: &Self) -> Self {
+        error.clone()
     }
 }
 
@@ -41,17 +41,17 @@ impl From<ApiError> for KafkaError {
 }
 
 impl From<AppendRejection> for KafkaError {
-    fn from(untaken: AppendRejection) -> Self {
-        let code = match &untaken {
-            // The only fault that sending the batch again can mend.
+    fn from(rejection: AppendRejection) -> Self {
+        let code = match &rejection {
+            // The only batch error that a retry can fix.
             AppendRejection::Batch(BatchError::CrcMismatch { .. }) => Some(ErrorCode::CORRUPT_MESSAGE),
             AppendRejection::Batch(BatchError::UnsupportedCompression { .. }) => {
                 Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
             }
             _ => None,
         };
-        let refusal = Self::from(ApiError::from(untaken));
-        Self { code: code.unwrap_or(refusal.code), ..refusal }
+        let error = Self::from(ApiError::from(rejection));
+        Self { code: code.unwrap_or(error.code), ..error }
     }
 }
 
@@ -61,9 +61,9 @@ fn code(code: ApiCode) -> ErrorCode {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         }
         ApiCode::TopicExists => ErrorCode::TOPIC_ALREADY_EXISTS,
-        // A replica that is being started: the client asks for the leader again.
+        // If the replica is still starting, the client also looks up the leader again.
         ApiCode::NotLeader | ApiCode::NotReady => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        // Whether the request took effect is unknown.
+        // The request may or may not have taken effect.
         ApiCode::Unavailable | ApiCode::Timeout => ErrorCode::REQUEST_TIMED_OUT,
         ApiCode::Overloaded | ApiCode::DiskFull => ErrorCode::NOT_ENOUGH_REPLICAS,
         ApiCode::Storage => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -81,7 +81,7 @@ fn code(code: ApiCode) -> ErrorCode {
         ApiCode::GroupNotEmpty => ErrorCode::NON_EMPTY_GROUP,
         ApiCode::NotAuthenticated => ErrorCode::SASL_AUTHENTICATION_FAILED,
         ApiCode::NotAuthorized => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
-        // Conditions, idempotency keys and nodes are not part of Kafka's protocol.
+        // Conditional appends, idempotency keys and node management are not part of the Kafka protocol.
         ApiCode::InvalidRequest
         | ApiCode::KeyReused
         | ApiCode::NotUpgraded

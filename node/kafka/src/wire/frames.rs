@@ -1,4 +1,4 @@
-//! Reads requests. The bytes of each are claimed from the node's memory before they are read.
+//! Request framing. Memory for each request is claimed from the node's budget before the request is read.
 
 use std::time::Duration;
 
@@ -13,28 +13,28 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{api_versions::SERVED, close_reason::CloseReason};
+use super::{api_versions::SUPPORTED_APIS, close_reason::CloseReason};
 
-/// The least size of a request: its API, its version and its correlation id.
+/// The minimum size of a request: its API key, API version and correlation id.
 const SIZE_MIN: usize = 8;
-/// Small requests are read with one call.
+/// The size of the read buffer, so that a small request takes one system call.
 const READ_AHEAD: usize = 8 << 10;
-/// Silence within a request after which it is given up.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// The largest request of a client that has not logged in.
-const STRANGERS_BYTES_MAX: usize = 8 << 10;
-/// The largest request without records. One that names all partitions of a large cluster is smaller.
-const PLAIN_BYTES_MAX: usize = 2 << 20;
-/// How long a request may take to arrive. Clients do not wait longer for its answer.
-const ARRIVAL_MAX: Duration = Duration::from_secs(30);
-/// The most memory that a decoded request takes, as a multiple of its size.
+/// The maximum time without data in the middle of a request.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum request size before authentication.
+const UNAUTHENTICATED_BYTES_MAX: usize = 8 << 10;
+/// The maximum size of a request other than Produce. It is enough to list all partitions of a large cluster.
+const NON_PRODUCE_BYTES_MAX: usize = 2 << 20;
+/// The time limit for receiving a request. Clients do not wait longer than this for the response.
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum memory of a decoded request, as a multiple of its encoded size.
 const DECODED_RATIO: usize = 16;
-/// The most that any decoded request may take, besides the bytes it came in.
+/// The maximum memory of any decoded request, in addition to its encoded bytes.
 const DECODED_MAX: usize = 16 << 20;
-/// What is left of a large request after decoding takes so many times its size.
+/// The memory that stays claimed after decoding, as a multiple of the encoded size.
 const KEPT_RATIO: usize = 4;
 
-/// Whether the first bytes of a connection are the size of a Kafka request.
+/// Returns true if the first bytes of a connection are a valid size prefix of a Kafka request.
 pub fn is_size(first: [u8; 4]) -> bool {
     size(first).is_ok()
 }
@@ -45,41 +45,41 @@ fn size(prefix: [u8; 4]) -> Result<usize, CloseReason> {
     valid.ok_or(CloseReason::Size { size, size_max: CLIENT_FRAME_BYTES_MAX })
 }
 
-/// A request whose size and API have arrived.
+/// The size and API key of a request whose remainder has not been read yet.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Announced {
+pub(crate) struct RequestPrefix {
     pub(crate) api: ApiKey,
     size: usize,
 }
 
-impl Announced {
-    pub(crate) fn is_append(self) -> bool {
+impl RequestPrefix {
+    pub(crate) fn is_produce(self) -> bool {
         self.api == ApiKey::Produce
     }
 
-    /// Refuses what a client has no reason to send before it has logged in.
-    pub(crate) fn of_a_stranger(self) -> Result<Self, CloseReason> {
-        if self.size > STRANGERS_BYTES_MAX {
+    /// Rejects a request that is larger than a client needs before authentication.
+    pub(crate) fn check_unauthenticated(self) -> Result<Self, CloseReason> {
+        if self.size > UNAUTHENTICATED_BYTES_MAX {
             let size = i32::try_from(self.size).unwrap_or(i32::MAX);
-            return Err(CloseReason::Size { size, size_max: STRANGERS_BYTES_MAX });
+            return Err(CloseReason::Size { size, size_max: UNAUTHENTICATED_BYTES_MAX });
         }
         Ok(self)
     }
 
-    /// Refuses what need not be read.
+    /// Rejects an unsupported or oversized request without reading it.
     fn check(self) -> Result<Self, CloseReason> {
-        if !SERVED.contains(&self.api) {
-            return Err(CloseReason::NotServed(self.api));
+        if !SUPPORTED_APIS.contains(&self.api) {
+            return Err(CloseReason::UnsupportedApi(self.api));
         }
-        if !self.is_append() && self.size > PLAIN_BYTES_MAX {
+        if !self.is_produce() && self.size > NON_PRODUCE_BYTES_MAX {
             let size = i32::try_from(self.size).unwrap_or(i32::MAX);
-            return Err(CloseReason::Size { size, size_max: PLAIN_BYTES_MAX });
+            return Err(CloseReason::Size { size, size_max: NON_PRODUCE_BYTES_MAX });
         }
         Ok(self)
     }
 }
 
-/// A request that has arrived, with its claim on the node's memory.
+/// A complete request with its memory claim.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) header: RequestHeader,
@@ -89,18 +89,18 @@ pub(crate) struct Frame {
 }
 
 impl Frame {
-    /// Its size, bytes.
+    /// Returns the size of the request in bytes.
     pub(crate) fn size(&self) -> usize {
         self.size
     }
 
-    /// Decodes the request. The claim stands for as long as it is kept.
+    /// Decodes the request. Keep the returned claim for as long as the request is in memory.
     pub(crate) fn decode<R: Request>(mut self) -> Result<(R, Claim), CodecError> {
-        let is_append = self.header.api == ApiKey::Produce;
-        // An append is mostly records, which stay where they are.
-        let memory_max = if is_append { 2 * self.size + SIZE_MIN } else { decoded_max(self.size) };
+        let is_produce = self.header.api == ApiKey::Produce;
+        // A Produce request consists mostly of records, which are not copied.
+        let memory_max = if is_produce { 2 * self.size + SIZE_MIN } else { decoded_max(self.size) };
         let request = decode_request(&self.header, self.body, memory_max)?;
-        if !is_append {
+        if !is_produce {
             drop(self.claim.split(self.claim.units().saturating_sub(KEPT_RATIO * self.size)));
         }
         Ok((request, self.claim))
@@ -111,72 +111,72 @@ fn decoded_max(size: usize) -> usize {
     (DECODED_RATIO * size).min(DECODED_MAX)
 }
 
-/// The requests of one connection.
+/// The request reader of one connection.
 #[derive(Debug)]
 pub(crate) struct Frames<S> {
     from: BufReader<S>,
-    /// The size of the first request, which was read to tell the protocols apart.
+    /// The size prefix of the first request, which was read to detect the protocol.
     first: Option<[u8; 4]>,
-    silence_max: Duration,
+    read_timeout: Duration,
 }
 
 impl<S: AsyncRead + Unpin> Frames<S> {
     pub(crate) fn new(from: S, first: [u8; 4]) -> Self {
-        Self { from: BufReader::with_capacity(READ_AHEAD, from), first: Some(first), silence_max: SILENCE_MAX }
+        Self { from: BufReader::with_capacity(READ_AHEAD, from), first: Some(first), read_timeout: READ_TIMEOUT }
     }
 
-    /// Waits for a request; `None` at the end of the connection.
-    pub(crate) async fn announced(&mut self) -> Result<Option<Announced>, CloseReason> {
-        let prefix = match self.first.take() {
-            Some(prefix) => prefix,
+    /// Waits for the prefix of the next request. Returns `None` if the client has closed the connection.
+    pub(crate) async fn next_prefix(&mut self) -> Result<Option<RequestPrefix>, CloseReason> {
+        let size_bytes = match self.first.take() {
+            Some(first) => first,
             None if self.from.fill_buf().await?.is_empty() => return Ok(None),
             None => self.read_array().await?,
         };
-        let size = size(prefix)?;
+        let size = size(size_bytes)?;
         let key = i16::from_be_bytes(self.read_array().await?);
         let api = ApiKey::from_key(key).ok_or(CloseReason::Unknown(key))?;
-        Announced { api, size }.check().map(Some)
+        RequestPrefix { api, size }.check().map(Some)
     }
 
-    /// Reads the rest of a request once there is memory for it.
-    pub(crate) async fn read(&mut self, announced: Announced, memory: &ClientMemory) -> Result<Frame, CloseReason> {
-        let Announced { api, size } = announced;
-        let mut claim = memory.arriving(announced.is_append(), size).await?;
+    /// Reads the rest of a request once memory is available for it.
+    pub(crate) async fn read(&mut self, prefix: RequestPrefix, memory: &ClientMemory) -> Result<Frame, CloseReason> {
+        let RequestPrefix { api, size } = prefix;
+        let mut claim = memory.arriving(prefix.is_produce(), size).await?;
         let mut body = self.read_rest(api.key().to_be_bytes(), size).await?;
-        if !announced.is_append() {
+        if !prefix.is_produce() {
             claim = memory.working(size + decoded_max(size)).await?;
         }
         let header = RequestHeader::decode(&mut body)?;
         Ok(Frame { header, body, claim, size })
     }
 
-    /// Reads a message of a login that comes without a header.
-    pub(crate) async fn message_of_login(&mut self) -> Result<Vec<u8>, CloseReason> {
+    /// Reads a SASL message that has no Kafka header.
+    pub(crate) async fn read_sasl_message(&mut self) -> Result<Vec<u8>, CloseReason> {
         let size = i32::from_be_bytes(self.read_array().await?);
         let valid = usize::try_from(size).ok().filter(|size| *size <= SCRAM_MESSAGE_BYTES_MAX);
         let mut message = vec![0; valid.ok_or(CloseReason::Size { size, size_max: SCRAM_MESSAGE_BYTES_MAX })?];
-        let read = timeout(self.silence_max, self.from.read_exact(&mut message)).await;
-        read.map_err(|_| CloseReason::Slow(self.silence_max))??;
+        let read = timeout(self.read_timeout, self.from.read_exact(&mut message)).await;
+        read.map_err(|_| CloseReason::Slow(self.read_timeout))??;
         Ok(message)
     }
 
     async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], CloseReason> {
         let mut array = [0; N];
-        let read = timeout(self.silence_max, self.from.read_exact(&mut array)).await;
-        read.map_err(|_| CloseReason::Slow(self.silence_max))??;
+        let read = timeout(self.read_timeout, self.from.read_exact(&mut array)).await;
+        read.map_err(|_| CloseReason::Slow(self.read_timeout))??;
         Ok(array)
     }
 
-    async fn read_rest(&mut self, begun: [u8; 2], size: usize) -> Result<Bytes, CloseReason> {
+    async fn read_rest(&mut self, api_key: [u8; 2], size: usize) -> Result<Bytes, CloseReason> {
         let mut frame = BytesMut::with_capacity(size);
-        frame.extend_from_slice(&begun);
-        let began = Instant::now();
+        frame.extend_from_slice(&api_key);
+        let started = Instant::now();
         while frame.len() < size {
-            let until = (began + ARRIVAL_MAX).min(Instant::now() + self.silence_max);
+            let until = (started + RECEIVE_TIMEOUT).min(Instant::now() + self.read_timeout);
             let missing = size - frame.len();
-            let mut room = (&mut frame).limit(missing);
-            let read = timeout_at(until, self.from.read_buf(&mut room)).await;
-            if read.map_err(|_| CloseReason::Slow(began.elapsed()))?? == 0 {
+            let mut unfilled = (&mut frame).limit(missing);
+            let read = timeout_at(until, self.from.read_buf(&mut unfilled)).await;
+            if read.map_err(|_| CloseReason::Slow(started.elapsed()))?? == 0 {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             }
         }
@@ -202,19 +202,19 @@ mod tests {
 
     fn frames(from: DuplexStream) -> Frames<DuplexStream> {
         let mut frames = Frames::new(from, [METADATA[0], METADATA[1], METADATA[2], METADATA[3]]);
-        frames.silence_max = Duration::from_millis(20);
+        frames.read_timeout = Duration::from_millis(20);
         frames
     }
 
     async fn next(frames: &mut Frames<DuplexStream>, memory: &ClientMemory) -> Result<Option<Frame>, CloseReason> {
-        match frames.announced().await? {
-            Some(announced) => frames.read(announced, memory).await.map(Some),
+        match frames.next_prefix().await? {
+            Some(prefix) => frames.read(prefix, memory).await.map(Some),
             None => Ok(None),
         }
     }
 
     #[tokio::test]
-    async fn a_request_holds_its_memory_from_before_it_is_read_until_it_is_answered() {
+    async fn a_request_holds_memory_from_before_it_is_read_until_it_is_handled() {
         let (mut client, server) = duplex(1 << 10);
         let (mut frames, all) = (frames(server), RequestMemory::default());
         let (memory, [_, requests, work]) = (all.of(origin(1)), all.free());
@@ -228,12 +228,12 @@ mod tests {
         assert_eq!(all.free()[2], work);
         let others = memory.arriving(false, requests).await.unwrap();
         let waiting = timeout(Duration::from_millis(50), next(&mut frames, &memory)).await;
-        assert!(waiting.is_err(), "there is no room");
+        assert!(waiting.is_err(), "no memory is available");
         drop(others);
     }
 
     #[tokio::test]
-    async fn half_a_request_is_given_up_and_silence_between_requests_is_not() {
+    async fn a_partial_request_times_out_but_an_idle_connection_does_not() {
         let memory = RequestMemory::default().of(origin(1));
         for sent in 1..METADATA.len() - 4 {
             let (mut client, server) = duplex(1 << 10);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn appends_have_memory_of_their_own() {
+    async fn produce_requests_have_a_separate_budget() {
         let (mut client, server) = duplex(1 << 10);
         let all = RequestMemory::default();
         let (memory, [appends, requests, work]) = (all.of(origin(1)), all.free());
@@ -262,26 +262,26 @@ mod tests {
         client.write_all(&produce[4..]).await.unwrap();
         let frame = next(&mut frames(server), &memory).await.unwrap().unwrap();
         assert_eq!(all.free()[0], appends - 14);
-        assert!(frame.decode::<ProduceRequest>().is_err(), "it is cut short");
+        assert!(frame.decode::<ProduceRequest>().is_err(), "it is truncated");
         assert_eq!(all.free()[0], appends);
     }
 
     #[tokio::test]
-    async fn what_need_not_be_read_is_refused_by_its_first_bytes() {
-        let announced = async |size: u32, key: i16| {
+    async fn oversized_and_unknown_requests_are_rejected_by_their_prefix() {
+        let checked_size = async |size: u32, key: i16| {
             let (mut client, server) = duplex(1 << 10);
             client.write_all(&key.to_be_bytes()).await.unwrap();
-            Frames::new(server, size.to_be_bytes()).announced().await.map(|announced| announced.unwrap().size)
+            Frames::new(server, size.to_be_bytes()).next_prefix().await.map(|prefix| prefix.unwrap().size)
         };
-        let (largest, metadata) = (PLAIN_BYTES_MAX as u32, ApiKey::Metadata.key());
-        assert_eq!(announced(largest, metadata).await.unwrap(), PLAIN_BYTES_MAX);
-        assert!(matches!(announced(largest + 1, metadata).await, Err(CloseReason::Size { .. })));
-        assert_eq!(announced(16 << 20, ApiKey::Produce.key()).await.unwrap(), 16 << 20);
-        assert!(matches!(announced(20, 24).await, Err(CloseReason::Unknown(24))));
+        let (largest, metadata) = (NON_PRODUCE_BYTES_MAX as u32, ApiKey::Metadata.key());
+        assert_eq!(checked_size(largest, metadata).await.unwrap(), NON_PRODUCE_BYTES_MAX);
+        assert!(matches!(checked_size(largest + 1, metadata).await, Err(CloseReason::Size { .. })));
+        assert_eq!(checked_size(16 << 20, ApiKey::Produce.key()).await.unwrap(), 16 << 20);
+        assert!(matches!(checked_size(20, 24).await, Err(CloseReason::Unknown(24))));
     }
 
     #[test]
-    fn the_protocols_are_told_apart() {
+    fn other_protocols_are_not_mistaken_for_kafka() {
         assert!(is_size([0, 0, 0, 20]) && is_size([1, 0, 0, 0]));
         for other in [*b"QRTC", *b"GET ", [0x16, 3, 1, 2], [0, 0, 0, 7], [1, 0, 0, 1], [0xff; 4]] {
             assert!(!is_size(other), "{other:?}");

@@ -1,4 +1,4 @@
-//! The memory for the answers to Kafka's clients.
+//! Memory accounting for Kafka responses.
 
 use bytes::Bytes;
 use quorate_kafka_protocol::{ErrorCode, RequestHeader, Response, encode_response};
@@ -15,7 +15,8 @@ use super::{EncodedResponse, error::KafkaError};
 pub(crate) struct ResponseMemory(pub(crate) ClientMemory);
 
 impl ResponseMemory {
-    /// Encodes a response, and claims its bytes until they are sent. The `records` in it have a claim already.
+    /// Encodes a response and claims memory for it until it is sent. `records` is the number of its bytes that are
+    /// already claimed.
     pub(crate) async fn encode<R: Response>(
         &self,
         header: &RequestHeader,
@@ -32,15 +33,16 @@ impl ResponseMemory {
         Ok(attach_claim(parts, claim))
     }
 
-    /// Adds what an answer may take to the claim of its request. Call it before the answer is made, if that may be much larger.
+    /// Extends the claim of a request by the estimated size of its response. Call this before building a response that
+    /// may be much larger than the request.
     pub(crate) async fn extend(&self, claim: Claim, bytes: usize) -> Result<Claim, MemoryTimeout> {
         let bytes = claim.units() + bytes;
-        // Nobody waits with memory in his hands: two that did would wait for each other.
+        // Release before waiting, to avoid deadlock.
         drop(claim);
         self.0.working(bytes).await
     }
 
-    /// Encodes a response for which memory is claimed already.
+    /// Encodes a response for which memory is already claimed.
     pub(crate) async fn encode_claimed<R: Response>(
         &self,
         header: &RequestHeader,
@@ -56,32 +58,32 @@ impl ResponseMemory {
         Ok(attach_claim(parts, claim))
     }
 
-    /// The memory for an answer of which nobody knows the size yet.
-    pub(crate) fn growing(&self) -> Growing<'_> {
-        Growing { memory: self, claim: None }
+    /// Returns an empty claim for a response whose size is not yet known.
+    pub(crate) fn incremental(&self) -> IncrementalClaim<'_> {
+        IncrementalClaim { memory: self, claim: None }
     }
 }
 
-/// The memory for an answer that comes together part by part.
+/// The memory claim of a response that is built incrementally.
 #[derive(Debug)]
-pub(crate) struct Growing<'a> {
+pub(crate) struct IncrementalClaim<'a> {
     memory: &'a ResponseMemory,
     claim: Option<Claim>,
 }
 
-impl Growing<'_> {
-    /// Claims the memory for the next part. Drop the part if there is none.
+impl IncrementalClaim<'_> {
+    /// Claims memory for the next part. On error, the caller must drop the part.
     pub(crate) async fn take(&mut self, bytes: usize) -> Result<(), KafkaError> {
         let claimed = match &self.claim {
             None => self.memory.0.working(bytes).await.ok(),
-            // Waits only for the first part: see `extend`.
+            // Only the first part waits, to avoid deadlock: see `extend`.
             Some(_) => self.memory.0.try_working(bytes),
         };
         let more = claimed.ok_or_else(|| {
-            // All clients ask again after this code.
+            // All clients retry after this code.
             KafkaError::new(
                 ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-                "the node has no room for this answer now; try again",
+                "the node does not have enough free memory for this response; retry later",
             )
         })?;
         match &mut self.claim {
@@ -91,7 +93,7 @@ impl Growing<'_> {
         Ok(())
     }
 
-    /// Encodes the answer.
+    /// Encodes the response.
     pub(crate) async fn encode<R: Response>(self, header: &RequestHeader, response: R) -> EncodedResponse {
         match self.claim {
             Some(claim) => self.memory.encode_claimed(header, response, claim).await,
@@ -120,12 +122,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_counts_until_it_is_sent() {
+    async fn a_response_holds_memory_until_it_is_sent() {
         let all = RequestMemory::default();
         let memory = ResponseMemory(all.of(client(1)));
-        let answer = memory.encode(&header(), MetadataResponse::default(), 0).await.unwrap();
-        assert_eq!(all.free()[2], WORK - size(&answer));
-        drop(answer);
+        let encoded = memory.encode(&header(), MetadataResponse::default(), 0).await.unwrap();
+        assert_eq!(all.free()[2], WORK - size(&encoded));
+        drop(encoded);
         assert_eq!(all.free()[2], WORK);
         let records = memory.hold(vec![Bytes::from_static(b"head"), Bytes::from_static(b"records")], 7).await.unwrap();
         assert_eq!(all.free()[2], WORK - 4, "records have a claim of their own");
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_claim_from_before_is_made_right_when_the_answer_is_there() {
+    async fn an_estimated_claim_is_adjusted_to_the_encoded_size() {
         let all = RequestMemory::default();
         let memory = ResponseMemory(all.of(client(1)));
         for estimate in [0, 1 << 20] {
@@ -143,26 +145,26 @@ mod tests {
             let name = Some("x".repeat(1_000));
             let response = MetadataResponse { cluster_id: name, ..MetadataResponse::default() };
             let header = RequestHeader { version: 2, ..header() };
-            let answer = memory.encode_claimed(&header, response, claim).await.unwrap();
-            assert!(size(&answer) > 1_000 && all.free()[2] == WORK - size(&answer));
+            let encoded = memory.encode_claimed(&header, response, claim).await.unwrap();
+            assert!(size(&encoded) > 1_000 && all.free()[2] == WORK - size(&encoded));
         }
         assert_eq!(all.free()[2], WORK);
     }
 
     #[tokio::test]
-    async fn an_answer_grows_as_long_as_there_is_room_and_waits_only_with_empty_hands() {
+    async fn an_incremental_claim_grows_up_to_the_limit_and_waits_only_while_empty() {
         let all = RequestMemory::default();
         let memory = ResponseMemory(all.of(client(1)));
-        let mut growing = memory.growing();
+        let mut incremental = memory.incremental();
         let mut parts = 0;
-        // From one address come three quarters of it at most.
-        while growing.take(WORK / 8).await.is_ok() {
+        // One address may claim at most three quarters of the budget.
+        while incremental.take(WORK / 8).await.is_ok() {
             parts += 1;
         }
         assert_eq!(parts, 6);
-        let mut another = memory.growing();
+        let mut another = memory.incremental();
         assert!(timeout(Duration::from_millis(20), another.take(WORK / 8)).await.is_err(), "it waits");
-        let answer = growing.encode(&header(), MetadataResponse::default()).await.unwrap();
-        assert_eq!(all.free()[2], WORK - size(&answer));
+        let encoded = incremental.encode(&header(), MetadataResponse::default()).await.unwrap();
+        assert_eq!(all.free()[2], WORK - size(&encoded));
     }
 }

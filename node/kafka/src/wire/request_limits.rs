@@ -1,4 +1,5 @@
-//! What a request names: not too many partitions, and nothing twice. An answer may be much larger than a question.
+//! Limits on requests: the number of partitions, duplicate entries, and timeouts. They matter because a response can be
+//! much larger than its request.
 
 use std::{collections::HashSet, hash::Hash, time::Duration};
 
@@ -9,20 +10,20 @@ use tokio::time::Instant;
 
 use super::close_reason::CloseReason;
 
-/// The most partitions and topics that a request may name.
-const NAMED_MAX: usize = 20_000;
-/// The bounds of how long a client may make the node work on a request.
-const WORK_MIN: Duration = Duration::from_secs(1);
-const WORK_MAX: Duration = Duration::from_secs(60);
-/// For requests that do not say how long their client waits.
-const WORK_DEFAULT: Duration = Duration::from_secs(10);
+/// The maximum total number of topics and partitions in a request.
+const ENTRIES_MAX: usize = 20_000;
+/// The bounds of the timeout that a client may request.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const TIMEOUT_MAX: Duration = Duration::from_secs(60);
+/// The timeout for requests that do not specify one.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// The partitions that a request has named so far.
+/// The partitions seen so far in a request, for detecting duplicates.
 #[derive(Debug, Default)]
-pub(crate) struct Named(HashSet<(TopicId, i32)>);
+pub(crate) struct SeenPartitions(HashSet<(TopicId, i32)>);
 
-impl Named {
-    /// The topic for each of its partitions that the request names; see [`add`](Self::add).
+impl SeenPartitions {
+    /// Calls [`add`](Self::add) for each requested partition of a topic, and returns the results.
     pub(crate) fn find(
         &mut self,
         topic: Result<&TopicRow, ErrorCode>,
@@ -32,32 +33,32 @@ impl Named {
         partitions.map(|index| found.and_then(|id| self.add(id, index))).collect()
     }
 
-    /// Refuses a partition that the request has named before, as Kafka does. Returns the topic.
+    /// Adds a partition and returns its topic id. Rejects a duplicate, as Kafka does.
     pub(crate) fn add(&mut self, topic: TopicId, index: i32) -> Result<TopicId, ErrorCode> {
         if self.0.insert((topic, index)) { Ok(topic) } else { Err(ErrorCode::INVALID_REQUEST) }
     }
 }
 
-/// Each of these once, by what tells them apart.
-pub(crate) fn distinct<T, K: Eq + Hash>(mut asked: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
+/// Removes duplicates by `key`, keeping the first of each.
+pub(crate) fn distinct<T, K: Eq + Hash>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
     let mut seen = HashSet::new();
-    asked.retain(|one| seen.insert(key(one)));
-    asked
+    items.retain(|one| seen.insert(key(one)));
+    items
 }
 
-/// Checks a request by the number of partitions that it names of each topic.
+/// Checks the total number of topics and partitions in a request, given the partition count of each topic.
 pub(crate) fn check_count(of_topics: impl Iterator<Item = usize>) -> Result<(), CloseReason> {
-    let named: usize = of_topics.map(|partitions| partitions + 1).sum();
-    if named > NAMED_MAX { Err(CloseReason::TooManyPartitions { named, named_max: NAMED_MAX }) } else { Ok(()) }
+    let count: usize = of_topics.map(|partitions| partitions + 1).sum();
+    if count > ENTRIES_MAX { Err(CloseReason::TooManyPartitions { count, count_max: ENTRIES_MAX }) } else { Ok(()) }
 }
 
-/// When the work for a client that waits for so long must be done.
+/// Returns the deadline for a request with this timeout.
 pub(crate) fn deadline(timeout_ms: i32) -> Instant {
     let wanted = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-    Instant::now() + wanted.clamp(WORK_MIN, WORK_MAX)
+    Instant::now() + wanted.clamp(TIMEOUT_MIN, TIMEOUT_MAX)
 }
 
 /// Returns the deadline for a request that has no timeout.
 pub(crate) fn default_deadline() -> Instant {
-    Instant::now() + WORK_DEFAULT
+    Instant::now() + TIMEOUT_DEFAULT
 }

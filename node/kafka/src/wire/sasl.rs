@@ -1,5 +1,5 @@
-//! The mechanisms with which Kafka's clients log in: SCRAM (RFC 5802) and PLAIN (RFC 4616). All are checked with the same passwords and
-//! tokens as the logins of our own clients.
+//! The SASL mechanisms for Kafka clients: SCRAM (RFC 5802) and PLAIN (RFC 4616). They use the same passwords and tokens
+//! as the native protocol.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use quorate_node_broker::{
 use quorate_node_cluster::Member;
 use quorate_protocol::scram::ScramError;
 
-/// Some tools take the first one that they know.
+/// The mechanisms in order of preference, because some tools choose the first one that they support.
 const MECHANISMS: [(&str, Mechanism); 3] = [
     ("SCRAM-SHA-512", Mechanism::Scram(ScramHash::Sha512)),
     ("SCRAM-SHA-256", Mechanism::Scram(ScramHash::Sha256)),
@@ -26,37 +26,37 @@ const MECHANISMS: [(&str, Mechanism); 3] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mechanism {
     Scram(ScramHash),
-    /// The client sends its secret as it is.
+    /// The client sends its secret in clear text.
     Plain,
 }
 
-/// How far a login has come.
+/// The state of a SASL exchange.
 #[derive(Default)]
 pub(crate) enum Login {
     #[default]
-    NotBegun,
+    NotStarted,
     Chosen(Mechanism),
     Challenged(Box<PendingLogin>),
 }
 
-/// What a message of a login led to.
+/// The result of one step of a SASL exchange.
 pub(crate) struct Progress {
     /// The message for the client.
     pub(crate) reply: Bytes,
-    /// The user, once it has proved to be one.
+    /// The user, once authentication is complete.
     pub(crate) user: Option<LoggedIn>,
 }
 
-/// Why a login failed.
+/// The reason for a failed login.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SaslError {
-    #[error("a message of a login came without SaslHandshake before it")]
-    OutOfTurn,
-    #[error("a login needs TLS, unless it comes from the same machine: set security.protocol=SASL_SSL")]
+    #[error("received a SASL message before SaslHandshake")]
+    MissingHandshake,
+    #[error("authentication requires TLS, except from the same machine: set security.protocol=SASL_SSL")]
     NeedsTls,
-    #[error("a connection stays with the user that it began with")]
+    #[error("reauthentication cannot change the user of a connection")]
     OtherUser,
-    /// The secret was right.
+    /// The credentials were valid, but the connection was not admitted.
     #[error(transparent)]
     AdmissionError(#[from] AdmissionError),
     #[error(transparent)]
@@ -66,8 +66,8 @@ pub(crate) enum SaslError {
 impl SaslError {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::OutOfTurn => ErrorCode::ILLEGAL_SASL_STATE,
-            // Java's clients give up for good after a failed login, but not after this.
+            Self::MissingHandshake => ErrorCode::ILLEGAL_SASL_STATE,
+            // The Java client treats an authentication failure as fatal, but retries after this code.
             Self::AdmissionError(_) => ErrorCode::POLICY_VIOLATION,
             Self::NeedsTls | Self::OtherUser | Self::Failed(_) => ErrorCode::SASL_AUTHENTICATION_FAILED,
         }
@@ -75,24 +75,24 @@ impl SaslError {
 }
 
 impl Login {
-    pub(crate) fn is_begun(&self) -> bool {
-        !matches!(self, Self::NotBegun)
+    pub(crate) fn is_started(&self) -> bool {
+        !matches!(self, Self::NotStarted)
     }
 
-    /// Begins with the mechanism that the client has chosen.
+    /// Starts an exchange with the mechanism that the client has chosen.
     pub(crate) fn choose(&mut self, client: &ClientSession, request: &SaslHandshakeRequest) -> SaslHandshakeResponse {
-        // A secret that is sent as it is must not even be asked for where others could read it.
+        // Do not offer PLAIN on connections where the secret could be intercepted.
         let is_offered = |mechanism: Mechanism| mechanism != Mechanism::Plain || client.caller.may_log_in();
         let offered: Vec<_> = MECHANISMS.into_iter().filter(|(_, mechanism)| is_offered(*mechanism)).collect();
         let chosen = offered.iter().find(|(name, _)| *name == request.mechanism);
-        *self = chosen.map_or(Self::NotBegun, |(_, mechanism)| Self::Chosen(*mechanism));
+        *self = chosen.map_or(Self::NotStarted, |(_, mechanism)| Self::Chosen(*mechanism));
         SaslHandshakeResponse {
             error_code: chosen.map_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM, |_| ErrorCode::NONE),
             mechanisms: offered.iter().map(|(name, _)| (*name).to_owned()).collect(),
         }
     }
 
-    /// Goes on with a message of the client. After a refusal the login begins anew.
+    /// Processes the next message from the client. An error resets the exchange.
     pub(crate) async fn advance(
         &mut self,
         client: &ClientSession,
@@ -106,12 +106,12 @@ impl Login {
             return Err(SaslError::NeedsTls);
         }
         match step {
-            Self::NotBegun => Err(SaslError::OutOfTurn),
+            Self::NotStarted => Err(SaslError::MissingHandshake),
             Self::Chosen(Mechanism::Plain) => {
                 let user = logins.check_plain(member, from, message).await?;
                 Ok(Progress { reply: Bytes::new(), user: Some(user) })
             }
-            // These mechanisms have no binding to TLS, and Kafka's clients know no others.
+            // These mechanisms have no TLS channel binding, and Kafka clients do not support the variants that do.
             Self::Chosen(Mechanism::Scram(hash)) => {
                 let (challenge, pending) = logins.begin(member, from, hash, message, None)?;
                 *self = Self::Challenged(Box::new(pending));
@@ -125,7 +125,7 @@ impl Login {
     }
 }
 
-/// The answer to SaslAuthenticate.
+/// Returns the SaslAuthenticate response for the outcome of a step.
 pub(crate) fn response(outcome: &Result<Progress, SaslError>) -> SaslAuthenticateResponse {
     match outcome {
         Ok(Progress { reply, user }) => SaslAuthenticateResponse {
@@ -133,15 +133,15 @@ pub(crate) fn response(outcome: &Result<Progress, SaslError>) -> SaslAuthenticat
             session_lifetime_ms: user.as_ref().and_then(|user| user.expires_in).map_or(0, lifetime_ms),
             ..SaslAuthenticateResponse::default()
         },
-        Err(refused) => SaslAuthenticateResponse {
-            error_code: refused.code(),
-            error_message: Some(refused.to_string()),
+        Err(error) => SaslAuthenticateResponse {
+            error_code: error.code(),
+            error_message: Some(error.to_string()),
             ..SaslAuthenticateResponse::default()
         },
     }
 }
 
-/// 0 would mean for ever.
+/// Returns the session lifetime in milliseconds. It is at least 1, because 0 means unlimited.
 fn lifetime_ms(left: Duration) -> i64 {
     i64::try_from(left.as_millis()).unwrap_or(i64::MAX).max(1)
 }
