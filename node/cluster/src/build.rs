@@ -4,14 +4,14 @@ use quorate_metadata::{LEVELS, Levels};
 
 use crate::peers::{PEER_VERSIONS, PeerVersions};
 
-/// What a build is made from, and what it understands of what other builds send and have saved.
+/// The source commit of a build, and the protocol and metadata versions that it supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Build {
-    /// The levels of the metadata.
+    /// The supported metadata levels.
     pub levels: Levels,
-    /// The versions of the peer protocol.
+    /// The supported versions of the peer protocol.
     pub peer_versions: PeerVersions,
-    /// The commit that the program was built from, where that is known.
+    /// The commit that the binary was built from, if known.
     pub commit: Option<&'static str>,
 }
 

@@ -1,4 +1,5 @@
-//! The background loops: every node keeps its certificate fresh, and the metadata leader makes the authority once.
+//! Background tasks for certificates: every node renews its own, and the metadata leader creates the certificate
+//! authority (CA) once.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,39 +21,39 @@ use crate::{
     timer::every,
 };
 
-/// How often files are compared and certificates looked at.
+/// The interval at which files and certificates are checked.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// How often the metadata leader looks whether there is an authority yet.
+/// The interval at which the metadata leader checks whether a CA exists.
 const AUTHORITY_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the metadata may take to note the authority.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A certificate that the node signs itself is renewed when so much of its 90 days is left.
+/// The timeout for storing the CA in the metadata.
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A certificate that the node issued itself is renewed when fewer than this many of its 90 days remain.
 const RENEWED_WITH_DAYS_LEFT: i64 = 60;
 
-/// Files that the settings name, and that are read anew from time to time.
+/// Configured files that are reloaded periodically.
 #[derive(Clone, Copy, Debug)]
-struct Followed {
-    /// The condition of a node that cannot use them.
+struct WatchedFiles {
+    /// The condition that the node reports if it cannot use them.
     kind: &'static str,
-    /// What holds until then.
+    /// The description of the behavior until they are fixed.
     meanwhile: &'static str,
     read: fn(&Certificates) -> Result<(), CertificatesError>,
 }
 
-const FILES: Followed = Followed {
+const FILES: WatchedFiles = WatchedFiles {
     kind: "certificate_files",
-    meanwhile: "its certificate for clients stays as it was",
+    meanwhile: "the node keeps its previous certificate for clients",
     read: Certificates::renew,
 };
-const CLIENT_CA: Followed = Followed {
+const CLIENT_CA: WatchedFiles = WatchedFiles {
     kind: "client_ca_file",
-    meanwhile: "it takes certificates of clients as before",
+    meanwhile: "the node keeps its previous CAs for client certificates",
     read: Certificates::renew_client_authorities,
 };
 
-/// Makes the cluster's authority once all nodes understand that. Runs on the metadata leader.
+/// Creates the cluster's CA once all nodes support it. Acts only on the metadata leader.
 pub(crate) async fn keep_authority(member: Arc<Member>) {
-    // The first tick comes at once after that: whoever starts a cluster may wait for its authority.
+    // The first tick follows immediately, because the operator of a new cluster may be waiting for its CA.
     until_allowed(&member).await;
     let mut ticks = LeaderTicks::new(AUTHORITY_INTERVAL);
     loop {
@@ -63,21 +64,23 @@ pub(crate) async fn keep_authority(member: Arc<Member>) {
         match make_authority(member.identity.cluster, 1, member.clock.now_ms()) {
             Ok(authority) => {
                 let command = MetadataCommand::SetAuthority { revision: 0, authority: Some(authority) };
-                match member.execute(&command, Instant::now() + NOTE_TIMEOUT).await {
-                    Ok((MetadataReply::AuthoritySet, _)) => tracing::info!("made the cluster's certificate authority"),
-                    // Another leader may have been faster. The next turn finds out.
-                    other => tracing::debug!(?other, "the cluster's certificate authority was not noted"),
+                match member.execute(&command, Instant::now() + STORE_TIMEOUT).await {
+                    Ok((MetadataReply::AuthoritySet, _)) => {
+                        tracing::info!("created the cluster's certificate authority")
+                    }
+                    // Another leader may have created one first. The next tick checks.
+                    other => tracing::debug!(?other, "the cluster's certificate authority was not stored"),
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "the cluster's certificate authority could not be made");
+                tracing::warn!(%error, "the cluster's certificate authority could not be created");
                 tokio::time::sleep(INTERVAL).await;
             }
         }
     }
 }
 
-/// Returns once the cluster may have an authority.
+/// Waits until the metadata level supports a CA.
 async fn until_allowed(member: &Member) {
     let mut applied = member.metadata.applied_end();
     loop {
@@ -88,28 +91,28 @@ async fn until_allowed(member: &Member) {
     }
 }
 
-/// Keeps the certificate of this node fresh.
+/// Keeps the certificate of this node up to date.
 pub(crate) async fn keep_certificate(member: Arc<Member>) {
     if member.certificates.are_from_files() { follow(&member, FILES).await } else { keep_signed(&member).await }
 }
 
-/// Keeps up with the authorities that sign for clients, if the settings name any.
+/// Reloads the CAs for client certificates, if any are configured.
 pub(crate) async fn keep_client_authorities(member: Arc<Member>) {
     if member.config.tls.client_ca.is_some() {
         follow(&member, CLIENT_CA).await;
     }
 }
 
-/// Takes up renewed files. If they cannot be used, what was in them before counts, and the node says so.
-async fn follow(member: &Arc<Member>, Followed { kind, meanwhile, read }: Followed) {
+/// Reloads changed files. If they are invalid, the previous contents stay in effect and the node reports a condition.
+async fn follow(member: &Arc<Member>, WatchedFiles { kind, meanwhile, read }: WatchedFiles) {
     let mut ticks = every(INTERVAL);
-    let mut complaint = None;
+    let mut last_error = None;
     loop {
         ticks.tick().await;
         let certificates = member.certificates.clone();
         let Ok(outcome) = tokio::task::spawn_blocking(move || read(&certificates)).await else { return };
         let now = outcome.err().map(|error| error.to_string());
-        if now != complaint {
+        if now != last_error {
             if let Some(why) = &now {
                 tracing::warn!(why, "{meanwhile}");
             }
@@ -120,12 +123,12 @@ async fn follow(member: &Arc<Member>, Followed { kind, meanwhile, read }: Follow
                 message: format!("{meanwhile}: {why}"),
             });
             member.noted.set(kind, condition);
-            complaint = now;
+            last_error = now;
         }
     }
 }
 
-/// Signs a certificate at the start, for a new authority, and before the last one expires.
+/// Issues a certificate at startup, when the CA changes, and before the current certificate expires.
 async fn keep_signed(member: &Arc<Member>) {
     let names = names(&member.config);
     let mut applied = member.metadata.applied_end();
@@ -157,7 +160,8 @@ async fn keep_signed(member: &Arc<Member>) {
     }
 }
 
-/// Whether a node renews a certificate that it has signed. Also if it is one of the future: then the clock was wrong.
+/// Returns true if a self-issued certificate needs renewal. That includes one that is not yet valid, because the clock
+/// was wrong.
 fn is_due(described: Option<&CertificateSummary>, now_ms: i64) -> bool {
     described.is_none_or(|shown| now_ms < shown.from_ms || shown.days_left(now_ms) < RENEWED_WITH_DAYS_LEFT)
 }

@@ -25,18 +25,18 @@ use crate::{
         peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Dialer, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::Asked},
+    peers::{Dialer, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::KeyLookupLimiter},
     registry::Replicas,
-    secrets::EntrySecrets,
+    secrets::BootstrapSecrets,
 };
 
-/// A semaphore with one permit per byte.
+/// Creates a semaphore with one permit per byte.
 fn permits(bytes: u64) -> Arc<Semaphore> {
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS)))
 }
 
-/// A node's state from its start on, also before it belongs to a cluster.
+/// The state of a node from startup on, including the time before it belongs to a cluster.
 #[derive(Debug)]
 pub struct Cluster {
     config: NodeConfig,
@@ -44,21 +44,22 @@ pub struct Cluster {
     pub(crate) net: Dialer,
     build: Build,
     identity: OnceLock<Identity>,
-    /// Held while this node takes on an identity: it takes one only.
+    /// Held while this node adopts an identity, so that it adopts only one.
     pub(crate) accepting: Mutex<()>,
     pub(crate) accepted: Notify,
     member: OnceLock<Arc<Member>>,
-    /// Budgets for entries received and not yet on stable storage, in bytes: one for new entries, one for old entries that lagging
-    /// replicas catch up on.
+    /// Byte budgets for entries that are received but not yet on stable storage: one for new entries, and one for the
+    /// old entries that lagging replicas catch up on.
     replication_bytes: [Arc<Semaphore>; 2],
     pub(crate) certificates: Arc<Certificates>,
-    asked_for_keys: Asked,
-    pub(crate) secrets: EntrySecrets,
+    key_lookups: KeyLookupLimiter,
+    pub(crate) secrets: BootstrapSecrets,
     /// Reports what the node is waiting for while it forms or joins a cluster.
     pub(crate) report_progress: fn(Arguments<'_>),
 }
 
 impl Cluster {
+    /// Creates the state of a starting node. `identity` is `None` if it has not formed or joined a cluster yet.
     pub fn new(
         config: NodeConfig,
         store: Arc<dyn KvStore>,
@@ -77,8 +78,8 @@ impl Cluster {
         Arc::new(Self {
             replication_bytes,
             certificates: Arc::new(certificates),
-            asked_for_keys: Asked::default(),
-            secrets: EntrySecrets::default(),
+            key_lookups: KeyLookupLimiter::default(),
+            secrets: BootstrapSecrets::default(),
             config,
             store,
             net,
@@ -91,7 +92,7 @@ impl Cluster {
         })
     }
 
-    /// How this node introduces itself to others.
+    /// Returns the greeting that this node sends in handshakes.
     pub(crate) fn greeting(&self) -> Greeting {
         let identity = self.identity();
         Greeting {
@@ -101,21 +102,22 @@ impl Cluster {
         }
     }
 
-    /// The metadata levels that this build understands.
+    /// Returns the metadata levels that this build supports.
     pub(crate) fn levels(&self) -> Levels {
         self.build.levels
     }
 
-    /// The commit that this build was made from.
+    /// Returns the commit that this binary was built from, if known.
     pub fn commit(&self) -> Option<&'static str> {
         self.build.commit
     }
 
+    /// Returns the configuration of this node.
     pub fn config(&self) -> &NodeConfig {
         &self.config
     }
 
-    /// The byte budget of a lane; heartbeats and calls have none.
+    /// Returns the byte budget of a lane. Heartbeats and RPCs have none.
     pub(crate) fn replication_bytes(&self, lane: Purpose) -> Option<Arc<Semaphore>> {
         let [new, old] = &self.replication_bytes;
         match lane {
@@ -125,31 +127,32 @@ impl Cluster {
         }
     }
 
-    /// What this node shows to clients with TLS.
+    /// Returns the certificates that this node uses for TLS with clients.
     pub fn certificates(&self) -> &Arc<Certificates> {
         &self.certificates
     }
 
-    /// The key of this node, and those of the others that it knows.
+    /// Returns the key of this node and the known keys of its peers.
     pub(crate) fn keyring(&self) -> &Arc<Keyring> {
         &self.net.keyring
     }
 
-    /// When this node last asked the others for keys that it does not know.
-    pub(crate) fn asked_for_keys(&self) -> &Asked {
-        &self.asked_for_keys
+    /// Returns the rate limiter for looking up unknown peer keys.
+    pub(crate) fn key_lookups(&self) -> &KeyLookupLimiter {
+        &self.key_lookups
     }
 
+    /// Returns the identity of this node, or `None` until it has formed or joined a cluster.
     pub fn identity(&self) -> Option<&Identity> {
         self.identity.get()
     }
 
-    /// This node as a running member of its cluster; `None` until it is one.
+    /// Returns the state of this node as a running part of its cluster, or `None` before `become_member`.
     pub fn member(&self) -> Option<&Arc<Member>> {
         self.member.get()
     }
 
-    /// Makes this node a running member of its cluster. A node calls this once.
+    /// Makes this node a running part of its cluster. Must be called only once.
     pub fn become_member(
         &self,
         identity: Identity,
@@ -189,7 +192,7 @@ impl Cluster {
         member
     }
 
-    /// A running replica on this node.
+    /// Returns a running replica on this node.
     pub(crate) fn replica(&self, replica: ReplicaId) -> Option<AnyReplica> {
         let member = self.member()?;
         if member.metadata.raft().id() == replica {
@@ -202,8 +205,8 @@ impl Cluster {
         self.replica(replica).map(|replica| f(replica.raft()))
     }
 
-    /// As [`hello`](Self::hello). A node that forms a closed cluster tells its seeds only to those who know the secret.
-    pub(crate) async fn hello_to_strangers(&self) -> Hello {
+    /// Like [`hello`](Self::hello), but omits the seeds while this node is forming a cluster with a secret.
+    pub(crate) async fn hello_unauthenticated(&self) -> Hello {
         let hello = self.hello().await;
         if self.is_forming_closed() { Hello { seeds: Vec::new(), ..hello } } else { hello }
     }
@@ -223,8 +226,8 @@ impl Cluster {
         }
     }
 
-    /// Saves an identity and takes it on. The caller holds `accepting`.
-    pub(crate) async fn become_durably(&self, identity: Identity) -> Result<(), PeerFailure> {
+    /// Persists an identity and adopts it. The caller must hold `accepting`.
+    pub(crate) async fn persist_identity(&self, identity: Identity) -> Result<(), PeerFailure> {
         let (store, saved) = (self.store.clone(), identity.clone());
         tokio::task::spawn_blocking(move || saved.save(&store))
             .await

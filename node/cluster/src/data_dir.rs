@@ -1,5 +1,5 @@
-//! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `admin.sock` and, with a journal, `journal/`. One process at
-//! a time.
+//! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `admin.sock` and, if the journal is
+//! enabled, `journal/`. Only one process can use it at a time.
 
 use std::{
     fs::{self, File, OpenOptions, Permissions},
@@ -17,25 +17,25 @@ const STORE: &str = "store";
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    /// Unlocked when the file is closed, however the process ends.
+    /// The lock is released when the file is closed, however the process exits.
     _lock: File,
 }
 
-/// Why a data directory cannot be used.
+/// An error while opening a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// Another process uses it.
-    #[error("{path}: in use by another quorate-node; stop that one or choose another --data-dir", path = path.display())]
+    /// Another process holds the lock.
+    #[error("{path}: in use by another quorate-node; stop that process or choose another --data-dir", path = path.display())]
     InUse {
         /// The directory.
         path: PathBuf,
     },
-    /// The file system failed.
-    #[error("{path}: {source}; the data directory must be a directory this user may write to", path = path.display())]
+    /// A file system operation failed.
+    #[error("{path}: {source}; the data directory must be a directory that this user can write to", path = path.display())]
     Io {
         /// The directory.
         path: PathBuf,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
@@ -56,7 +56,7 @@ impl DataDir {
         let is_new = !lock_path.exists();
         create_directory(&path.join(STORE), sync).map_err(failed)?;
         if is_new {
-            // Later, the permissions are the operator's business. On some volumes they cannot be changed at all.
+            // Set only once, so that operators can change the mode. Some volumes do not allow changing it at all.
             let _ = fs::set_permissions(path, Permissions::from_mode(0o700));
         }
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(failed)?;
@@ -67,44 +67,44 @@ impl DataDir {
         }
     }
 
-    /// Where the keyed store lives.
+    /// Returns the path of the key-value store.
     #[must_use]
     pub fn store(&self) -> PathBuf {
         self.path.join(STORE)
     }
 
-    /// The key by which the other nodes know this one.
+    /// Returns the path of the key that identifies this node to its peers.
     #[must_use]
     pub fn node_key(&self) -> PathBuf {
         self.path.join("node.key")
     }
 
-    /// Where administrators reach this node without a login.
+    /// Returns the path of the Unix socket that gives administrators access without a login.
     #[must_use]
     pub fn admin_socket(&self) -> PathBuf {
         self.path.join("admin.sock")
     }
 
-    /// Whether there is any replica's log.
+    /// Returns true if the directory contains the log of any replica.
     #[must_use]
     pub fn has_replicas(&self) -> bool {
         std::fs::read_dir(self.replicas()).is_ok_and(|mut entries| entries.next().is_some())
     }
 
-    /// Where the journal of the logs lives, if there is one.
+    /// Returns the path of the journal, which may not exist.
     #[must_use]
     pub fn journal(&self) -> PathBuf {
         self.path.join("journal")
     }
 
-    /// Where the replicas' logs live.
+    /// Returns the path of the directory that contains the replica logs.
     #[must_use]
     pub fn replicas(&self) -> PathBuf {
         self.path.join("replicas")
     }
 }
 
-/// Syncs the names in a directory. Some read-only file systems refuse that, and have nothing to lose.
+/// Syncs the entries of a directory. Ignores the errors of read-only file systems, which have nothing to sync.
 pub(crate) fn sync_names(directory: &Path) -> io::Result<()> {
     match RealVfs.sync_directory(directory) {
         Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::ReadOnlyFilesystem) => Ok(()),
@@ -146,7 +146,7 @@ mod tests {
         let path = directory.path().join("a/b/data");
         let mut synced = Vec::new();
         let mut sync = |names: &Path| {
-            // Nothing is made in a directory before its own name is durable.
+            // Nothing is created in a directory before its own entry is durable.
             let made = names.read_dir().unwrap().filter_map(|entry| entry.unwrap().path().read_dir().ok());
             assert!(!names.starts_with(directory.path()) || made.flatten().count() == 0, "{}", names.display());
             synced.push(names.to_owned());
@@ -155,7 +155,7 @@ mod tests {
         DataDir::open_syncing(&path, &mut sync).unwrap();
         let made = [directory.path(), &directory.path().join("a"), &directory.path().join("a/b"), &path];
         assert!(synced.ends_with(&made.map(Path::to_owned)), "{synced:?}");
-        // A process may have died before it synced them.
+        // A previous process may have crashed before syncing them.
         let mut again = Vec::new();
         let mut sync = |names: &Path| {
             again.push(names.to_owned());

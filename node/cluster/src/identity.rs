@@ -1,4 +1,4 @@
-//! The identity of this node, decided and saved once: when its cluster forms, or when it joins one.
+//! The identity of this node. It is assigned and persisted once, when the node forms or joins a cluster.
 //!
 //! ```text
 //! key 'n' 'i'   value bincode of Identity
@@ -14,17 +14,18 @@ use serde::{Deserialize, Serialize};
 const KEY: &[u8] = &[FAMILY_NODE, b'i'];
 const JOIN_TOKEN: &[u8] = &[FAMILY_NODE, b'j'];
 
-/// What the seeds of a new cluster agree on. Each seed saves the formation and never accepts another one.
+/// The initial membership that the seeds of a new cluster agree on. Each seed persists it and never accepts another
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Formation {
     /// The new cluster.
     pub cluster: ClusterId,
-    /// Its first nodes, by id, with the peer addresses they formed under.
+    /// The initial nodes by ID, with their peer addresses at the time of formation.
     pub nodes: BTreeMap<NodeId, Address>,
 }
 
 impl Formation {
-    /// A formation of the given seeds, in ascending order of address.
+    /// Creates a formation of the given seeds, numbered in ascending order of address.
     #[must_use]
     pub fn new(cluster: ClusterId, seeds: &[Address]) -> Self {
         let mut seeds = seeds.to_vec();
@@ -32,21 +33,21 @@ impl Formation {
         Self { cluster, nodes: (1..).map(NodeId).zip(seeds).collect() }
     }
 
-    /// The first replicas of the metadata group: one a node, of the node's number.
+    /// Returns the initial replicas of the metadata group: one per node, with the node ID as the replica ID.
     #[must_use]
     pub fn metadata_members(&self) -> Members {
         self.nodes.keys().map(|node| (ReplicaId(node.0), *node)).collect()
     }
 }
 
-/// How a node became part of its cluster.
+/// The way in which a node became part of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The cluster formed with it.
+    /// The node was one of the seeds that formed the cluster.
     Formed(Formation),
-    /// It joined a cluster whose nodes were these, by id, with their peer addresses.
+    /// The node joined an existing cluster, which had these nodes and peer addresses.
     Joined(BTreeMap<NodeId, Address>),
-    /// As [`Formed`](Self::Formed), and the cluster is closed from its first moment on.
+    /// Like [`Formed`](Self::Formed), but with a cluster secret: authentication and mutual TLS apply from the start.
     FormedClosed(Formation),
 }
 
@@ -59,32 +60,32 @@ pub struct Identity {
     pub node: NodeId,
     /// This node's replica of the metadata group.
     pub metadata_replica: ReplicaId,
-    /// How the node got its identity.
+    /// The way in which the node got its identity.
     pub origin: Origin,
 }
 
 impl Identity {
-    /// The identity that a formation gives a node.
+    /// Creates the identity of a seed in a formation.
     #[must_use]
     pub fn formed(node: NodeId, formation: Formation) -> Self {
         let (cluster, metadata_replica) = (formation.cluster, ReplicaId(node.0));
         Self { cluster, node, metadata_replica, origin: Origin::Formed(formation) }
     }
 
-    /// The identity that the formation of a closed cluster gives a node.
+    /// Creates the identity of a seed in a cluster that is formed with a secret.
     #[must_use]
     pub fn formed_closed(node: NodeId, formation: Formation) -> Self {
         let (cluster, metadata_replica) = (formation.cluster, ReplicaId(node.0));
         Self { cluster, node, metadata_replica, origin: Origin::FormedClosed(formation) }
     }
 
-    /// Whether this node's cluster has formed closed.
+    /// Returns true if this node formed its cluster with a cluster secret.
     #[must_use]
     pub fn is_formed_closed(&self) -> bool {
         matches!(self.origin, Origin::FormedClosed(_))
     }
 
-    /// The formation that this node was part of.
+    /// Returns the formation that this node was part of, or `None` if it joined later.
     #[must_use]
     pub fn formation(&self) -> Option<&Formation> {
         match &self.origin {
@@ -93,7 +94,7 @@ impl Identity {
         }
     }
 
-    /// The nodes there were when it got its identity, with their peer addresses.
+    /// Returns the nodes that existed when this node got its identity, with their peer addresses.
     #[must_use]
     pub fn first_known(&self) -> &BTreeMap<NodeId, Address> {
         match &self.origin {
@@ -102,18 +103,18 @@ impl Identity {
         }
     }
 
-    /// Whether there is an identity in a store.
+    /// Returns true if the store contains an identity.
     ///
     /// # Errors
-    /// When the store fails.
+    /// Fails if the store cannot be read.
     pub fn is_saved(store: &Arc<dyn KvStore>) -> Result<bool, KvError> {
         Ok(store.get(KEY)?.is_some())
     }
 
-    /// The identity in a store, if it has one.
+    /// Loads the identity from the store, if there is one.
     ///
     /// # Errors
-    /// When the store fails or holds a malformed identity.
+    /// Fails if the store cannot be read or the identity is malformed.
     pub fn load(store: &Arc<dyn KvStore>) -> Result<Option<Self>, KvError> {
         let Some(value) = store.get(KEY)? else { return Ok(None) };
         bincode::deserialize(&value)
@@ -121,10 +122,10 @@ impl Identity {
             .map_err(|error| KvError(format!("the node's identity is malformed: {error}")))
     }
 
-    /// Writes the identity down durably.
+    /// Saves the identity durably.
     ///
     /// # Errors
-    /// When the store fails.
+    /// Fails if the store cannot be written.
     pub fn save(&self, store: &Arc<dyn KvStore>) -> Result<(), KvError> {
         let value = bincode::serialize(self).map_err(|error| KvError(error.to_string()))?;
         store.write(KvBatch::default().put(KEY.to_vec(), value))?;
@@ -132,11 +133,11 @@ impl Identity {
     }
 }
 
-/// The random number by which a cluster knows this node while it joins. It is saved before it is first used, so that a node that
-/// crashes while it joins does not get two ids.
+/// Returns the random token that identifies this node while it joins. The token is persisted before its first use, so
+/// that a node that crashes while joining does not get two IDs.
 ///
 /// # Errors
-/// When the store fails.
+/// Fails if the store cannot be read or written, or if the token is malformed.
 pub(crate) fn join_token(store: &Arc<dyn KvStore>) -> Result<u128, KvError> {
     if let Some(value) = store.get(JOIN_TOKEN)? {
         let value = value.try_into().map_err(|_| KvError("the node's join token is malformed".to_owned()))?;

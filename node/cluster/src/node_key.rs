@@ -1,10 +1,10 @@
-//! The key by which the other nodes know this one: the file `node.key` in the data directory.
+//! The private key that identifies this node to its peers: the file `node.key` in the data directory.
 //!
 //! ```text
 //! key 'n' 'k'   value the SHA-256 of the public key
 //! ```
-//! The keyed store remembers which key it is. A node that made a new one whenever the file is missing would be a stranger to its
-//! cluster, and nobody would know why.
+//! The key-value store records the fingerprint of the key. If the node silently generated a new key whenever the file
+//! was missing, its cluster would reject it for no apparent reason.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -23,40 +23,40 @@ use crate::{certificates::new_key, data_dir::sync_names};
 const KNOWN: &[u8] = &[FAMILY_NODE, b'k'];
 const LABEL: &str = "PRIVATE KEY";
 
-/// Why a node has no key by which the others know it.
+/// An error while loading or creating the node key.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeKeyError {
-    /// The file is gone.
-    #[error("{path} is missing, the key by which the other nodes know this one; restore it from a backup, or start this node anew with an empty data directory", path = .0.display())]
+    /// The file is missing.
+    #[error("{path} is missing, and it holds the key that identifies this node to its peers; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`", path = .0.display())]
     Missing(PathBuf),
-    /// The file holds another key than it did.
-    #[error("{path} is not the key by which the other nodes know this one; restore the right file from a backup, or start this node anew with an empty data directory", path = .0.display())]
+    /// The file contains a different key than before.
+    #[error("{path} is not the key that identifies this node to its peers; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`", path = .0.display())]
     Another(PathBuf),
     /// The file cannot be used.
-    #[error("{path} cannot be used as the key of this node: {why}; restore it from a backup, or start this node anew with an empty data directory", path = path.display())]
+    #[error("{path} cannot be used as the key of this node: {why}; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`", path = path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason why the key cannot be used.
         why: String,
     },
     /// The file could not be read or written.
-    #[error("{path}: {source}; the node keeps its key there", path = path.display())]
+    #[error("{path}: {source}; the node stores its key in this file", path = path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// No key could be made.
-    #[error("the node cannot make a key: {0}")]
+    /// Key generation failed.
+    #[error("cannot generate the node key: {0}")]
     Make(String),
 }
 
-/// Reads the key of this node, or makes it if there never was one. Blocks.
+/// Reads the key of this node, or generates it if the node never had one. Blocks.
 ///
 /// # Errors
-/// See [`NodeKeyError`]; also when the store fails.
+/// See [`NodeKeyError`]. Also fails if the store cannot be read or written.
 pub fn open<E: From<NodeKeyError> + From<KvError>>(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, E> {
     let known = store.get(KNOWN)?;
     let failed = |source| NodeKeyError::Io { path: path.to_owned(), source };
@@ -82,12 +82,12 @@ fn remember(tls: &PeerTls, store: &Arc<dyn KvStore>) -> Result<(), KvError> {
     store.flush()
 }
 
-/// Makes a key and writes it down durably; returns the contents of the file.
+/// Generates a key and saves it durably. Returns the contents of the file.
 fn make(path: &Path) -> Result<Vec<u8>, NodeKeyError> {
     let key = new_key().map_err(|error| NodeKeyError::Make(error.to_string()))?;
     let text = pem::encode(&pem::Pem::new(LABEL, key.serialize_der())).into_bytes();
     let failed = |source| NodeKeyError::Io { path: path.to_owned(), source };
-    // Under another name until it is complete: a crash must not leave half a key.
+    // Write to a temporary name first, so that a crash cannot leave a partial key.
     let unfinished = path.with_extension("key.new");
     let write = || -> io::Result<()> {
         drop(fs::remove_file(&unfinished));
@@ -101,7 +101,7 @@ fn make(path: &Path) -> Result<Vec<u8>, NodeKeyError> {
     Ok(text)
 }
 
-/// The key in a certificate of its own, as TLS wants it.
+/// Parses the key and wraps it in the self-signed certificate that TLS requires.
 fn read(text: &[u8]) -> Result<PeerTls, String> {
     let found = pem::parse(text).map_err(|error| error.to_string())?;
     let key = KeyPair::try_from(found.contents()).map_err(|error| error.to_string())?;
@@ -137,7 +137,7 @@ mod tests {
         let key = open(&path, &store).unwrap().own_key();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(open(&path, &store).unwrap().own_key(), key);
-        // The process died before it noted the key.
+        // Simulates a crash before the fingerprint was recorded.
         store.write(KvBatch::default().delete(KNOWN.to_vec())).unwrap();
         assert_eq!(open(&path, &store).unwrap().own_key(), key);
         assert_eq!(directory.path().read_dir().unwrap().count(), 1);
@@ -148,14 +148,14 @@ mod tests {
         let (directory, store) = (tempfile::tempdir().unwrap(), store());
         let (path, other) = (directory.path().join("node.key"), directory.path().join("other.key"));
         open(&path, &store).unwrap();
-        let sound = fs::read(&path).unwrap();
-        let told = || open(&path, &store).unwrap_err().to_string();
-        fs::write(&path, &sound[..sound.len() / 2]).unwrap();
-        assert!(told().contains("cannot be used as the key of this node"), "{}", told());
+        let intact = fs::read(&path).unwrap();
+        let message = || open(&path, &store).unwrap_err().to_string();
+        fs::write(&path, &intact[..intact.len() / 2]).unwrap();
+        assert!(message().contains("cannot be used as the key of this node"), "{}", message());
         fs::write(&path, make(&other).unwrap()).unwrap();
-        assert!(told().contains("is not the key by which"), "{}", told());
+        assert!(message().contains("is not the key that identifies"), "{}", message());
         fs::remove_file(&path).unwrap();
-        assert!(told().contains("node.key is missing") && !told().contains('\n'), "{}", told());
+        assert!(message().contains("node.key is missing") && !message().contains('\n'), "{}", message());
         assert!(!path.exists());
     }
 }

@@ -1,12 +1,14 @@
-//! Forming a cluster out of seeds.
+//! Formation of a new cluster from its seeds.
 //!
-//! Once all seeds are reachable, without data and agree on the list of seeds, the first seed proposes the ids of the cluster and of
-//! its nodes. Every seed saves that formation and accepts no other. Then the first seed begins the metadata group.
+//! Once all seeds are reachable, have no data and agree on the seed list, the first seed proposes the cluster ID and
+//! the node IDs. Every seed persists that formation and accepts no other. The first seed then initializes the metadata
+//! group.
 //!
-//! With a secret, the cluster forms closed: the seeds prove that they know it, and the formation names the key of each.
+//! With a cluster secret, the new cluster requires authentication and uses mutual TLS: the seeds prove that they know
+//! the secret, and the formation includes the key of each seed.
 //!
-//! A node without data that finds an existing cluster never forms another: it joins as a new node. So does one that is none of the
-//! seeds.
+//! A node without data that finds an existing cluster never forms another one; it joins as a new node. So does a node
+//! that is not a seed.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -16,9 +18,9 @@ use tokio::time::Instant;
 
 use super::{
     INVITATION_NEEDED, joining,
-    rejections::TurnedAway,
-    seed_auth::{Introduced, NotIntroduced, introduce, propose},
-    seed_responses::{self, Answer, Next},
+    rejections::Rejections,
+    seed_auth::{AuthenticatedSeed, SeedAuthError, introduce, propose},
+    seed_responses::{self, Next, SeedResponse},
 };
 use crate::{
     Cluster,
@@ -29,52 +31,52 @@ use crate::{
 
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Every so many tries, a wait is logged.
+/// The number of attempts between two log lines about waiting.
 pub(crate) const REPORT_EVERY: u32 = 25;
 
-/// Why this node cannot be part of the cluster its seeds are in.
+/// An error that prevents this node from forming, joining or rejoining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum FormError {
-    /// Everybody who reaches the new cluster could do everything.
+    /// The new cluster would give unauthenticated clients on other machines full access.
     #[error(
-        "others can reach {exposed}, and nobody would have to log in: make a secret with `quorate tls secret > FILE`, give it to all seeds with --cluster-secret-file, or say --open"
+        "{exposed} is reachable from other machines, and the cluster would not require authentication: generate a secret with `quorate tls secret > FILE` and pass it to all seeds with --cluster-secret-file, or use --open"
     )]
     OpenToOthers {
-        /// The address.
+        /// The address that is reachable from other machines.
         exposed: Address,
     },
     /// See [`SecretFileError`].
     #[error(transparent)]
     SecretFile(#[from] SecretFileError),
-    /// The cluster does not take this node.
-    #[error("the cluster that node {node} is in does not take this node: {reason}")]
+    /// The cluster rejected this node.
+    #[error("the cluster at {node} rejected this node: {reason}")]
     JoinRefused {
-        /// The node that said so.
+        /// The node that rejected the request.
         node: Address,
-        /// Why.
+        /// The reason for the rejection.
         reason: String,
     },
     /// The node was removed from its cluster.
     #[error(
-        "this node, {node}, was removed from cluster {cluster}, as {by} says; to use the machine again, start it with an empty data directory and --join"
+        "this node, {node}, was removed from cluster {cluster}, according to {by}; to reuse the machine, start the node with an empty data directory and --join"
     )]
     Removed {
         /// The node.
         node: NodeId,
         /// The cluster.
         cluster: ClusterId,
-        /// The node that said so.
+        /// The node that reported the removal.
         by: Address,
     },
     /// The node's join token could not be read or written.
     #[error("{0}; the store may be damaged: start this node with an empty data directory")]
     Store(KvError),
-    /// The data directory is from another cluster than the configured nodes.
+    /// The data directory belongs to a different cluster than the configured nodes.
     #[error(
         "the data directory belongs to cluster {ours}, but {seed} is in cluster {theirs}; use the data directory of that cluster, or correct --seeds and --join"
     )]
     OtherCluster {
-        /// The seed that said so.
+        /// The seed that reported a different cluster.
         seed: Address,
         /// The data directory's cluster.
         ours: ClusterId,
@@ -83,28 +85,28 @@ pub enum FormError {
     },
 }
 
-async fn ask(cluster: &Arc<Cluster>, seed: &Address) -> Answer {
+async fn ask(cluster: &Arc<Cluster>, seed: &Address) -> SeedResponse {
     let link = match crate::peers::connect(&cluster.net, seed, cluster.greeting(), None, Purpose::Rpc).await {
         Ok((link, _)) => link,
         Err(error) => return error.into(),
     };
     let client = crate::peers::client(link);
     match client.hello(crate::peers::within(CALL_TIMEOUT)).await {
-        Ok(hello) => Answer::Hello(hello, None),
-        Err(error) => Answer::Silent(format!("{seed}: {error}")),
+        Ok(hello) => SeedResponse::Hello(hello, None),
+        Err(error) => SeedResponse::Silent(format!("{seed}: {error}")),
     }
 }
 
-/// Asks another seed, in the way of the cluster that is to form.
-async fn ask_seed(cluster: &Arc<Cluster>, seed: &Address) -> Answer {
+/// Queries another seed, authenticating with the cluster secret if there is one.
+async fn ask_seed(cluster: &Arc<Cluster>, seed: &Address) -> SeedResponse {
     if cluster.secrets.forming().is_none() {
         return ask(cluster, seed).await;
     }
     match introduce(cluster, seed).await {
-        Ok(Introduced { hello, secured }) => Answer::Hello(hello, Some(secured.peer_key)),
-        Err(NotIntroduced::Connect(error)) => error.into(),
-        Err(NotIntroduced::Refused(_, PeerFailure::Refused(reason))) => Answer::Closed(reason),
-        Err(error) => Answer::Silent(error.to_string()),
+        Ok(AuthenticatedSeed { hello, secured }) => SeedResponse::Hello(hello, Some(secured.peer_key)),
+        Err(SeedAuthError::Connect(error)) => error.into(),
+        Err(SeedAuthError::Refused(_, PeerFailure::Refused(reason))) => SeedResponse::Closed(reason),
+        Err(error) => SeedResponse::Silent(error.to_string()),
     }
 }
 
@@ -115,35 +117,41 @@ fn others(cluster: &Cluster) -> Vec<Address> {
     seeds
 }
 
-/// Refuses the start of a node with an identity if a configured node is in another cluster, or if known nodes say that this one was
-/// removed. Nodes that do not answer are ignored. A single node is not believed if another one takes this node for a member: should it
-/// be right, the node hears so from both soon after its start.
+/// Checks that a node that already has an identity may start.
+///
+/// Fails if a configured node belongs to another cluster, or if known nodes report that this node was removed. Nodes
+/// that do not respond are ignored. A single removal report is also ignored if another node still accepts this one: if
+/// the report is correct, both nodes will report the removal soon after startup.
 pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let Some(identity) = cluster.identity() else { return Ok(()) };
-    let told_of = others(cluster).into_iter().chain(cluster.config().join.iter().cloned());
-    let told_of: Vec<Address> = told_of.chain(identity.first_known().values().cloned()).collect();
+    let known = others(cluster).into_iter().chain(cluster.config().join.iter().cloned());
+    let known: Vec<Address> = known.chain(identity.first_known().values().cloned()).collect();
     let us = cluster.config().peer_advertised();
-    let asked: BTreeSet<&Address> = told_of.iter().filter(|address| *address != us).collect();
-    let answers = futures::future::join_all(asked.iter().map(|address| ask(cluster, address))).await;
+    let asked: BTreeSet<&Address> = known.iter().filter(|address| *address != us).collect();
+    let responses = futures::future::join_all(asked.iter().map(|address| ask(cluster, address))).await;
     let (mut removed_by, mut is_known) = (Vec::new(), false);
-    for (address, answer) in asked.into_iter().zip(answers) {
+    for (address, response) in asked.into_iter().zip(responses) {
         let (seed, ours) = (address.clone(), identity.cluster);
-        // An address known since this node joined may belong to another cluster by now. Configured addresses must not.
+        // An address learned at join time may have been reused by another cluster. For a configured address, that is an
+        // error.
         let configured = cluster.config().seeds.contains(address) || cluster.config().join.contains(address);
-        match answer {
-            Answer::OtherCluster(theirs) if configured => {
+        match response {
+            SeedResponse::OtherCluster(theirs) if configured => {
                 return Err(FormError::OtherCluster { seed, ours, theirs });
             }
-            Answer::Removed => removed_by.push(seed),
-            // One that is starting itself has not asked the others yet, and may have been removed, too.
-            Answer::Hello(hello, _) => is_known |= hello.cluster == Some(ours) && hello.initialized,
-            Answer::OtherCluster(_) | Answer::Closed(_) | Answer::TurnedAway | Answer::Silent(_) => {}
+            SeedResponse::Removed => removed_by.push(seed),
+            // A node that is still starting has not checked with the others yet, and may also have been removed.
+            SeedResponse::Hello(hello, _) => is_known |= hello.cluster == Some(ours) && hello.initialized,
+            SeedResponse::OtherCluster(_)
+            | SeedResponse::Closed(_)
+            | SeedResponse::TurnedAway
+            | SeedResponse::Silent(_) => {}
         }
     }
     let is_doubtful = removed_by.len() == 1 && is_known;
     match removed_by.into_iter().next() {
         Some(by) if is_doubtful => {
-            tracing::warn!(%by, "a node says that this one was removed from the cluster, but another one does not");
+            tracing::warn!(%by, "one peer reports this node as removed from the cluster, but another peer still accepts it");
             Ok(())
         }
         Some(by) => Err(FormError::Removed { node: identity.node, cluster: identity.cluster, by }),
@@ -151,12 +159,12 @@ pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     }
 }
 
-/// Reads the secrets with which this node is to enter a cluster, before it listens.
+/// Reads the cluster secret and the invitation, if configured. Must be called before the node starts listening.
 pub fn read_secrets(cluster: &Cluster) -> Result<(), FormError> {
     Ok(cluster.secrets.read(cluster.config(), cluster.identity())?)
 }
 
-/// Returns once this node has an identity: one it proposed or accepted, or that of the cluster it joined.
+/// Forms or joins a cluster, and returns once this node has an identity.
 pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let config = cluster.config();
     if cluster.identity().is_some() {
@@ -170,34 +178,35 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     }
     let others = others(cluster);
     if cluster.secrets.joining().is_some() {
-        // The cluster of its seeds exists, and has invited it.
+        // An invitation means that the seeds have already formed their cluster.
         return joining::join(cluster, &others).await;
     }
     let address = config.peer_advertised();
     let mut seeds = config.forming_seeds().to_vec();
     seeds.sort();
     if !seeds.contains(address) {
-        // So all nodes may have the same settings, also those that come later.
-        tracing::info!(%address, "this node is none of the seeds, so it joins their cluster; if it is one, correct --seeds or --peer-advertise");
+        // This lets all nodes share one configuration, including nodes that are added later.
+        tracing::info!(%address, "this node is not a seed, so it is joining the seeds' cluster; if it should be a seed, correct --seeds or --peer-advertise");
         return joining::join(cluster, &others).await;
     }
-    let (mut round, mut turned_away) = (0, TurnedAway::default());
+    let (mut round, mut rejections) = (0, Rejections::default());
     while cluster.identity().is_none() {
         let accepted = cluster.accepted.notified();
         let asked = others.iter().map(|seed| async move { (seed.clone(), ask_seed(cluster, seed).await) });
-        let answers = futures::future::join_all(asked).await;
+        let responses = futures::future::join_all(asked).await;
         if cluster.identity().is_some() {
             break;
         }
-        let away = answers.iter().find(|(_, answer)| matches!(answer, Answer::TurnedAway)).map(|(seed, _)| seed);
-        if let Some(node) = turned_away.note(away, Instant::now()) {
+        let away =
+            responses.iter().find(|(_, response)| matches!(response, SeedResponse::TurnedAway)).map(|(seed, _)| seed);
+        if let Some(node) = rejections.record(away, Instant::now()) {
             return Err(FormError::JoinRefused { node, reason: INVITATION_NEEDED.to_owned() });
         }
-        match seed_responses::next(config, &seeds, &answers) {
+        match seed_responses::next(config, &seeds, &responses) {
             Next::Propose => {
                 let formation = Formation::new(ClusterId(rand::random()), &seeds);
                 let own = (address, cluster.keyring().own());
-                let keys = cluster.secrets.forming().map(|_| seed_responses::keys(&formation, own, &answers));
+                let keys = cluster.secrets.forming().map(|_| seed_responses::keys(&formation, own, &responses));
                 if let Err(error) = cluster.accept_formation(formation, keys).await {
                     tracing::warn!(%error, "cannot accept this node's own formation");
                 }
@@ -205,13 +214,14 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
             }
             // A node that lost its data also lost its votes, so it must not come back under its old id.
             Next::Join(seed, theirs) => {
-                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node joins it under a new id; if it has lost its data, remove its old id: `quorate node remove N --dead`");
+                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node is joining it under a new ID; if it lost its data, remove its old ID with `quorate node remove N --dead`");
                 return joining::join(cluster, &[seed]).await;
             }
             Next::Fail(error) => return Err(error),
             Next::Wait(Some(why)) if round % REPORT_EVERY == 0 => {
-                let silent = answers.iter().filter(|(_, answer)| matches!(answer, Answer::Silent(_))).count();
-                (cluster.report_progress)(format_args!("waits for {silent} of {} seeds: {why}", seeds.len()));
+                let silent =
+                    responses.iter().filter(|(_, response)| matches!(response, SeedResponse::Silent(_))).count();
+                (cluster.report_progress)(format_args!("waiting for {silent} of {} seeds: {why}", seeds.len()));
                 tracing::info!(why, "waiting for the seeds to form a cluster");
             }
             Next::Wait(_) => {}
@@ -222,16 +232,16 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     Ok(())
 }
 
-/// Has another seed accept the formation of this one.
+/// Asks another seed to accept this node's formation.
 async fn propose_to(cluster: &Arc<Cluster>, rpc: &RpcPool, node: NodeId, formation: &Formation) -> Result<(), String> {
     if cluster.identity().is_some_and(Identity::is_formed_closed) {
-        let seed = formation.nodes.get(&node).ok_or("it is no seed")?;
+        let seed = formation.nodes.get(&node).ok_or("it is not a seed")?;
         let keys = &cluster.keyring().trusted().keys;
         return propose(cluster, seed, formation, keys).await.map_err(|error| error.to_string());
     }
     let client = rpc.get(node).await?;
-    let answer = client.accept_formation(crate::peers::within(CALL_TIMEOUT), formation.clone()).await;
-    let refused = match answer {
+    let response = client.accept_formation(crate::peers::within(CALL_TIMEOUT), formation.clone()).await;
+    let refused = match response {
         Ok(Ok(())) => return Ok(()),
         Ok(Err(refused)) => refused.to_string(),
         Err(error) => error.to_string(),
@@ -240,7 +250,7 @@ async fn propose_to(cluster: &Arc<Cluster>, rpc: &RpcPool, node: NodeId, formati
     Err(refused)
 }
 
-/// For the first node of the formation: begins the metadata group once every seed has accepted.
+/// Initializes the metadata group once every seed has accepted the formation. Runs only on the first seed.
 pub(crate) async fn begin_metadata_group(cluster: Arc<Cluster>, rpc: Arc<RpcPool>) {
     let (Some(identity), Some(member)) = (cluster.identity(), cluster.member()) else { return };
     let Some(formation) = identity.formation() else { return };
@@ -261,7 +271,7 @@ pub(crate) async fn begin_metadata_group(cluster: Arc<Cluster>, rpc: Arc<RpcPool
         }
         if accepted {
             if let Err(error) = member.metadata.raft().initialize(&formation.metadata_members()).await {
-                tracing::error!(%error, "cannot begin the metadata group");
+                tracing::error!(%error, "cannot initialize the metadata group");
                 return;
             }
             tracing::info!(cluster = %identity.cluster, "the cluster has formed");

@@ -1,6 +1,7 @@
-//! Closes a new cluster that was formed with a secret, before any of its nodes serves a client (`Member::knows_users`).
+//! Enables authentication in a new cluster that was formed with a secret, before any node serves a client (see
+//! `Member::knows_users`).
 //!
-//! The metadata begin at a level without users, as those of an open cluster. They rise in a moment.
+//! As in any new cluster, the metadata starts at a level that does not support users, so the level is raised first.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,14 +13,14 @@ use crate::{Member, metadata::leader_ticks::LeaderTicks, planner::plan::raise_le
 const INTERVAL: Duration = Duration::from_millis(100);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// On the metadata leader: takes all rights from clients that have not logged in, once.
+/// Revokes all permissions of unauthenticated clients, once. Acts only on the metadata leader.
 pub(crate) async fn close_new_cluster(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
-    // Whoever made the secret owns the data directories, too.
+    // The operator who created the secret also owns the data directories.
     let change = ChangeUsers { by: Identity::Owner, change: UserChange::Close };
     while member.is_closing() {
         ticks.tick(&member).await;
-        // No client is served until the cluster is closed, so this does not wait for the planner. After a failure, the next turn tries again.
+        // No client is served until this completes, so do not wait for the planner. The next tick retries a failure.
         if let Some(command) = raise_level(&member, &member.metadata.state()) {
             drop(member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await);
         }
@@ -30,11 +31,13 @@ pub(crate) async fn close_new_cluster(member: Arc<Member>) {
         match member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await {
             Ok((MetadataReply::UsersChanged, _)) => {
                 tracing::info!(
-                    "the cluster has formed closed; `quorate --server unix:DATA_DIR/admin.sock user create NAME --admin` makes the first administrator"
+                    "the new cluster requires authentication; create the first administrator with `quorate --server unix:DATA_DIR/admin.sock user create NAME --admin`"
                 );
             }
-            Ok((reply, _)) => tracing::error!(?reply, "the new cluster cannot be closed, so it serves no clients"),
-            Err(error) => tracing::info!(%error, "the new cluster is not closed yet"),
+            Ok((reply, _)) => {
+                tracing::error!(?reply, "cannot enable authentication in the new cluster, so it will not serve clients")
+            }
+            Err(error) => tracing::info!(%error, "authentication is not enabled in the new cluster yet"),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Joining a closed cluster with an invitation: the new node's side, and the cluster's.
+//! Joining a cluster with an invitation: both the new node's side and the cluster's side.
 //!
-//! Both prove to know the invitation, bound to the TLS connection between them. The cluster then knows the new node by the key that it
-//! shows there.
+//! Each side proves that it knows the invitation. The proofs are bound to the TLS connection between them. From then
+//! on, the cluster identifies the new node by the key that it presented on that connection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use quorate_raft::WallClock;
 
 use super::{
     INVITATION_VOID,
-    joining::{CALL_TIMEOUT, NotJoined},
+    joining::{CALL_TIMEOUT, JoinError},
 };
 use crate::{
     Cluster, Member, log_limit,
@@ -24,37 +24,39 @@ use crate::{
     peers::{Admission, Greeting, Joined, PeerFailure, Purpose, Secured},
 };
 
-/// How long a node that does not know an invitation asks for newer metadata.
-const NEWS_PATIENCE: Duration = Duration::from_secs(1);
+/// The timeout for refreshing the metadata when an invitation is not found.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks a node of the cluster to let this one in. Returns also what nodes know each other by.
+/// Asks a cluster node to admit this node. Also returns the keys of the cluster's nodes.
 pub(super) async fn ask(
     cluster: &Arc<Cluster>,
     node: &Address,
     us: Greeting,
     join: Join,
     invitation: &Secret,
-) -> Result<(Joined, Arc<PeersRow>), NotJoined> {
-    let later = |why: &str| NotJoined::Later(format!("{node}: {why}"));
+) -> Result<(Joined, Arc<PeersRow>), JoinError> {
+    let later = |why: &str| JoinError::Later(format!("{node}: {why}"));
     let (link, _) = crate::peers::connect_with_tls(&cluster.net, node, us, Purpose::Rpc).await?;
-    let Some(Secured { binding, .. }) = link.secured else { return Err(later("it has no TLS")) };
+    let Some(Secured { binding, .. }) = link.secured else { return Err(later("the connection does not use TLS")) };
     let client = crate::peers::client(link);
-    let answer = client.join_invited(crate::peers::within(CALL_TIMEOUT), join, prove_invitation(invitation, &binding));
-    let Admission { joined, peers, proof } = answer.await.map_err(|error| later(&error.to_string()))??;
+    let response =
+        client.join_invited(crate::peers::within(CALL_TIMEOUT), join, prove_invitation(invitation, &binding));
+    let Admission { joined, peers, proof } = response.await.map_err(|error| later(&error.to_string()))??;
     match has_made_invitation(invitation, &binding, &proof) {
         true => Ok((joined, peers)),
-        false => Err(later("it answers, but has not made the invitation")),
+        false => Err(later("it responded, but did not issue the invitation")),
     }
 }
 
 impl Cluster {
-    /// Whether nodes of this cluster speak only with nodes whose keys they know.
+    /// Returns true if the cluster enforces mutual TLS, so that nodes accept only peers with known keys.
     pub(super) fn is_sealed(&self) -> bool {
         self.keyring().trusted().is_sealed()
     }
 
-    /// Whether a sealed cluster listens to somebody whose key it does not know, who may then ask to become a node of it.
-    pub(crate) fn welcomes_strangers(&self) -> bool {
+    /// Returns true if a cluster with mutual TLS currently accepts connections from unknown keys, which may then only
+    /// request to join.
+    pub(crate) fn accepts_unknown_keys(&self) -> bool {
         let is_open = |member: &Arc<Member>| {
             let (state, now_ms) = (member.metadata.state(), member.clock.now_ms());
             state.invitations().iter().any(|invitation| invitation.expires_at_ms > now_ms)
@@ -62,7 +64,7 @@ impl Cluster {
         self.is_forming_closed() || self.member().is_some_and(is_open)
     }
 
-    /// Lets a node in that proves to have an invitation.
+    /// Admits a node that proves that it has a valid invitation.
     pub(crate) async fn admit_invited(
         &self,
         join: Join,
@@ -71,7 +73,7 @@ impl Cluster {
     ) -> Result<Admission, PeerFailure> {
         let member = self.member().ok_or(PeerFailure::NotReady)?;
         let refused = |why: &str| PeerFailure::Refused(why.to_owned());
-        let secured = secured.ok_or_else(|| refused("an invitation counts only over TLS"))?;
+        let secured = secured.ok_or_else(|| refused("an invitation is only valid over TLS"))?;
         let find = || {
             let state = member.metadata.state();
             state.invitations().iter().find_map(|Invitation { verifier, .. }| {
@@ -80,20 +82,20 @@ impl Cluster {
         };
         let mut found = find();
         if found.is_none() {
-            // It may have been made on another node a moment ago.
-            if !sync::refresh(member, NEWS_PATIENCE).await {
+            // The invitation may have just been created on another node.
+            if !sync::refresh(member, REFRESH_TIMEOUT).await {
                 return Err(PeerFailure::NotReady);
             }
             found = find();
         }
         let Some((invitation, proof)) = found else {
-            log_limit::REFUSED_PEER.count("a node wanted to join, and has no invitation that counts");
+            log_limit::REJECTED_PEER.count("a node tried to join without a valid invitation");
             return Err(refused(INVITATION_VOID));
         };
         let node = InvitedNode { join, invitation, now_ms: member.clock.now_ms() };
         let joined = self.add(&MetadataCommand::AddInvitedNode(node)).await?;
         discovery::register(self, joined.node, secured.peer_key).await?;
-        // A cluster that has just formed closed is sealed before its metadata say so.
+        // A cluster that was just formed with a secret enforces mutual TLS before its metadata records that.
         let (trusted, present) = (self.keyring().trusted(), member.metadata.state().peers().clone());
         let peers = trusted.updated(&present).map_or(trusted, Arc::new);
         Ok(Admission { joined, peers, proof })

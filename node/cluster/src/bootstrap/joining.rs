@@ -1,7 +1,7 @@
-//! Joining an existing cluster: the new node's side, and the cluster's.
+//! Joining an existing cluster: both the new node's side and the cluster's side.
 //!
-//! A node without an identity asks any node of the cluster for one. The metadata group gives it a node id and the id of its
-//! metadata replica. The new node saves a random token before it first asks, so it gets the same answer each time.
+//! A node without an identity requests one from any cluster node. The metadata group assigns a node ID and a metadata
+//! replica ID. The new node persists a random token before its first request, so every retry gets the same response.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use super::{
     INVITATION_NEEDED, INVITATION_VOID,
     forming::{FormError, PAUSE, REPORT_EVERY},
     invited,
-    rejections::TurnedAway,
+    rejections::Rejections,
 };
 use crate::{
     Cluster, Member,
@@ -22,24 +22,24 @@ use crate::{
     peers::{ConnectError, Greeting, HandshakeError, Joined, PeerFailure, Purpose},
 };
 
-/// How long a node of the cluster may take to answer.
+/// The timeout for a join request.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much of [`CALL_TIMEOUT`] the metadata group may take.
-const ADMIT_PATIENCE: Duration = Duration::from_secs(4);
-/// How long an invited node may take to join.
+/// The part of [`CALL_TIMEOUT`] that is available to the metadata group.
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time that an invited node has to join.
 const INVITATION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why a node did not let this one into its cluster.
-pub(super) enum NotJoined {
-    /// For good; with the reason.
+/// The reason why a join attempt failed.
+pub(super) enum JoinError {
+    /// The cluster rejected this node permanently, for the given reason.
     Refused(String),
-    /// It closes the connections of nodes that it does not know.
+    /// The peer closed the connection, as it does for unknown nodes.
     TurnedAway,
-    /// It may do so later.
+    /// A temporary failure; a later attempt may succeed.
     Later(String),
 }
 
-impl From<PeerFailure> for NotJoined {
+impl From<PeerFailure> for JoinError {
     fn from(failure: PeerFailure) -> Self {
         match failure {
             PeerFailure::Refused(reason) => Self::Refused(reason),
@@ -48,7 +48,7 @@ impl From<PeerFailure> for NotJoined {
     }
 }
 
-impl From<ConnectError> for NotJoined {
+impl From<ConnectError> for JoinError {
     fn from(error: ConnectError) -> Self {
         match error.source {
             HandshakeError::TurnedAway(..) => Self::TurnedAway,
@@ -57,7 +57,7 @@ impl From<ConnectError> for NotJoined {
     }
 }
 
-/// Joins the cluster that these nodes are in. Returns once this node has an identity there.
+/// Joins the cluster that these nodes belong to. Returns once this node has an identity in it.
 pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<(), FormError> {
     let token = token(cluster).await?;
     let config = cluster.config();
@@ -66,7 +66,7 @@ pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<()
         peer_address: config.peer_advertised().clone(),
         rack: config.rack.clone(),
     };
-    let (mut round, mut turned_away) = (0, TurnedAway::default());
+    let (mut round, mut rejections) = (0, Rejections::default());
     while cluster.identity().is_none() {
         let mut away = None;
         for node in nodes {
@@ -78,19 +78,19 @@ pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<()
                     cluster.take_identity(identity, peers).await?;
                     break;
                 }
-                Err(NotJoined::Refused(reason)) => {
+                Err(JoinError::Refused(reason)) => {
                     return Err(FormError::JoinRefused { node: node.clone(), reason });
                 }
-                Err(NotJoined::TurnedAway) => away = Some(node),
-                Err(NotJoined::Later(error)) if round % REPORT_EVERY == 0 => {
-                    (cluster.report_progress)(format_args!("waits to join the cluster of {node}: {error}"));
+                Err(JoinError::TurnedAway) => away = Some(node),
+                Err(JoinError::Later(error)) if round % REPORT_EVERY == 0 => {
+                    (cluster.report_progress)(format_args!("waiting to join the cluster of {node}: {error}"));
                     tracing::info!(%node, %error, "waiting to join the cluster");
                 }
-                Err(NotJoined::Later(_)) => {}
+                Err(JoinError::Later(_)) => {}
             }
         }
         if cluster.identity().is_none() {
-            if let Some(node) = turned_away.note(away, Instant::now()) {
+            if let Some(node) = rejections.record(away, Instant::now()) {
                 let reason = if cluster.secrets.joining().is_some() { INVITATION_VOID } else { INVITATION_NEEDED };
                 return Err(FormError::JoinRefused { node, reason: reason.to_owned() });
             }
@@ -107,8 +107,8 @@ async fn token(cluster: &Arc<Cluster>) -> Result<u128, FormError> {
     token.unwrap_or_else(|error| Err(quorate_raft::KvError(error.to_string()))).map_err(FormError::Store)
 }
 
-/// Asks a node to let this one into its cluster. One that wants an invitation also tells what nodes know each other by.
-async fn ask(cluster: &Arc<Cluster>, node: &Address, join: Join) -> Result<(Joined, Option<Arc<PeersRow>>), NotJoined> {
+/// Asks a node to admit this node to its cluster. With an invitation, also returns the keys of the cluster's nodes.
+async fn ask(cluster: &Arc<Cluster>, node: &Address, join: Join) -> Result<(Joined, Option<Arc<PeersRow>>), JoinError> {
     let us = Greeting { cluster: None, node: None, ..cluster.greeting() };
     if let Some(invitation) = cluster.secrets.joining() {
         let (joined, peers) = invited::ask(cluster, node, us, join, invitation).await?;
@@ -116,11 +116,11 @@ async fn ask(cluster: &Arc<Cluster>, node: &Address, join: Join) -> Result<(Join
     }
     let (link, _) = crate::peers::connect(&cluster.net, node, us, None, Purpose::Rpc).await?;
     let call = crate::peers::client(link);
-    let answer = call.join(crate::peers::within(CALL_TIMEOUT), join).await;
-    Ok((answer.map_err(|error| NotJoined::Later(error.to_string()))??, None))
+    let response = call.join(crate::peers::within(CALL_TIMEOUT), join).await;
+    Ok((response.map_err(|error| JoinError::Later(error.to_string()))??, None))
 }
 
-/// Returns once this node was invited to a cluster and has joined it.
+/// Waits until this standby node has been added to a cluster.
 pub(crate) async fn wait_for_invitation(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let address = cluster.config().peer_advertised();
     tracing::info!("waiting to be added to a cluster: `quorate node add {address}`");
@@ -134,38 +134,38 @@ pub(crate) async fn wait_for_invitation(cluster: &Arc<Cluster>) -> Result<(), Fo
 }
 
 impl Cluster {
-    /// Takes an identity that a cluster gave this node, unless it has one by now. `peers` is what its nodes know each other by.
+    /// Adopts the identity assigned by a cluster, unless this node already has one. `peers` holds the keys of the
+    /// cluster's nodes.
     async fn take_identity(&self, identity: Identity, peers: Option<Arc<PeersRow>>) -> Result<(), FormError> {
         let _one_at_a_time = self.accepting.lock().await;
         if self.identity().is_some() {
             return Ok(());
         }
-        tracing::info!(cluster = %identity.cluster, node = %identity.node, "joins the cluster");
+        tracing::info!(cluster = %identity.cluster, node = %identity.node, "joining the cluster");
         let failed = |error: PeerFailure| FormError::Store(quorate_raft::KvError(error.to_string()));
         if let Some(peers) = peers {
-            // Before the identity: with that alone, this node would speak with anybody.
+            // Persist the keys first: a node with an identity but no keys would accept any peer.
             self.trust(PeersRow::clone(&peers)).await.map_err(failed)?;
         }
-        self.become_durably(identity).await.map_err(failed)
+        self.persist_identity(identity).await.map_err(failed)
     }
 
-    /// Joins the cluster of these nodes if this node is on standby; returns its node id.
+    /// Joins the cluster of these nodes if this node is on standby. Returns its node ID.
     pub(crate) async fn take_invitation(self: &Arc<Self>, nodes: &[Address]) -> Result<NodeId, PeerFailure> {
         if self.identity().is_none() {
             if !self.config().standby {
-                let reason =
-                    "it is about to form a cluster or to join one, as its own settings say; start it with --standby";
+                let reason = "it is configured to form or join a cluster on its own; start it with --standby";
                 return Err(PeerFailure::Refused(reason.to_owned()));
             }
             match tokio::time::timeout(INVITATION_TIMEOUT, join(self, nodes)).await {
                 Ok(joined) => joined.map_err(|error| PeerFailure::Refused(error.to_string()))?,
-                Err(_) => return Err(PeerFailure::Unknown("it could not join in time".to_owned())),
+                Err(_) => return Err(PeerFailure::Unknown("it timed out while joining".to_owned())),
             }
         }
         self.identity().map(|identity| identity.node).ok_or(PeerFailure::NotReady)
     }
 
-    /// Adds a node to the cluster and gives it its ids, unless the cluster is closed.
+    /// Adds a node to the cluster and assigns its IDs. Fails if the cluster enforces mutual TLS.
     pub(crate) async fn admit(&self, join: Join) -> Result<Joined, PeerFailure> {
         if self.is_sealed() {
             return Err(PeerFailure::Refused(INVITATION_NEEDED.to_owned()));
@@ -173,12 +173,12 @@ impl Cluster {
         self.add(&MetadataCommand::AddNode(join)).await
     }
 
-    /// Adds a node to the cluster with this command, and gives it its ids.
+    /// Executes a command that adds a node to the cluster, and returns the assigned IDs.
     pub(super) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
         let member = self.member().ok_or(PeerFailure::NotReady)?;
-        // No client asks for this, but the node itself.
+        // The request comes from the joining node, so there is no client to record.
         let command = audited_command::with_audit_record(member, (None, String::new()), command.clone());
-        let executed = member.execute(&command, Instant::now() + ADMIT_PATIENCE).await;
+        let executed = member.execute(&command, Instant::now() + ADMIT_TIMEOUT).await;
         match executed.map_err(|error| PeerFailure::Unknown(error.to_string()))?.0 {
             MetadataReply::NodeAdded { node, metadata_replica } => {
                 let mut nodes = member.identity.first_known().clone();
@@ -187,38 +187,38 @@ impl Cluster {
                 nodes.extend(state.nodes().map(|row| (row.id, row.place.peer_address.clone())));
                 Ok(Joined { cluster: member.identity.cluster, node, metadata_replica, nodes })
             }
-            MetadataReply::Refused(refusal) => Err(PeerFailure::Refused(refusal.to_string())),
+            MetadataReply::Refused(rejection) => Err(PeerFailure::Refused(rejection.to_string())),
             reply => Err(PeerFailure::Unknown(format!("unexpected reply {reply:?}"))),
         }
     }
 }
 
-/// Why a node was not added.
+/// An error while adding a standby node.
 #[derive(Debug, thiserror::Error)]
 pub enum InviteError {
-    /// No node answers at the address.
-    #[error("{0}; is the node started, with --standby, and is this its peer address?")]
+    /// No node responds at the address.
+    #[error("{0}; check that the node is running with --standby and that this is its peer address")]
     Unreachable(String),
-    /// The node cannot or will not join.
+    /// The node cannot join, or rejected the request.
     #[error("node at {address} was not added: {reason}")]
     Refused {
-        /// The node.
+        /// The peer address of the node.
         address: Address,
-        /// Why.
+        /// The reason for the failure.
         reason: String,
     },
     /// The node may or may not have joined.
-    #[error("whether the node at {0} was added is unknown: {1}")]
+    #[error("the node at {0} may or may not have been added: {1}")]
     Unknown(Address, String),
 }
 
-/// Invites the node at a peer address to the cluster; returns its id.
+/// Asks the standby node at a peer address to join the cluster. Returns its node ID.
 pub async fn invite(member: &Member, address: &Address) -> Result<NodeId, InviteError> {
     let us = member.rpc.us();
     let refused = |reason: String| InviteError::Refused { address: address.clone(), reason };
     if member.keyring().trusted().is_sealed() {
-        // Whoever answers there could be somebody else.
-        return Err(refused(format!("the cluster is closed, and {INVITATION_NEEDED}")));
+        // Without an invitation, the node at that address cannot be authenticated.
+        return Err(refused(format!("the cluster uses mutual TLS between nodes, and {INVITATION_NEEDED}")));
     }
     let (stream, them) = match crate::peers::connect(&member.net, address, us, None, Purpose::Rpc).await {
         Ok(connected) => connected,
@@ -234,7 +234,7 @@ pub async fn invite(member: &Member, address: &Address) -> Result<NodeId, Invite
         },
     };
     if let (Some(_), Some(node)) = (them.cluster, them.node) {
-        // It is part of this cluster already.
+        // The node already belongs to this cluster.
         return Ok(node);
     }
     let live = member.live_nodes();

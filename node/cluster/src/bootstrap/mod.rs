@@ -1,9 +1,10 @@
-//! Before a node serves: it forms a cluster with its seeds, or joins one, and catches up with the metadata.
+//! Cluster bootstrap: before a node serves clients, it forms a cluster with its seeds or joins an existing one.
 //!
-//! * `forming` finds the other seeds, `answers` decides what follows from what they say, `accepting` saves what they agree on;
-//! * `introduction` is between the seeds of a closed cluster, which know a secret;
-//! * `joining` is for nodes that come later, `invited` for those that a closed cluster has invited;
-//! * `closing` takes the rights of strangers in a new closed cluster, before it serves anybody.
+//! * `forming` contacts the other seeds, `seed_responses` decides the next step, and `accepting` persists the result.
+//! * `seed_auth` authenticates seeds to each other with the cluster secret.
+//! * `joining` adds nodes to an existing cluster, and `invited` does so with an invitation.
+//! * `rejections` decides when a rejected node stops retrying.
+//! * `initial_auth` enables authentication in a cluster that was formed with a secret.
 
 pub(crate) mod accepting;
 pub(crate) mod forming;
@@ -14,8 +15,7 @@ mod rejections;
 mod seed_auth;
 mod seed_responses;
 
-/// What to do about a node that has no invitation.
-const INVITATION_NEEDED: &str = "it takes new nodes only with an invitation: save what `quorate node invite` prints to a file, and start the new node with --join and --invitation-file";
-/// What to do about one whose invitation does not count.
-const INVITATION_VOID: &str =
-    "the invitation was used, has expired or is of another cluster: `quorate node invite` makes another one";
+/// The error text for a node that has no invitation.
+const INVITATION_NEEDED: &str = "it accepts new nodes only with an invitation: save the output of `quorate node invite` to a file, and start the new node with --join and --invitation-file";
+/// The error text for a node whose invitation is not valid.
+const INVITATION_VOID: &str = "the invitation was already used, has expired, or belongs to another cluster: create a new one with `quorate node invite`";

@@ -1,26 +1,29 @@
-//! When a node that closed clusters turn away gives up. Time is an argument.
+//! The retry limit for a node whose connections are rejected by a cluster with mutual TLS. The caller passes in the
+//! time.
 
 use std::time::Duration;
 
 use quorate_cluster_config::Address;
 use tokio::time::Instant;
 
-/// A node that has just started does not know of invitations yet, and turns everybody away.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The time to keep retrying. A peer that has just started has not loaded the invitations yet and rejects all unknown
+/// nodes.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Since when this node is turned away, round after round.
+/// The start of the current run of consecutive rounds with a rejection.
 #[derive(Debug, Default)]
-pub(super) struct TurnedAway(Option<Instant>);
+pub(super) struct Rejections(Option<Instant>);
 
-impl TurnedAway {
-    /// Notes a round, and the node that has turned this one away in it, if one has. Returns that node once it is time to give up.
-    pub(super) fn note(&mut self, by: Option<&Address>, now: Instant) -> Option<Address> {
+impl Rejections {
+    /// Records a round and the node that rejected this node in it, if any. Returns that node once it is time to give
+    /// up.
+    pub(super) fn record(&mut self, by: Option<&Address>, now: Instant) -> Option<Address> {
         let Some(by) = by else {
             self.0 = None;
             return None;
         };
         let since = *self.0.get_or_insert(now);
-        (now - since >= PATIENCE).then(|| by.clone())
+        (now - since >= RETRY_TIMEOUT).then(|| by.clone())
     }
 }
 
@@ -31,12 +34,12 @@ mod tests {
 
     #[test]
     fn a_node_gives_up_once_nobody_has_let_it_in_for_long() {
-        let (mut turned_away, began, by) = (TurnedAway::default(), Instant::now(), Address::parse("node1:1").unwrap());
+        let (mut rejections, began, by) = (Rejections::default(), Instant::now(), Address::parse("node1:1").unwrap());
         let after = |seconds| began + Duration::from_secs(seconds);
-        assert_eq!(turned_away.note(Some(&by), began), None);
-        assert_eq!(turned_away.note(Some(&by), after(9)), None);
-        assert_eq!(turned_away.note(None, after(10)), None, "it answered");
-        assert_eq!(turned_away.note(Some(&by), after(11)), None);
-        assert_eq!(turned_away.note(Some(&by), after(21)), Some(by));
+        assert_eq!(rejections.record(Some(&by), began), None);
+        assert_eq!(rejections.record(Some(&by), after(9)), None);
+        assert_eq!(rejections.record(None, after(10)), None, "the node responded");
+        assert_eq!(rejections.record(Some(&by), after(11)), None);
+        assert_eq!(rejections.record(Some(&by), after(21)), Some(by));
     }
 }

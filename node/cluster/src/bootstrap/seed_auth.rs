@@ -1,4 +1,4 @@
-//! Seeds of a closed cluster show each other that they know its secret, before they say anything of themselves.
+//! Mutual authentication of seeds: each proves that it knows the cluster secret before it reveals its seed list.
 
 use std::sync::Arc;
 
@@ -12,59 +12,59 @@ use crate::{
     peers::{ConnectError, Hello, PeerApiClient, PeerFailure, Purpose, Secured, api::SeedKeys},
 };
 
-/// A seed that knows the secret.
-pub(super) struct Introduced {
+/// A seed that has proved that it knows the secret.
+pub(super) struct AuthenticatedSeed {
     pub(super) hello: Hello,
-    /// What TLS has proved about it.
+    /// The TLS identity of the seed and the channel binding.
     pub(super) secured: Secured,
 }
 
-/// Why another node is no seed of the same closed cluster, or not yet.
+/// An error while authenticating with another seed. It may be temporary.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum NotIntroduced {
+pub(super) enum SeedAuthError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error("{0}: {1}")]
     Refused(Address, PeerFailure),
-    #[error("{0}: it answers, but does not know the secret")]
+    #[error("{0}: it responded, but does not know the cluster secret")]
     Unproved(Address),
 }
 
-/// Connects to another seed; returns also the proof that this node knows the secret.
-async fn connect(cluster: &Arc<Cluster>, seed: &Address) -> Result<(PeerApiClient, Secured, Proof), NotIntroduced> {
+/// Connects to another seed. Also returns the proof that this node knows the secret.
+async fn connect(cluster: &Arc<Cluster>, seed: &Address) -> Result<(PeerApiClient, Secured, Proof), SeedAuthError> {
     let (link, _) = crate::peers::connect_with_tls(&cluster.net, seed, cluster.greeting(), Purpose::Rpc).await?;
     let (Some(secured), Some(secret)) = (link.secured, cluster.secrets.forming()) else {
-        return Err(NotIntroduced::Refused(seed.clone(), PeerFailure::NoClusterSecret));
+        return Err(SeedAuthError::Refused(seed.clone(), PeerFailure::NoClusterSecret));
     };
     let proof = prove_cluster_secret(secret, Side::Caller, &secured.binding);
     Ok((crate::peers::client(link), secured, proof))
 }
 
-/// Introduces this node to another seed, and hears what that one says of itself.
-pub(super) async fn introduce(cluster: &Arc<Cluster>, seed: &Address) -> Result<Introduced, NotIntroduced> {
+/// Authenticates with another seed and returns its `Hello`.
+pub(super) async fn introduce(cluster: &Arc<Cluster>, seed: &Address) -> Result<AuthenticatedSeed, SeedAuthError> {
     let (client, secured, proof) = connect(cluster, seed).await?;
-    let refused = |failure| NotIntroduced::Refused(seed.clone(), failure);
-    let answer = client.introduce(crate::peers::within(CALL_TIMEOUT), proof).await;
-    let (hello, proof) = answer.map_err(|error| refused(PeerFailure::Unknown(error.to_string())))?.map_err(refused)?;
+    let refused = |failure| SeedAuthError::Refused(seed.clone(), failure);
+    let response = client.introduce(crate::peers::within(CALL_TIMEOUT), proof).await;
+    let (hello, proof) =
+        response.map_err(|error| refused(PeerFailure::Unknown(error.to_string())))?.map_err(refused)?;
     let is_proved = |secret| knows_cluster_secret(secret, Side::Listener, &secured.binding, &proof);
     match cluster.secrets.forming().is_some_and(is_proved) {
-        true => Ok(Introduced { hello, secured }),
-        false => Err(NotIntroduced::Unproved(seed.clone())),
+        true => Ok(AuthenticatedSeed { hello, secured }),
+        false => Err(SeedAuthError::Unproved(seed.clone())),
     }
 }
 
-/// Has another seed accept a formation. Only the node with the key that it names there is asked.
+/// Asks another seed to accept a formation. The request is sent only if the peer presents one of `keys`.
 pub(super) async fn propose(
     cluster: &Arc<Cluster>,
     seed: &Address,
     formation: &Formation,
     keys: &SeedKeys,
-) -> Result<(), NotIntroduced> {
-    let refused = |failure| NotIntroduced::Refused(seed.clone(), failure);
+) -> Result<(), SeedAuthError> {
+    let refused = |failure| SeedAuthError::Refused(seed.clone(), failure);
     let (client, secured, proof) = connect(cluster, seed).await?;
     if !keys.values().any(|key| *key == secured.peer_key) {
-        let why =
-            "it has another key than when it introduced itself: start all seeds anew, with empty data directories";
+        let why = "its key has changed since it authenticated: restart all seeds with empty data directories";
         return Err(refused(PeerFailure::UnfitFormation(why.to_owned())));
     }
     let call =
@@ -73,18 +73,19 @@ pub(super) async fn propose(
 }
 
 impl Cluster {
-    /// Whether this node forms a closed cluster. Once the metadata have begun, the secret opens nothing any more.
+    /// Returns true while this node is forming a cluster with a secret. Once the metadata is initialized, the secret no
+    /// longer grants access.
     pub(crate) fn is_forming_closed(&self) -> bool {
         self.secrets.forming().is_some()
             && self.identity().is_none_or(|identity| identity.is_formed_closed())
             && self.member().is_none_or(|member| member.metadata.state().level() == 0)
     }
 
-    /// Checks that the node at the other end of a connection knows the secret; returns the proof that this one does.
+    /// Verifies that the peer knows the secret. Returns the proof that this node knows it too.
     fn check_seed(&self, proof: &Proof, secured: Option<Secured>) -> Result<Proof, PeerFailure> {
         if self.identity().is_some() && !self.is_forming_closed() {
             let why =
-                if self.is_sealed() { INVITATION_NEEDED } else { "it exists already: start this node with --join" };
+                if self.is_sealed() { INVITATION_NEEDED } else { "it already exists: start this node with --join" };
             return Err(PeerFailure::Refused(why.to_owned()));
         }
         let (Some(secret), Some(secured)) = (self.secrets.forming(), secured) else {
@@ -96,8 +97,8 @@ impl Cluster {
         }
     }
 
-    /// Answers a seed that introduces itself.
-    pub(crate) async fn answer_seed(
+    /// Handles the `introduce` request of another seed.
+    pub(crate) async fn handle_introduce(
         &self,
         proof: &Proof,
         secured: Option<Secured>,
@@ -106,7 +107,7 @@ impl Cluster {
         Ok((self.hello().await, proof))
     }
 
-    /// Accepts the formation of a closed cluster from a seed.
+    /// Accepts a formation from a seed that knows the cluster secret.
     pub(crate) async fn accept_closed_formation(
         &self,
         formation: Formation,
@@ -115,7 +116,7 @@ impl Cluster {
         secured: Option<Secured>,
     ) -> Result<(), PeerFailure> {
         if self.identity().and_then(Identity::formation) != Some(&formation) {
-            // Who asks again may get its answer without: this node may have been restarted, and the secret be gone.
+            // A repeated request skips this check: this node may have restarted since, and the secret file may be gone.
             self.check_seed(proof, secured)?;
         }
         self.accept_formation(formation, Some(keys)).await

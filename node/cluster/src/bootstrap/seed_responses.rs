@@ -1,4 +1,4 @@
-//! What the other seeds answer while a cluster forms, and what follows from that. Pure: no input and output, no clock.
+//! The responses of other seeds during cluster formation, and the decision on the next step. Pure: no I/O and no clock.
 
 use std::collections::BTreeMap;
 
@@ -10,37 +10,37 @@ use crate::{
     peers::{ConnectError, HandshakeError, Hello, api::SeedKeys},
 };
 
-/// The answer of another node.
+/// The result of querying another node.
 #[derive(Debug)]
-pub(super) enum Answer {
-    /// With the key that the node has proved to have, if this one forms a closed cluster with it.
+pub(super) enum SeedResponse {
+    /// The node responded. Includes its verified key if the cluster is being formed with a secret.
     Hello(Hello, Option<NodeKey>),
-    /// It belongs to another cluster than this node.
+    /// The node belongs to a different cluster.
     OtherCluster(ClusterId),
-    /// It says that this node was removed.
+    /// The node reports that this node was removed.
     Removed,
-    /// It is part of a closed cluster, which does not take this node; with the reason.
+    /// The node belongs to a cluster that rejects this node, for the given reason.
     Closed(String),
-    /// The same, but it may only not know better yet.
+    /// The node closed the connection. This may be temporary, because its metadata may be stale.
     TurnedAway,
-    /// With the reason.
+    /// The node did not respond, for the given reason.
     Silent(String),
 }
 
-/// What a seed without data does next.
+/// The next step for a seed without data.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// All seeds are there and agree.
+    /// Propose a formation: all seeds are reachable and agree.
     Propose,
-    /// With the reason, if there is one to tell.
+    /// Wait, with the reason to report, if any.
     Wait(Option<String>),
-    /// The cluster of this node exists.
+    /// Join the cluster that this seed already belongs to.
     Join(Address, ClusterId),
-    /// It gives up.
+    /// Give up with an error.
     Fail(FormError),
 }
 
-impl From<ConnectError> for Answer {
+impl From<ConnectError> for SeedResponse {
     fn from(error: ConnectError) -> Self {
         match error.source {
             HandshakeError::OtherCluster { theirs, .. } => Self::OtherCluster(theirs),
@@ -51,8 +51,8 @@ impl From<ConnectError> for Answer {
     }
 }
 
-impl Answer {
-    /// Whether a node that answers so is in a cluster already, or has accepted the formation of one.
+impl SeedResponse {
+    /// Returns true if the responding node already belongs to a cluster or has accepted a formation.
     fn is_of_cluster(&self) -> bool {
         match self {
             Self::Hello(hello, _) => hello.cluster.is_some(),
@@ -62,46 +62,46 @@ impl Answer {
     }
 }
 
-/// Decides what a seed does after it has asked the others. `seeds` are all of them, sorted.
-pub(super) fn next(config: &NodeConfig, seeds: &[Address], answers: &[(Address, Answer)]) -> Next {
+/// Decides the next step after querying the other seeds. `seeds` is the complete, sorted seed list.
+pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address, SeedResponse)]) -> Next {
     let mut missing = None;
-    for (seed, answer) in answers {
-        match answer {
-            Answer::Hello(Hello { cluster: Some(theirs), initialized: true, .. }, _) => {
+    for (seed, response) in responses {
+        match response {
+            SeedResponse::Hello(Hello { cluster: Some(theirs), initialized: true, .. }, _) => {
                 return Next::Join(seed.clone(), *theirs);
             }
-            Answer::Closed(reason) => {
+            SeedResponse::Closed(reason) => {
                 return Next::Fail(FormError::JoinRefused { node: seed.clone(), reason: reason.clone() });
             }
-            Answer::Hello(hello, None) if hello.seeds.is_empty() => {
+            SeedResponse::Hello(hello, None) if hello.seeds.is_empty() => {
                 missing = Some(format!(
-                    "{seed} forms a closed cluster: give this node the same secret, with --cluster-secret-file"
+                    "{seed} is forming a cluster that requires authentication: give this node the same secret with --cluster-secret-file"
                 ));
             }
-            Answer::Hello(hello, _) if hello.seeds != seeds => {
-                missing = Some(format!("{seed} is configured with other seeds than this node"));
+            SeedResponse::Hello(hello, _) if hello.seeds != seeds => {
+                missing = Some(format!("{seed} is configured with different seeds than this node"));
             }
-            // A formation would name the seed by an address that is not its own, and it would refuse that.
-            Answer::Hello(hello, _) if hello.address != *seed => {
+            // The formation would list the seed under an address other than its own, and the seed would reject it.
+            SeedResponse::Hello(hello, _) if hello.address != *seed => {
                 let theirs = &hello.address;
                 missing = Some(format!(
-                    "{seed} calls itself {theirs}: correct its --peer-advertise, or the seeds of all nodes"
+                    "{seed} advertises itself as {theirs}: correct its --peer-advertise, or the seeds of all nodes"
                 ));
             }
-            Answer::Hello(hello, _) if hello.cluster.is_some() => {
+            SeedResponse::Hello(hello, _) if hello.cluster.is_some() => {
                 missing = Some(format!("{seed} has accepted a formation; waiting for its proposer"));
             }
-            Answer::TurnedAway => {
+            SeedResponse::TurnedAway => {
                 missing =
-                    Some(format!("{seed} hangs up, as nodes of closed clusters do on those that they do not know"));
+                    Some(format!("{seed} closed the connection, as a cluster with mutual TLS does for unknown nodes"));
             }
-            // This node has no identity that could be refused, or it has just got one.
-            Answer::Hello(..) | Answer::OtherCluster(_) | Answer::Removed => {}
-            Answer::Silent(why) => missing = Some(why.clone()),
+            // This node either has no identity that could be rejected, or has only just received one.
+            SeedResponse::Hello(..) | SeedResponse::OtherCluster(_) | SeedResponse::Removed => {}
+            SeedResponse::Silent(why) => missing = Some(why.clone()),
         }
     }
     let (is_new, is_closed) =
-        (!answers.iter().any(|(_, answer)| answer.is_of_cluster()), config.cluster_secret_file.is_some());
+        (!responses.iter().any(|(_, response)| response.is_of_cluster()), config.cluster_secret_file.is_some());
     match (config.exposed(), missing) {
         (Some(exposed), _) if is_new && !is_closed && !config.may_form_open() => {
             Next::Fail(FormError::OpenToOthers { exposed: exposed.clone() })
@@ -111,10 +111,14 @@ pub(super) fn next(config: &NodeConfig, seeds: &[Address], answers: &[(Address, 
     }
 }
 
-/// The keys of the nodes of a formation: this node's own, and those that the others have proved to have.
-pub(super) fn keys(formation: &Formation, (us, own): (&Address, NodeKey), answers: &[(Address, Answer)]) -> SeedKeys {
-    let proved = answers.iter().filter_map(|(seed, answer)| match answer {
-        Answer::Hello(_, Some(key)) => Some((seed, *key)),
+/// Returns the keys of the nodes in a formation: this node's own key and the verified keys of the others.
+pub(super) fn keys(
+    formation: &Formation,
+    (us, own): (&Address, NodeKey),
+    responses: &[(Address, SeedResponse)],
+) -> SeedKeys {
+    let proved = responses.iter().filter_map(|(seed, response)| match response {
+        SeedResponse::Hello(_, Some(key)) => Some((seed, *key)),
         _ => None,
     });
     let known: BTreeMap<&Address, NodeKey> = proved.chain([(us, own)]).collect();
@@ -137,7 +141,7 @@ mod tests {
         Hello { address: address(node), seeds, cluster: cluster.map(ClusterId), initialized }
     }
 
-    /// The first of two seeds, which others can reach.
+    /// Returns the configuration of the first of two seeds, reachable from other machines.
     fn config(change: fn(&mut NodeConfig)) -> NodeConfig {
         let mut config = NodeConfig::new("data");
         config.peer_listen = address(1);
@@ -146,8 +150,8 @@ mod tests {
         config
     }
 
-    fn after(change: fn(&mut NodeConfig), answer: Answer) -> String {
-        match next(&config(change), &[address(1), address(2)], &[(address(2), answer)]) {
+    fn after(change: fn(&mut NodeConfig), response: SeedResponse) -> String {
+        match next(&config(change), &[address(1), address(2)], &[(address(2), response)]) {
             Next::Fail(error) => error.to_string(),
             other => format!("{other:?}"),
         }
@@ -163,43 +167,48 @@ mod tests {
 
     #[test]
     fn a_new_cluster_that_others_can_reach_forms_open_only_if_somebody_says_so() {
-        for answer in [Answer::Hello(hello(2, None, false), None), Answer::Silent("it is down".to_owned())] {
-            let refused = after(|_| {}, answer);
-            assert!(refused.starts_with("others can reach 10.0.0.1:7201"), "{refused}");
+        for response in
+            [SeedResponse::Hello(hello(2, None, false), None), SeedResponse::Silent("it is down".to_owned())]
+        {
+            let refused = after(|_| {}, response);
+            assert!(refused.starts_with("10.0.0.1:7201 is reachable from other machines"), "{refused}");
             assert!(refused.contains("--cluster-secret-file") && refused.ends_with("--open"), "{refused}");
         }
-        assert_eq!(after(open, Answer::Hello(hello(2, None, false), None)), "Propose");
-        assert_eq!(after(with_secret, Answer::Hello(hello(2, None, false), Some(NodeKey([2; 32])))), "Propose");
+        assert_eq!(after(open, SeedResponse::Hello(hello(2, None, false), None)), "Propose");
+        assert_eq!(after(with_secret, SeedResponse::Hello(hello(2, None, false), Some(NodeKey([2; 32])))), "Propose");
         let at_home = |config: &mut NodeConfig| config.peer_listen = Address::parse("127.0.0.1:7201").unwrap();
-        assert!(after(at_home, Answer::Silent("down".to_owned())).starts_with("Wait"));
+        assert!(after(at_home, SeedResponse::Silent("down".to_owned())).starts_with("Wait"));
     }
 
     #[test]
     fn nobody_is_asked_to_open_a_cluster_that_exists() {
-        assert!(after(|_| {}, Answer::Hello(hello(2, Some(7), true), None)).starts_with("Join"));
-        assert!(after(|_| {}, Answer::Hello(hello(2, Some(7), false), None)).starts_with("Wait"));
-        assert!(after(|_| {}, Answer::TurnedAway).starts_with("Wait"));
-        assert!(after(|_| {}, Answer::Closed("no".to_owned())).contains("does not take this node: no"));
+        assert!(after(|_| {}, SeedResponse::Hello(hello(2, Some(7), true), None)).starts_with("Join"));
+        assert!(after(|_| {}, SeedResponse::Hello(hello(2, Some(7), false), None)).starts_with("Wait"));
+        assert!(after(|_| {}, SeedResponse::TurnedAway).starts_with("Wait"));
+        assert!(after(|_| {}, SeedResponse::Closed("no".to_owned())).contains("rejected this node: no"));
     }
 
     #[test]
     fn a_seed_without_the_secret_of_the_others_waits_and_says_so() {
         let reserved = Hello { seeds: Vec::new(), ..hello(2, None, false) };
-        let waits = after(open, Answer::Hello(reserved, None));
+        let waits = after(open, SeedResponse::Hello(reserved, None));
         assert!(waits.starts_with("Wait") && waits.contains("--cluster-secret-file"), "{waits}");
     }
 
     #[test]
     fn no_cluster_forms_with_a_seed_that_has_another_address_than_the_seeds_say() {
-        let waits = after(open, Answer::Hello(Hello { address: address(3), ..hello(2, None, false) }, None));
-        assert!(waits.starts_with("Wait") && waits.contains("10.0.0.2:7201 calls itself 10.0.0.3:7201"), "{waits}");
+        let waits = after(open, SeedResponse::Hello(Hello { address: address(3), ..hello(2, None, false) }, None));
+        assert!(
+            waits.starts_with("Wait") && waits.contains("10.0.0.2:7201 advertises itself as 10.0.0.3:7201"),
+            "{waits}"
+        );
     }
 
     #[test]
     fn each_node_of_a_formation_gets_the_key_that_it_has_proved_to_have() {
         let formation = Formation::new(ClusterId(7), &[address(2), address(1)]);
-        let answers = [(address(2), Answer::Hello(hello(2, None, false), Some(NodeKey([2; 32]))))];
+        let responses = [(address(2), SeedResponse::Hello(hello(2, None, false), Some(NodeKey([2; 32]))))];
         let expected = [(NodeId(1), NodeKey([1; 32])), (NodeId(2), NodeKey([2; 32]))];
-        assert_eq!(keys(&formation, (&address(1), NodeKey([1; 32])), &answers), expected.into());
+        assert_eq!(keys(&formation, (&address(1), NodeKey([1; 32])), &responses), expected.into());
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes, or places, that clients share: whoever claims some gives them back by dropping the claim.
+//! Budgets of bytes or slots that clients share fairly. Dropping a claim releases its units.
 
 mod origin;
 mod shares;
@@ -13,9 +13,9 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::shares::{Shares, Ticket, WANTS_FOR};
+use self::shares::{DEMAND_TTL, Shares, Ticket};
 
-/// What clients share. [`Shares`] decides who gets how much.
+/// A pool of units that is shared fairly among users and client addresses.
 #[derive(Debug)]
 pub struct Budget {
     state: Mutex<State>,
@@ -27,14 +27,14 @@ struct State {
     waiting: HashMap<Ticket, oneshot::Sender<Claim>>,
 }
 
-/// What a client may claim of a budget.
+/// A budget, as accessed by the clients of one origin.
 #[derive(Clone, Debug)]
 pub struct ClientBudget {
     budget: Arc<Budget>,
     origin: Origin,
 }
 
-/// A part of a budget. It is given back when this is dropped.
+/// A number of units claimed from a budget. They are released on drop.
 #[derive(Debug)]
 pub struct Claim {
     of: ClientBudget,
@@ -42,28 +42,28 @@ pub struct Claim {
 }
 
 impl Budget {
-    /// A budget of so many units, of which a user or an address alone gets three quarters. So others find some at once.
+    /// Creates a budget in which one user or address can claim at most three quarters, so that others need not wait.
     pub fn new(units: u64) -> Arc<Self> {
         let units = usize::try_from(units).unwrap_or(usize::MAX);
         Self::with_alone_max(units, units - units / 4)
     }
 
-    /// A budget of which a user or an address alone gets so many units.
+    /// Creates a budget in which one user or address can claim at most `alone_max` units.
     pub fn with_alone_max(units: usize, alone_max: usize) -> Arc<Self> {
         Arc::new(Self { state: Mutex::new(State { shares: Shares::new(units, alone_max), waiting: HashMap::new() }) })
     }
 
-    /// The same budget for a client of this origin.
+    /// Returns a handle to this budget for a client of the given origin.
     pub fn of(self: &Arc<Self>, origin: Origin) -> ClientBudget {
         ClientBudget { budget: self.clone(), origin }
     }
 
-    /// The units that nobody has claimed.
+    /// Returns the number of unclaimed units.
     pub fn free(&self) -> usize {
         self.state.lock().shares.free()
     }
 
-    /// Changes the shares, and tells those whose turn has come.
+    /// Applies a change, then grants the waiting claims that can now be satisfied.
     fn change(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
         let mut granted = Vec::new();
         let mut state = self.state.lock();
@@ -73,7 +73,7 @@ impl Budget {
             granted.push((state.waiting.remove(&ticket), claim));
         }
         drop(state);
-        // Without the lock: the claim of one who has just given up is given back here.
+        // The lock must be released first: the claim of a waiter that has just given up is dropped here.
         for (waiting, claim) in granted {
             drop(waiting.map(|waiting| waiting.send(claim)));
         }
@@ -81,7 +81,7 @@ impl Budget {
 }
 
 impl ClientBudget {
-    /// Claims units at once, or none.
+    /// Claims units without waiting. Returns `None` if they are not available.
     pub fn try_claim(&self, units: usize) -> Option<Claim> {
         if units == 0 {
             return Some(Claim { of: self.clone(), units });
@@ -93,14 +93,14 @@ impl ClientBudget {
         is_taken.then(|| Claim { of: self.clone(), units })
     }
 
-    /// The client has got what it wanted. Until somebody of its origin wants more, that leaves the others the parts that they had.
+    /// Marks the demand of this origin as met, so that it stops reducing the shares of others until it needs more.
     pub fn satisfied(&self) {
         self.budget.state.lock().shares.is_satisfied(self.origin);
     }
 
-    /// Claims units when its turn has come. What is larger than the whole budget gets all of it.
+    /// Waits until the units can be claimed. A request larger than the whole budget claims the whole budget.
     pub async fn claim(&self, units: usize) -> Claim {
-        /// Leaves the queue if nobody waits any more.
+        /// A guard that leaves the queue if the future is dropped.
         struct QueueEntry<'a>(&'a ClientBudget, Ticket);
         impl Drop for QueueEntry<'_> {
             fn drop(&mut self) {
@@ -122,14 +122,14 @@ impl ClientBudget {
             state.waiting.insert(waiting, sender);
             ticket = Some(waiting);
         });
-        let _place = ticket.map(|ticket| QueueEntry(self, ticket));
+        let _entry = ticket.map(|ticket| QueueEntry(self, ticket));
         let mut granted = granted;
         loop {
-            match timeout(WANTS_FOR, &mut granted).await {
+            match timeout(DEMAND_TTL, &mut granted).await {
                 Ok(Ok(claim)) => return claim,
-                // Cannot happen: only the place above removes its sender.
+                // Unreachable: only the queue entry above removes the sender without sending.
                 Ok(Err(_)) => return std::future::pending().await,
-                // Nobody tells when others want nothing more.
+                // The demand of other origins expires without a notification, so check again.
                 Err(_) => self.budget.change(|_| {}),
             }
         }
@@ -137,17 +137,18 @@ impl ClientBudget {
 }
 
 impl Claim {
+    /// Returns the number of claimed units.
     pub fn units(&self) -> usize {
         self.units
     }
 
-    /// Splits off a part; `None` if there is not so much.
+    /// Splits off `units` into a new claim. Returns `None` if this claim is too small.
     pub fn split(&mut self, units: usize) -> Option<Self> {
         self.units = self.units.checked_sub(units)?;
         Some(Self { of: self.of.clone(), units })
     }
 
-    /// Counts it as that of another origin from now on. False if that one would have more than its part.
+    /// Transfers the claim to another origin. Returns false if that origin would exceed its share.
     pub fn hand_to(&mut self, origin: Origin) -> bool {
         let (from, units, mut is_handed) = (self.of.origin, self.units, false);
         self.of.budget.change(|state| is_handed = state.shares.hand(from, origin, units, Instant::now()));
@@ -157,7 +158,7 @@ impl Claim {
         is_handed
     }
 
-    /// Adds another claim of the same client.
+    /// Merges another claim of the same budget and origin into this one.
     pub fn merge(&mut self, mut other: Self) {
         debug_assert!(Arc::ptr_eq(&self.of.budget, &other.of.budget) && self.of.origin == other.of.origin);
         self.units += mem::take(&mut other.units);
@@ -167,7 +168,7 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         if self.units > 0 {
-            self.of.budget.change(|state| state.shares.give_back(self.of.origin, self.units));
+            self.of.budget.change(|state| state.shares.release(self.of.origin, self.units));
         }
     }
 }
@@ -181,7 +182,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A client from the address of this number.
+    /// Returns the origin of a client at the address with this number.
     pub(crate) fn client(number: u8) -> Origin {
         SocketAddr::from(([10, 0, 0, number], 1)).into()
     }
@@ -205,7 +206,7 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn who_gives_up_holds_up_nobody() {
+    async fn a_canceled_claim_does_not_block_others() {
         let budget = Budget::with_alone_max(100, 100);
         let held = budget.of(client(1)).try_claim(50).unwrap();
         let (large, small) = (budget.of(client(2)), budget.of(client(3)));
@@ -214,7 +215,7 @@ pub(crate) mod tests {
         assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
         drop(first);
         let second = timeout(Duration::from_secs(10), second).await.unwrap();
-        // One whose turn has come, but who has not noticed it.
+        // A claim that is granted, but dropped before it is polled again.
         let mut third = Box::pin(large.claim(100));
         assert!(third.as_mut().now_or_never().is_none());
         drop((held, second));

@@ -1,16 +1,16 @@
-//! Whose a client is, as far as limits tell clients apart.
+//! The key for fair sharing between clients: a user or an IP address.
 
 use std::{
     fmt,
     net::{IpAddr, Ipv6Addr, SocketAddr},
 };
 
-/// A user, or for clients without a login where they come from.
+/// A user or, for unauthenticated clients, the source address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Origin {
-    /// An IPv4 address, or the 2^64 IPv6 addresses of a network: a single machine may use all of them.
+    /// An IPv4 address or an IPv6 /64 network, because a single machine may use every address in that network.
     Address(IpAddr),
-    /// A user who has logged in, by the number of his account. It does not matter from how many addresses he comes.
+    /// An authenticated user, by account number, regardless of source address.
     User(u64),
 }
 

@@ -1,4 +1,4 @@
-//! Who gets how much of something that clients share. Time is an argument, and nobody waits here: `budget.rs` does that.
+//! The fair-share algorithm behind a budget. The caller passes in the time, and `Budget` does the waiting.
 
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
@@ -9,35 +9,36 @@ use tokio::time::Instant;
 
 use super::origin::Origin;
 
-/// Who was refused counts for so long as somebody who wants more. Clients try again sooner.
-pub(super) const WANTS_FOR: Duration = Duration::from_secs(1);
-/// How often those are forgotten that want nothing more.
+/// The time for which a rejected origin counts as having unmet demand. Clients retry sooner than this.
+pub(super) const DEMAND_TTL: Duration = Duration::from_secs(1);
+/// The interval at which expired demand is removed.
 const FORGET_INTERVAL: Duration = Duration::from_millis(100);
-/// The parts do not get smaller than this fraction of the whole: large claims must fit into them.
-const PARTS_MAX: usize = 8;
+/// The budget is divided into at most this many shares, so that large claims still fit in one.
+const SHARES_MAX: usize = 8;
 
-/// A claim that waits.
+/// The identifier of a waiting claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Ticket(u64);
 
-/// Shares a number of units among clients, by user or by where they come from.
+/// Divides a number of units among clients, by user or by source address.
 ///
-/// * One origin gets `alone_max` at most. So there may always be something left for another that comes.
-/// * While others want something, too, nobody gets more than an equal part: half, if one other does, and an eighth, if many do.
-/// * Waiting claims get their turns by origin, however many claims each of them has.
-/// * Whoever has nothing gets all that it asks for once that much is free. Otherwise large claims would never be granted.
+/// * One origin gets at most `alone_max`, which can leave capacity for a newly arriving origin.
+/// * While other origins have unmet demand, none gets more than an equal share: half with one other, an eighth with
+///   many.
+/// * Waiting claims are served round-robin by origin, regardless of how many claims each origin has.
+/// * An origin that holds nothing gets its whole request once enough is free. Otherwise large claims would starve.
 ///
-/// Nothing is taken away from anybody: shares become equal as claims end.
+/// Claims are never revoked: shares converge as claims are released.
 #[derive(Debug)]
 pub(super) struct Shares {
     total: usize,
     free: usize,
     alone_max: usize,
     accounts: HashMap<Origin, Account>,
-    /// The origins with waiting claims. The first one has its turn.
+    /// The origins with waiting claims, in the order in which they are served.
     turns: VecDeque<Origin>,
-    /// Until when an origin counts as wanting more. Those that wait stay.
-    wanting: HashMap<Origin, Instant>,
+    /// The time at which the unmet demand of each origin expires. It does not expire while claims are waiting.
+    demand: HashMap<Origin, Instant>,
     forget_at: Option<Instant>,
     last_ticket: u64,
 }
@@ -56,7 +57,7 @@ impl Shares {
             alone_max,
             accounts: HashMap::new(),
             turns: VecDeque::new(),
-            wanting: HashMap::new(),
+            demand: HashMap::new(),
             forget_at: None,
             last_ticket: 0,
         }
@@ -70,12 +71,12 @@ impl Shares {
         self.free
     }
 
-    /// Claims units at once, or not at all.
+    /// Claims units without waiting. Returns false if they are not available.
     pub(super) fn take(&mut self, origin: Origin, units: usize, now: impl FnOnce() -> Instant) -> bool {
         let mut is_free = self.is_free(origin, units);
         if !is_free {
-            // Perhaps those for whom it was kept want nothing more.
-            self.note(origin, now());
+            // The demand for which the units were reserved may have expired.
+            self.record_demand(origin, now());
             is_free = self.is_free(origin, units);
         }
         if is_free {
@@ -84,9 +85,9 @@ impl Shares {
         is_free
     }
 
-    /// Has a claim wait for its turn. [`next`](Self::next) tells when it has come.
+    /// Enqueues a claim. [`next`](Self::next) returns its ticket when it is granted.
     pub(super) fn wait(&mut self, origin: Origin, units: usize, now: Instant) -> Ticket {
-        self.note(origin, now);
+        self.record_demand(origin, now);
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
         let account = self.accounts.entry(origin).or_default();
@@ -97,7 +98,7 @@ impl Shares {
         ticket
     }
 
-    /// Forgets a claim that waits no more.
+    /// Removes a waiting claim from the queue.
     pub(super) fn leave(&mut self, origin: Origin, ticket: Ticket) {
         let Some(account) = self.accounts.get_mut(&origin) else { return };
         account.waiting.retain(|(waiting, _)| *waiting != ticket);
@@ -109,10 +110,10 @@ impl Shares {
         }
     }
 
-    /// Gives units back.
-    pub(super) fn give_back(&mut self, origin: Origin, units: usize) {
+    /// Releases units.
+    pub(super) fn release(&mut self, origin: Origin, units: usize) {
         self.free += units;
-        debug_assert!(self.free <= self.total, "nobody gives back more than there is");
+        debug_assert!(self.free <= self.total, "more units were released than exist");
         if let Entry::Occupied(mut account) = self.accounts.entry(origin) {
             account.get_mut().held -= units;
             if account.get().held == 0 && account.get().waiting.is_empty() {
@@ -121,29 +122,29 @@ impl Shares {
         }
     }
 
-    /// Forgets that an origin wants more than it gets, unless some of its claims wait.
+    /// Clears the unmet demand of an origin, unless it has waiting claims.
     pub(super) fn is_satisfied(&mut self, origin: Origin) {
         if self.accounts.get(&origin).is_none_or(|account| account.waiting.is_empty()) {
-            self.wanting.remove(&origin);
+            self.demand.remove(&origin);
         }
     }
 
-    /// Counts units that one origin holds as those of another. Not if that one would have more than its part.
+    /// Transfers units from one origin to another. Returns false if the recipient would exceed its share.
     pub(super) fn hand(&mut self, from: Origin, to: Origin, units: usize, now: Instant) -> bool {
         let mut may_have = from == to || self.may_have(to, units);
         if !may_have {
-            // Perhaps those for whom it was kept want nothing more.
-            self.note(to, now);
+            // The demand for which the units were reserved may have expired.
+            self.record_demand(to, now);
             may_have = self.may_have(to, units);
         }
         if may_have {
-            self.give_back(from, units);
+            self.release(from, units);
             self.grant(to, units);
         }
         may_have
     }
 
-    /// Grants the next claim that waits, if there is enough for it. To be called after each change until it grants nothing.
+    /// Grants the next waiting claim, if enough units are free. Call this after each change until it returns `None`.
     pub(super) fn next(&mut self, now: impl FnOnce() -> Instant) -> Option<(Ticket, Origin, usize)> {
         if self.turns.is_empty() {
             return None;
@@ -153,7 +154,7 @@ impl Shares {
             let origin = *self.turns.front()?;
             let (ticket, units) = *self.accounts.get(&origin)?.waiting.front()?;
             if self.may_have(origin, units) {
-                // Nobody overtakes it: a large claim would wait for ever behind small ones.
+                // No claim may overtake this one, or small claims could starve a large one.
                 if units > self.free {
                     return None;
                 }
@@ -166,17 +167,18 @@ impl Shares {
                 self.grant(origin, units);
                 return Some((ticket, origin, units));
             }
-            // It has its part already.
+            // This origin already has its share.
             self.turns.rotate_left(1);
         }
         None
     }
 
-    /// Whether there is enough for a claim. What is free is for those who wait, even if it is not enough for them yet.
+    /// Returns true if a claim can be granted now. Free units are reserved for waiting claims, even if they are not
+    /// enough yet.
     fn is_free(&self, origin: Origin, units: usize) -> bool {
         let first = |origin: &Origin| self.accounts.get(origin)?.waiting.front().map(|(_, units)| *units);
         let is_next = |origin: &Origin| first(origin).is_some_and(|units| self.may_have(*origin, units));
-        // Small claims must not overtake a large one from the same place either.
+        // Small claims must not overtake a large one from the same origin either.
         units <= self.free
             && first(&origin).is_none()
             && self.may_have(origin, units)
@@ -185,8 +187,8 @@ impl Shares {
 
     fn may_have(&self, origin: Origin, units: usize) -> bool {
         let held = self.accounts.get(&origin).map_or(0, |account| account.held);
-        let others = self.wanting.len() - usize::from(self.wanting.contains_key(&origin));
-        held == 0 || held + units <= self.alone_max.min(self.total / (others + 1).min(PARTS_MAX))
+        let others = self.demand.len() - usize::from(self.demand.contains_key(&origin));
+        held == 0 || held + units <= self.alone_max.min(self.total / (others + 1).min(SHARES_MAX))
     }
 
     fn grant(&mut self, origin: Origin, units: usize) {
@@ -194,18 +196,18 @@ impl Shares {
         self.accounts.entry(origin).or_default().held += units;
     }
 
-    /// Notes that an origin wants more than it gets.
-    fn note(&mut self, origin: Origin, now: Instant) {
-        self.wanting.insert(origin, now + WANTS_FOR);
+    /// Records that an origin has unmet demand.
+    fn record_demand(&mut self, origin: Origin, now: Instant) {
+        self.demand.insert(origin, now + DEMAND_TTL);
         self.forget(now);
     }
 
-    /// Forgets who wants nothing more.
+    /// Removes expired demand.
     fn forget(&mut self, now: Instant) {
         if self.forget_at.is_none_or(|at| at <= now) {
             self.forget_at = Some(now + FORGET_INTERVAL);
             let waits = |origin: &Origin| self.accounts.get(origin).is_some_and(|account| !account.waiting.is_empty());
-            self.wanting.retain(|origin, until| *until > now || waits(origin));
+            self.demand.retain(|origin, until| *until > now || waits(origin));
         }
     }
 }
@@ -227,7 +229,7 @@ mod tests {
         shares.accounts.get(&origin(number)).map_or(0, |account| account.held)
     }
 
-    /// Claims as much as there is, in parts.
+    /// Claims as much as possible, in small steps.
     fn take_all(shares: &mut Shares, number: u8, now: Instant) -> usize {
         while shares.take(origin(number), 10, || now) {}
         held(shares, number)
@@ -237,17 +239,17 @@ mod tests {
     fn one_alone_leaves_something_for_another_and_then_gets_half() {
         let (mut shares, mut now) = (Shares::new(TOTAL, ALONE_MAX), Instant::now());
         assert_eq!(take_all(&mut shares, 1, now), ALONE_MAX);
-        assert_eq!(take_all(&mut shares, 2, now), TOTAL - ALONE_MAX, "at once");
-        // Whatever is given back, the second one gets until both have the same.
+        assert_eq!(take_all(&mut shares, 2, now), TOTAL - ALONE_MAX, "immediately");
+        // Released units go to the second origin until both hold the same amount.
         for _ in 0..100 {
-            shares.give_back(origin(1), 10);
+            shares.release(origin(1), 10);
             take_all(&mut shares, 1, now);
             take_all(&mut shares, 2, now);
         }
         assert_eq!((held(&shares, 1), held(&shares, 2)), (TOTAL / 2, TOTAL / 2));
-        shares.give_back(origin(2), TOTAL / 2);
+        shares.release(origin(2), TOTAL / 2);
         assert_eq!(take_all(&mut shares, 1, now), TOTAL / 2, "the other one may want it again");
-        now += WANTS_FOR;
+        now += DEMAND_TTL;
         assert_eq!(take_all(&mut shares, 1, now), ALONE_MAX);
     }
 
@@ -258,12 +260,12 @@ mod tests {
         let greedy: Vec<_> = (0..50).map(|_| shares.wait(origin(1), 100, now)).collect();
         let modest = shares.wait(origin(2), 100, now);
         assert_eq!(shares.next(|| now), None);
-        shares.give_back(origin(9), 200);
+        shares.release(origin(9), 200);
         assert_eq!(shares.next(|| now), Some((greedy[0], origin(1), 100)));
         assert_eq!(shares.next(|| now), Some((modest, origin(2), 100)));
         assert_eq!(shares.next(|| now), None);
         greedy[1..].iter().for_each(|ticket| shares.leave(origin(1), *ticket));
-        shares.give_back(origin(9), 100);
+        shares.release(origin(9), 100);
         assert_eq!((shares.next(|| now), shares.turns.len(), shares.free()), (None, 0, 100));
     }
 
@@ -273,34 +275,34 @@ mod tests {
         assert!(shares.take(origin(1), 600, || now));
         let large = shares.wait(origin(2), 900, now);
         assert_eq!((shares.next(|| now), shares.take(origin(3), 10, || now)), (None, false));
-        shares.give_back(origin(1), 600);
+        shares.release(origin(1), 600);
         assert_eq!(shares.next(|| now), Some((large, origin(2), 900)), "more than a part, but it had nothing");
-        // It has to wait until it has given something back, and the others go on meanwhile.
+        // This origin must wait until it releases something, while the others continue.
         let more = shares.wait(origin(2), 50, now);
         assert_eq!((shares.next(|| now), shares.take(origin(3), 10, || now)), (None, true));
-        shares.give_back(origin(2), 900);
+        shares.release(origin(2), 900);
         assert_eq!(shares.next(|| now), Some((more, origin(2), 50)));
     }
 
     #[test]
-    fn one_user_at_full_greed_leaves_another_at_the_same_address_his_turns() {
-        const PLACES: usize = 10;
+    fn a_greedy_user_does_not_starve_another_at_the_same_address() {
+        const SLOTS: usize = 10;
         let (address, greedy, modest) = (origin(1), Origin::User(1), Origin::User(2));
-        let (mut shares, now) = (Shares::new(PLACES, PLACES), Instant::now());
-        // Who somebody is turns out once he has a place.
+        let (mut shares, now) = (Shares::new(SLOTS, SLOTS), Instant::now());
+        // The user is known only after the connection has a slot.
         let enter = |shares: &mut Shares, user| {
             let is_in = shares.take(address, 1, || now);
             let stays = is_in && shares.hand(address, user, 1, now);
             if is_in && !stays {
-                shares.give_back(address, 1);
+                shares.release(address, 1);
             }
             stays
         };
-        assert_eq!((0..100).filter(|_| enter(&mut shares, greedy)).count(), PLACES, "alone, he gets all");
+        assert_eq!((0..100).filter(|_| enter(&mut shares, greedy)).count(), SLOTS, "a single user gets all slots");
         assert!(!enter(&mut shares, modest));
         let mut turns = [0, 0];
         for _ in 0..3 {
-            shares.give_back(greedy, 1);
+            shares.release(greedy, 1);
             turns[0] += (0..100).filter(|_| enter(&mut shares, greedy)).count();
             turns[1] += usize::from(enter(&mut shares, modest));
         }
@@ -315,9 +317,9 @@ mod tests {
             let ticket = shares.wait(origin(number), TOTAL, now);
             assert_eq!(shares.next(|| now), Some((ticket, origin(number), TOTAL)));
             assert!(!shares.take(origin(number), 1, || now));
-            shares.give_back(origin(number), TOTAL);
+            shares.release(origin(number), TOTAL);
         }
         assert_eq!((shares.free(), shares.accounts.len(), shares.turns.len()), (TOTAL, 0, 0));
-        assert!(shares.wanting.len() <= 12, "{}", shares.wanting.len());
+        assert!(shares.demand.len() <= 12, "{}", shares.demand.len());
     }
 }

@@ -1,4 +1,4 @@
-//! Makes certificate authorities, and certificates that they sign.
+//! Creation of certificate authorities (CAs) and of the certificates that they sign.
 
 use quorate_cluster_config::ClusterId;
 use quorate_metadata::{Authority, FormerAuthority};
@@ -11,34 +11,34 @@ use time::{OffsetDateTime, error::ComponentRange};
 
 use super::key::new_key;
 
-/// How long an authority lasts: its end comes as a surprise to everybody, so it must be far away.
+/// The lifetime of a CA. It is long because the expiry of a CA takes operators by surprise.
 const AUTHORITY_DAYS: i64 = 20 * 365;
-/// The beginning of 2026. Machines without a battery begin in 1970, and an authority cannot be renewed like a certificate.
+/// The start of 2026. A machine without a clock battery boots in 1970, and a CA cannot be renewed like a certificate.
 const PRESENT_MS: i64 = 1_767_225_600_000;
-/// How long the certificate of a node lasts.
+/// The lifetime of a node certificate.
 const CERTIFICATE_DAYS: i64 = 90;
-/// A certificate is valid from some time before it was made, for clients whose clocks are behind.
+/// Certificates are backdated by this much, for clients whose clocks are behind.
 const SLACK_DAYS: i64 = 1;
 
-/// Why no certificate was made.
+/// An error while creating a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum MakeError {
-    #[error("no certificate can be made: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Make(#[from] rcgen::Error),
-    #[error("no certificate can be made at this time: {0}")]
+    #[error("cannot create a certificate at the current clock time: {0}")]
     Time(#[from] ComponentRange),
     #[error(transparent)]
     Problem(#[from] CertificateProblem),
 }
 
-/// Makes the authority of a cluster. Each one needs another `revision`, which becomes part of its name.
+/// Creates the CA of a cluster. Each CA needs a distinct `revision`, which becomes part of its name.
 pub fn make_authority(cluster: ClusterId, revision: u64, now_ms: i64) -> Result<Authority, MakeError> {
     let key = new_key()?;
     let certificate = authority_params(cluster, revision, now_ms)?.self_signed(&key)?;
     Ok(Authority { certificate: certificate.der().to_vec(), key: key.serialize_der(), former: None })
 }
 
-/// Makes an authority in place of another one, which vouches for it.
+/// Creates a CA to replace `former`, cross-signed by it.
 pub fn make_successor(
     cluster: ClusterId,
     revision: u64,
@@ -59,13 +59,14 @@ fn authority_params(cluster: ClusterId, revision: u64, now_ms: i64) -> Result<Ce
     params.distinguished_name = named(format!("Quorate cluster {cluster} CA {revision}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    // No clock is so wrong that it would take the authority for one of the future.
+    // A fixed date in the past, so that a client with a wrong clock does not see the CA as not yet valid.
     params.not_before = date_time_ymd(2020, 1, 1);
     params.not_after = after(now_ms.max(PRESENT_MS), AUTHORITY_DAYS)?;
     Ok(params)
 }
 
-/// Signs a certificate for a node with these names. It comes with those of the authorities, so that clients can pin one of them.
+/// Issues a node certificate for these names. The chain includes the CA certificates, so that clients can pin one of
+/// them.
 pub(crate) fn sign(authority: &Authority, names: Vec<String>, now_ms: i64) -> Result<NodeCertificate, MakeError> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = named("Quorate node".to_owned());
@@ -78,7 +79,8 @@ pub(crate) fn sign(authority: &Authority, names: Vec<String>, now_ms: i64) -> Re
     let certificate = params.signed_by(&key, &issuer(authority)?)?.der().to_vec();
     let mut chain = vec![certificate];
     if let Some(former) = &authority.former {
-        // Before the new authority's own certificate: clients that trust only the former one take the first that fits.
+        // These precede the new CA's own certificate, because clients that trust only the former CA use the first
+        // match.
         chain.extend([former.successor.clone(), former.certificate.clone()]);
     }
     chain.push(authority.certificate.clone());
@@ -117,7 +119,7 @@ mod tests {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
     }
 
-    /// Whether a client accepts a node with a certificate of this authority.
+    /// Connects a client to a node whose certificate is signed by this CA.
     async fn connect(tls: Tls, authority: &Authority) -> Result<(), TlsError> {
         let names = crate::certificates::names::names(&quorate_cluster_config::NodeConfig::new("data"));
         let shown = Arc::new(ShownCertificate::default());
@@ -144,7 +146,7 @@ mod tests {
             assert_eq!(connect(pinned, &new).await, Ok(()));
             assert_eq!(connect(in_file(&directory, trusted), &new).await, Ok(()));
         }
-        // Authorities of earlier builds have keys of another kind.
+        // CAs created by earlier builds use a different key type.
         let (params, key) = (authority_params(CLUSTER, 3, now_ms()).unwrap(), KeyPair::generate().unwrap());
         let certificate = params.self_signed(&key).unwrap().der().to_vec();
         let earlier = Authority { certificate, key: key.serialize_der(), former: None };

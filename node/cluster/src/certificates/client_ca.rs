@@ -1,4 +1,4 @@
-//! The authorities that sign for clients, from the file that the settings name.
+//! The certificate authorities (CAs) for client certificates, loaded from `tls.client_ca`.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use quorate_protocol::tls::{ClientAuthorities, ClientCertificate};
 
 use super::{describe::subject, files::CertificatesError};
 
-/// The file, and what was in it when it was last read.
+/// The CA file and its contents when it was last loaded.
 #[derive(Debug)]
 pub(super) struct ClientCaFile {
     path: PathBuf,
@@ -16,12 +16,12 @@ pub(super) struct ClientCaFile {
 }
 
 impl ClientCaFile {
-    /// The file that the settings name, if any.
+    /// Returns the configured file, if any.
     pub(super) fn of(config: &TlsConfig) -> Option<Self> {
         Some(Self { path: config.client_ca.clone()?, last: Mutex::new(None) })
     }
 
-    /// Reads the file, and tells whether it has changed. If it cannot be used, the former authorities stay. Blocks.
+    /// Reads the file and returns true if it has changed. If it is invalid, the previous CAs stay in effect. Blocks.
     pub(super) fn read(&self) -> Result<bool, CertificatesError> {
         let failed = |why: String| CertificatesError::ClientCa { path: self.path.clone(), why };
         let text = std::fs::read(&self.path).map_err(|error| failed(error.to_string()))?;
@@ -33,7 +33,7 @@ impl ClientCaFile {
         Ok(true)
     }
 
-    /// The user whom a certificate names, if one of the authorities has signed it.
+    /// Returns the user named in a certificate, if one of the CAs signed it.
     pub(super) fn user(&self, shown: &ClientCertificate) -> Option<Name> {
         let authorities = self.last.lock().as_ref().map(|(_, authorities)| authorities.clone())?;
         authorities.have_signed(shown).then(|| subject(shown.der())).flatten()

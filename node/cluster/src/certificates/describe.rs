@@ -1,4 +1,4 @@
-//! What a certificate says.
+//! Parsing of X.509 certificates.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -8,28 +8,29 @@ use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x
 
 const DAY_MS: i64 = 86_400_000;
 
-/// What a certificate says that people want to know.
+/// The fields of a certificate that are of interest to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateSummary {
-    /// Who signed it.
+    /// The name of the issuer.
     pub issuer: String,
     /// The names and addresses for which it is valid.
     pub names: Vec<String>,
-    /// The beginning of its validity, milliseconds since 1970.
+    /// The start of the validity period, in milliseconds since the Unix epoch.
     pub(crate) from_ms: i64,
-    /// The end of its validity.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub until_ms: i64,
+    /// The fingerprint of the certificate.
     pub fingerprint: Fingerprint,
 }
 
 impl CertificateSummary {
-    /// Whole days until it expires, less than 0 after that.
+    /// Returns the whole days until expiry, negative after it.
     pub(crate) fn days_left(&self, now_ms: i64) -> i64 {
         self.until_ms.saturating_sub(now_ms).div_euclid(DAY_MS)
     }
 }
 
-/// Reads a certificate in DER; `None` if it is none.
+/// Parses a DER certificate. Returns `None` if it is malformed.
 pub fn describe(certificate: &[u8]) -> Option<CertificateSummary> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let issuer = parsed.issuer();
@@ -44,8 +45,8 @@ pub fn describe(certificate: &[u8]) -> Option<CertificateSummary> {
     })
 }
 
-/// The user whom a certificate names in its subject: the common name, if it has one and no more. With two of them, it would depend on the
-/// program whose certificate it is.
+/// Returns the user named in a certificate's subject: the common name, if there is exactly one. With several, different
+/// software would pick different users.
 pub(super) fn subject(certificate: &[u8]) -> Option<Name> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let mut names = parsed.subject().iter_common_name();

@@ -1,4 +1,4 @@
-//! Reads the certificate of a node from the files that its settings name.
+//! Loads the certificate of a node from `tls.cert` and `tls.key`.
 
 use std::{io, path::PathBuf};
 
@@ -6,42 +6,42 @@ use parking_lot::Mutex;
 use quorate_cluster_config::TlsConfig;
 use quorate_protocol::tls::{CertificateProblem, NodeCertificate, TlsError};
 
-/// The two files, and what was in them when they were last read.
+/// The two files and their contents when they were last loaded.
 #[derive(Debug)]
 pub(crate) struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
-    /// Without the key: nobody needs it in memory a second time.
+    /// The certificate and a hash of the key, to avoid a second copy of the key in memory.
     last: Mutex<Option<(Vec<u8>, [u8; 32])>>,
 }
 
-/// Why a node cannot offer TLS as its settings say.
+/// An error that prevents a node from serving TLS as configured.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    /// One of them cannot be read.
+    /// The certificate or key file cannot be read.
     #[error("{path} cannot be read: {source}; check tls.cert and tls.key", path = .path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Their contents cannot be used.
+    /// The contents of the certificate and key files are invalid.
     #[error("{certificate} and {key} cannot be used as certificate and key: {problem}", certificate = .certificate.display(), key = .key.display())]
     Problem {
         /// The file of `tls.cert`.
         certificate: PathBuf,
         /// The file of `tls.key`.
         key: PathBuf,
-        /// What is wrong.
+        /// The problem with the contents.
         problem: CertificateProblem,
     },
-    /// The authorities of clients cannot be used.
-    #[error("{path} cannot be used as the file of tls.client_ca: {why}", path = .path.display())]
+    /// The CA file for client certificates cannot be used.
+    #[error("{path} cannot be used as tls.client_ca: {why}", path = .path.display())]
     ClientCa {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason why it cannot be used.
         why: String,
     },
     /// See [`TlsError`].
@@ -50,14 +50,14 @@ pub enum CertificatesError {
 }
 
 impl CertificateFiles {
-    /// The files that the settings name, if any.
+    /// Returns the configured files, if any.
     pub(super) fn of(config: &TlsConfig) -> Option<Self> {
         let (certificate, key) = (config.cert.clone()?, config.key.clone()?);
         Some(Self { certificate, key, last: Mutex::new(None) })
     }
 
-    /// Reads the files; `None` if they are as they were when they were last used. Compares their contents, since tools replace files
-    /// in many ways. Blocks.
+    /// Reads the files, and returns `None` if they are unchanged since they were last loaded. Compares the contents,
+    /// because tools replace files in many different ways. Blocks.
     pub(super) fn read_changed(&self) -> Result<Option<NodeCertificate>, CertificatesError> {
         let read = |path: &PathBuf| {
             std::fs::read(path).map_err(|source| CertificatesError::Read { path: path.clone(), source })

@@ -1,9 +1,9 @@
-//! New keys.
+//! Key generation.
 
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 
-/// Makes a key of the kind that is checked fastest. With P-384, which is the library's own choice, a client takes ten times as long for a
-/// connection, and after the death of a leader a thousand clients connect at once.
+/// Generates a P-256 key, the fastest type to verify. With the library's default, P-384, a client takes ten times as
+/// long to connect, and a leader failure can make a thousand clients connect simultaneously.
 pub(crate) fn new_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

@@ -1,12 +1,13 @@
-//! The certificate that this node shows to clients with TLS.
+//! The certificate that this node presents to TLS clients.
 //!
-//! It comes from the files that `tls.cert` and `tls.key` name. Without them the node signs one by itself, with the authority in its
-//! copy of the metadata: for that it needs no other node.
+//! It is loaded from `tls.cert` and `tls.key`. Without these settings, the node issues its own certificate with the
+//! certificate authority (CA) in its copy of the metadata, which requires no other node.
 //!
-//! * `authority.rs` makes authorities and certificates, `names.rs` decides for which names;
-//! * `key.rs` makes keys; `files.rs` reads the two files; `describe.rs` tells what a certificate says;
-//! * `client_ca.rs` has the authorities whose certificates clients may log in with;
-//! * `keeper.rs` has the background loops; `condition.rs` says when an operator is needed.
+//! * `authority.rs` creates CAs and certificates, and `names.rs` selects the names that a certificate covers.
+//! * `key.rs` generates keys, `files.rs` loads the two files, and `describe.rs` parses certificates.
+//! * `client_ca.rs` loads the CAs whose certificates clients can log in with.
+//!
+//! The background tasks are in `certificate_renewal.rs`, and the expiry warning is in `monitor/certificate_expiry.rs`.
 
 pub(crate) mod authority;
 mod client_ca;
@@ -31,24 +32,26 @@ pub use files::CertificatesError;
 pub(crate) use key::new_key;
 pub use names::names;
 
-/// What HTTP clients may ask for: the port speaks nothing newer.
+/// The ALPN protocols of the HTTP port, which supports nothing newer than HTTP/1.1.
 const HTTP_PROTOCOLS: &[&str] = &["http/1.1"];
 
-/// The certificate of this node, and the two ports that show it.
+/// The certificate of this node, and the TLS servers of the two ports that present it.
 #[derive(Debug)]
 pub struct Certificates {
     shown: Arc<ShownCertificate>,
     described: Mutex<Option<CertificateSummary>>,
-    /// Where the certificate comes from, if the cluster does not make it.
+    /// The source of the certificate, unless the cluster issues it.
     files: Option<CertificateFiles>,
-    /// The authorities that sign for clients.
+    /// The CAs for client certificates.
     client_ca: Option<ClientCaFile>,
+    /// The TLS server for the client port.
     pub client_port: TlsServer,
+    /// The TLS server for the HTTP port.
     pub http_port: TlsServer,
 }
 
 impl Certificates {
-    /// Reads the files, if the settings name any.
+    /// Loads the configured certificate files, if any.
     pub fn new(config: &NodeConfig) -> Result<Self, CertificatesError> {
         let shown = Arc::new(ShownCertificate::default());
         let certificates = Self {
@@ -64,43 +67,43 @@ impl Certificates {
         Ok(certificates)
     }
 
-    /// Shows the certificate in the files, if it is another one by now. Blocks.
+    /// Reloads the certificate from its files if they have changed. Blocks.
     pub(crate) fn renew(&self) -> Result<(), CertificatesError> {
         let Some(files) = &self.files else { return Ok(()) };
         if let Some(certificate) = files.read_changed()? {
-            tracing::info!(fingerprint = %certificate.fingerprint(), "shows clients a new certificate");
+            tracing::info!(fingerprint = %certificate.fingerprint(), "presenting a new certificate to clients");
             self.show(certificate);
         }
         Ok(())
     }
 
-    /// Takes up the authorities that sign for clients, if they are others by now. Blocks.
+    /// Reloads the CAs for client certificates if the file has changed. Blocks.
     pub(crate) fn renew_client_authorities(&self) -> Result<(), CertificatesError> {
         if let Some(file) = &self.client_ca
             && file.read()?
         {
-            tracing::info!("takes certificates of clients from the authorities in tls.client_ca");
+            tracing::info!("accepting client certificates signed by the CAs in tls.client_ca");
         }
         Ok(())
     }
 
-    /// The user whom the certificate of a client names, if an authority for clients has signed it.
+    /// Returns the user named in a client certificate, if a configured client CA signed it.
     pub fn user(&self, shown: &ClientCertificate) -> Option<Name> {
         self.client_ca.as_ref()?.user(shown)
     }
 
-    /// Shows this certificate to new connections.
+    /// Presents this certificate on new connections.
     pub(crate) fn show(&self, certificate: NodeCertificate) {
         *self.described.lock() = certificate.chain().next().and_then(describe);
         self.shown.set(certificate);
     }
 
-    /// What the present certificate says; `None` if there is none.
+    /// Returns a summary of the current certificate, or `None` if there is none.
     pub fn described(&self) -> Option<CertificateSummary> {
         self.described.lock().clone()
     }
 
-    /// Whether the certificate comes from files.
+    /// Returns true if the certificate is loaded from files.
     pub fn are_from_files(&self) -> bool {
         self.files.is_some()
     }

@@ -1,32 +1,32 @@
-//! For which names and addresses a node's certificate is valid.
+//! The host names and IP addresses that a node's certificate covers.
 
 use std::collections::BTreeSet;
 
 use quorate_cluster_config::{Address, HostName, NodeConfig};
 use quorate_protocol::tls::NODE_NAME;
 
-/// Names by which only programs on the same machine reach a node, and the one that all nodes of all clusters have.
+/// The loopback names, and the name that all nodes of all clusters share.
 const ALWAYS: [&str; 4] = ["localhost", "127.0.0.1", "::1", NODE_NAME];
 
-/// All names and addresses by which clients may reach a node with these settings, on a machine with this name.
+/// Returns all names and addresses by which clients may reach a node with this configuration and host name.
 fn names_on(config: &NodeConfig, machine: Option<&str>) -> Vec<String> {
     let further = config.listeners.iter().flat_map(|listener| [listener.advertised(), &listener.listen]);
     let addresses = [config.advertised(), &config.listen].into_iter().chain(further).chain(&config.http_listen);
     let given = config.tls.names.iter().chain(&config.http.hosts).map(HostName::as_str);
     let hosts = addresses.filter(|address| !address.is_unspecified()).map(Address::host).chain(given);
     let hosts = hosts.chain(machine).chain(ALWAYS);
-    // A final dot is for resolvers. In a certificate there is none.
+    // A trailing dot is only meaningful to resolvers, and certificates omit it.
     let hosts = hosts.map(|host| host.strip_suffix('.').unwrap_or(host)).filter(|host| !host.is_empty());
     let mut seen = BTreeSet::new();
     hosts.filter(|host| seen.insert(*host)).map(str::to_owned).collect()
 }
 
-/// All names and addresses by which clients may reach this node.
+/// Returns all names and addresses by which clients may reach this node.
 pub fn names(config: &NodeConfig) -> Vec<String> {
     names_on(config, machine().as_deref())
 }
 
-/// The name of this machine, if others could use it.
+/// Returns the host name of this machine, if it is valid in an address.
 fn machine() -> Option<String> {
     let system = rustix::system::uname();
     let name = system.nodename().to_str().ok()?.to_ascii_lowercase();

@@ -1,5 +1,7 @@
-//! Lines of the log that strangers can cause. Whoever reaches a port could fill the disk with them, so there is at most one a
-//! minute of each kind. It says how often that happened since the last one, and gives an example.
+//! Rate limiting for log lines that unauthenticated clients can trigger.
+//!
+//! Anyone who can reach a port could otherwise fill the disk, so each kind of line is written at most once per minute.
+//! The line gives the number of events since the previous one, and an example.
 
 mod tally;
 
@@ -10,25 +12,25 @@ use tokio::time::Instant;
 
 use self::tally::{Outcome, Tally};
 
-/// A connection to the peer port that was refused.
-pub(crate) static REFUSED_PEER: Kind =
-    Kind::new(|times, error| tracing::info!(%error, times, "refused a connection to the peer port"));
-/// A connection to the peer port that was closed because of who is at its other end, or is expected here.
+/// A rejected connection to the peer port.
+pub(crate) static REJECTED_PEER: Kind =
+    Kind::new(|times, error| tracing::info!(%error, times, "rejected a connection to the peer port"));
+/// A connection to the peer port that was closed because of the identity of the peer, or of the node that it expected.
 pub static CLOSED_PEER: Kind =
     Kind::new(|times, reason| tracing::info!(%reason, times, "closed a connection to the peer port"));
-/// A peer that sends more than it may.
-pub(crate) static GREEDY_PEER: Kind = Kind::new(|times, session| {
-    tracing::warn!(%session, times, "a peer sends more requests than it may; its session ends");
+/// A peer that exceeded its limit of in-flight requests.
+pub(crate) static PEER_OVER_LIMIT: Kind = Kind::new(|times, session| {
+    tracing::warn!(%session, times, "a peer exceeded its limit of in-flight requests; closing its session");
 });
-/// A port that takes no connections for a moment, usually because too many files are open.
+/// A port that temporarily cannot accept connections, usually because too many files are open.
 pub static CANNOT_ACCEPT: Kind =
     Kind::new(|times, error| tracing::warn!(%error, times, "a port cannot accept connections"));
 
-/// Lines of one kind.
+/// One kind of rate-limited log line.
 #[derive(Debug)]
 pub struct Kind {
     tally: Mutex<Tally>,
-    /// Writes the line: how often, and an example.
+    /// Writes the line, given the number of events and an example.
     write: fn(u64, &str),
 }
 
@@ -38,7 +40,7 @@ impl Kind {
         Self { tally: Mutex::new(Tally::new()), write }
     }
 
-    /// Counts an event. Its line is written at once, or within a minute together with others.
+    /// Counts an event. It is logged immediately, or within a minute together with other events.
     pub fn count(&'static self, example: impl Display) {
         let outcome = self.tally.lock().count(&example, Instant::now());
         match outcome {

@@ -1,64 +1,64 @@
-//! Counts events of one kind, and decides which of them get a line in the log.
+//! Counts events of one kind and decides when to log them.
 
 use std::{fmt::Display, time::Duration};
 
 use tokio::time::Instant;
 
-/// The shortest time between two lines.
+/// The minimum interval between two lines.
 pub(super) const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Events that no line has told of yet.
+/// The events that have not been logged yet.
 #[derive(Debug)]
 pub(super) struct Tally {
-    untold: u64,
-    /// The first of them.
+    unlogged: u64,
+    /// The first of these events.
     example: String,
-    /// When the next line may be written; `None` if there was none yet.
+    /// The earliest time for the next line, or `None` before the first line.
     next: Option<Instant>,
 }
 
-/// A line that is due: how many events it tells of, and one of them.
+/// A line to write: the number of events and an example.
 pub(super) type Line = (u64, String);
 
-/// What follows from an event.
+/// The result of counting an event.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The line is to be written now.
+    /// The line must be written now.
     Due(Line),
-    /// It is the first event that has to wait. [`Tally::rest`] has the line at this time.
+    /// The event is the first to be deferred. [`Tally::rest`] returns its line at this time.
     DueAt(Instant),
-    /// The line of an earlier event will tell of it.
+    /// The event will be included in the line that is already scheduled.
     Counted,
 }
 
 impl Tally {
-    /// Before the first event.
+    /// Creates an empty tally.
     pub(super) const fn new() -> Self {
-        Self { untold: 0, example: String::new(), next: None }
+        Self { unlogged: 0, example: String::new(), next: None }
     }
 
     /// Counts an event.
     pub(super) fn count(&mut self, example: &impl Display, now: Instant) -> Outcome {
-        self.untold += 1;
-        if self.untold == 1 {
+        self.unlogged += 1;
+        if self.unlogged == 1 {
             self.example = example.to_string();
         }
         match self.next.filter(|next| now < *next) {
             None => Outcome::Due(self.take(now)),
-            Some(next) if self.untold == 1 => Outcome::DueAt(next),
+            Some(next) if self.unlogged == 1 => Outcome::DueAt(next),
             Some(_) => Outcome::Counted,
         }
     }
 
-    /// The line about the events that had to wait, if it is due.
+    /// Returns the line for the deferred events, if it is due.
     pub(super) fn rest(&mut self, now: Instant) -> Option<Line> {
-        let is_due = self.untold > 0 && self.next.is_none_or(|next| now >= next);
+        let is_due = self.unlogged > 0 && self.next.is_none_or(|next| now >= next);
         is_due.then(|| self.take(now))
     }
 
     fn take(&mut self, now: Instant) -> Line {
         self.next = Some(now + INTERVAL);
-        (std::mem::take(&mut self.untold), std::mem::take(&mut self.example))
+        (std::mem::take(&mut self.unlogged), std::mem::take(&mut self.example))
     }
 }
 
@@ -66,7 +66,7 @@ impl Tally {
 mod tests {
     use super::*;
 
-    /// The lines about events that come this far apart. Each line that has to wait is written when it is due.
+    /// Returns the lines for events at the given interval. Each deferred line is written when it is due.
     fn lines(events: u64, apart: Duration) -> Vec<Line> {
         let (mut tally, mut now, mut lines, mut due_at) = (Tally::new(), Instant::now(), Vec::new(), None);
         for event in 1..=events {
@@ -110,6 +110,6 @@ mod tests {
         assert_eq!(tally.count(&"b", began), Outcome::DueAt(began + INTERVAL));
         assert_eq!(tally.rest(began), None, "not yet");
         assert_eq!(tally.count(&"c", began + 2 * INTERVAL), Outcome::Due((2, "b".to_owned())));
-        assert_eq!(tally.rest(began + 4 * INTERVAL), None, "all is told");
+        assert_eq!(tally.rest(began + 4 * INTERVAL), None, "everything is logged");
     }
 }

@@ -1,4 +1,4 @@
-//! The network as byte streams: one of the seams where tests inject faults.
+//! The network abstraction: byte streams behind traits, so that tests can inject faults.
 
 mod prefixed;
 
@@ -14,11 +14,11 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// Silence before the first keepalive probe, the time between probes, and how many may go unanswered.
+/// The idle time before the first keepalive probe, the interval between probes, and the number of probes.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_PROBES: u32 = 3;
-/// How long it may take to connect to a peer.
+/// The timeout for connecting to a peer.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connected byte stream.
@@ -29,13 +29,13 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 /// A boxed [`ByteStream`].
 pub type Stream = Box<dyn ByteStream>;
 
-/// A listening address.
+/// A listening socket.
 pub trait Listener: Send {
-    /// The next incoming stream, and the address it comes from.
+    /// Returns the next incoming stream and its source address.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 }
 
-/// Listens and connects.
+/// A network that can listen and connect.
 pub trait Net: Debug + Send + Sync + 'static {
     /// Listens on an address.
     fn listen<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
@@ -44,7 +44,7 @@ pub trait Net: Debug + Send + Sync + 'static {
     fn connect<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Stream>>;
 }
 
-/// TCP, without delay of small writes.
+/// TCP with Nagle's algorithm disabled.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpNet;
 
@@ -75,7 +75,7 @@ impl Net for TcpNet {
     }
 }
 
-/// Sends small writes at once, and notices a peer that vanished silently within a minute or two.
+/// Disables Nagle's algorithm and enables keepalive, which detects a vanished peer within a minute or two.
 fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);

@@ -1,4 +1,4 @@
-//! A stream whose first bytes were read already, to see which protocol it speaks.
+//! A stream whose first bytes were already read to detect its protocol.
 
 use std::{
     io::{self, IoSlice},
@@ -8,16 +8,17 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Gives out the first bytes once more, then the rest.
+/// A stream that replays the bytes that were already read, then continues with the rest.
 #[derive(Debug)]
 pub struct Prefixed<S, const N: usize> {
     first: [u8; N],
-    /// How many of them were given out.
+    /// The number of bytes of `first` that have been replayed.
     given: usize,
     rest: S,
 }
 
 impl<S, const N: usize> Prefixed<S, N> {
+    /// Creates a stream that yields `first` and then reads from `rest`.
     pub fn new(first: [u8; N], rest: S) -> Self {
         Self { first, given: 0, rest }
     }

@@ -1,7 +1,8 @@
-//! Keys of nodes that join, or joined while this one was down or cut off.
+//! Discovery and registration of the keys of new nodes, including nodes that joined while this one was down or
+//! partitioned.
 //!
-//! Such a node may lead the metadata group by now. In a sealed cluster, this one would refuse it, and never hear of it in the metadata.
-//! So it asks the nodes that it knows.
+//! Such a node may have become the metadata leader. With mutual TLS, this node would reject it and so never receive the
+//! metadata that contains its key. It therefore fetches the keys from the nodes that it already knows.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,21 +16,21 @@ use crate::{
     peers::{Keyring, PeerFailure, within},
 };
 
-/// The version of the peer protocol from which on nodes tell the keys that they know.
+/// The first peer protocol version that supports `newer_keys`.
 const KEYS_SINCE: u16 = 10;
 const CALL_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long the metadata may take to note the key of a node that joins.
+/// The timeout for recording the key of a joining node in the metadata.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks all nodes that this one knows for newer keys than it has.
+/// Asks all known nodes for a newer set of keys.
 pub(crate) async fn learn(cluster: &Cluster) {
-    let Some(member) = cluster.member().filter(|_| cluster.asked_for_keys().is_due()) else { return };
+    let Some(member) = cluster.member().filter(|_| cluster.key_lookups().is_due()) else { return };
     let known = cluster.keyring().trusted();
     let others = known.keys.keys().filter(|node| **node != member.identity.node);
     let revision = known.revision;
     let heard = join_all(others.map(|node| async move {
         let client = member.rpc.get(*node).await.ok()?;
-        // What comes without TLS could come from anybody.
+        // A response without TLS is not authenticated.
         if client.version < KEYS_SINCE || !client.is_secured {
             return None;
         }
@@ -40,7 +41,7 @@ pub(crate) async fn learn(cluster: &Cluster) {
     }
 }
 
-/// Registers the key that a node has shown while it joined. In a sealed cluster, nobody would speak with it before.
+/// Registers the key that a node presented while joining. With mutual TLS, no node accepts it until then.
 pub(crate) async fn register(cluster: &Cluster, node: NodeId, key: NodeKey) -> Result<(), PeerFailure> {
     let member = cluster.member().ok_or(PeerFailure::NotReady)?;
     if member.metadata.state().allows_node_keys().is_err() {
@@ -49,21 +50,21 @@ pub(crate) async fn register(cluster: &Cluster, node: NodeId, key: NodeKey) -> R
     let command = MetadataCommand::SetNodeKey { node, key };
     match member.execute(&command, Instant::now() + REGISTER_TIMEOUT).await {
         Ok((MetadataReply::NodeKeySet, index)) => {
-            // Whoever asks this node for the keys next must find it among them.
+            // The next `newer_keys` response of this node must include the key.
             member.metadata.wait_applied(index, REGISTER_TIMEOUT).await;
             Ok(())
         }
-        Ok((MetadataReply::Refused(refusal), _)) => Err(PeerFailure::Refused(refusal.to_string())),
+        Ok((MetadataReply::Refused(rejection), _)) => Err(PeerFailure::Refused(rejection.to_string())),
         Ok((reply, _)) => Err(PeerFailure::Unknown(format!("unexpected reply {reply:?}"))),
-        // It asks again, and gets the same id.
+        // The joining node retries and gets the same ID.
         Err(error) => Err(PeerFailure::Unknown(error.to_string())),
     }
 }
 
-/// Goes by this row from now on, if it is newer.
+/// Adopts this set of keys if it is newer than the current one.
 pub(crate) async fn adopt(keyring: Arc<Keyring>, row: PeersRow) {
     let adopted = tokio::task::spawn_blocking(move || keyring.adopt(&row)).await;
     if let Ok(Err(error)) = adopted {
-        tracing::error!(%error, "the keys of the other nodes could not be saved; a restarted node goes by those before");
+        tracing::error!(%error, "cannot save the keys of the other nodes; after a restart, this node will use the previous keys");
     }
 }

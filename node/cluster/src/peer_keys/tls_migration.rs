@@ -1,6 +1,7 @@
-//! Moving the connections of a running cluster to TLS: each node replaces its own, one node after the other, and tells how far it is.
+//! Migration of a running cluster to mutual TLS. Each node replaces its outgoing connections, one peer at a time, and
+//! reports its progress.
 //!
-//! Not here: the decision that the cluster is sealed (`cluster/planner/sealing.rs`).
+//! The decision to enforce mutual TLS is made in `planner/mutual_tls.rs`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,30 +12,30 @@ use tokio::time::sleep;
 
 use crate::{Member, peers::within};
 
-/// The version of the peer protocol from which on nodes tell whom they reach without TLS.
-const TOLD_SINCE: u16 = 10;
-/// Between the nodes to which connections are moved: the replicas of only one pause at a time, for some milliseconds.
+/// The first peer protocol version that supports `reached_without_tls`.
+const REPORTED_SINCE: u16 = 10;
+/// The pause between peers, so that replication stalls for only one peer at a time, for a few milliseconds.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Between two rounds over all nodes.
+/// The pause between two rounds over all peers.
 const ROUND: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Moves the connections that this node has opened, whenever the cluster moves.
+/// Switches the outgoing connections of this node to TLS whenever a migration is in progress.
 pub(crate) async fn move_links(member: Arc<Member>) {
     let mut changes = member.keyring().changes();
-    let mut complained = BTreeMap::new();
+    let mut last_errors = BTreeMap::new();
     loop {
         if changes.wait_for(|trusted| trusted.security == Some(PeerSecurity::Moving)).await.is_err() {
             return;
         }
         for node in others(&member) {
             match member.transport.secure(node).await {
-                Ok(()) => _ = complained.remove(&node),
+                Ok(()) => _ = last_errors.remove(&node),
                 Err(error) => {
                     let why = error.to_string();
-                    if complained.get(&node) != Some(&why) {
-                        tracing::warn!(%node, why, "cannot reach a node with TLS; the cluster goes on without until that works");
-                        complained.insert(node, why);
+                    if last_errors.get(&node) != Some(&why) {
+                        tracing::warn!(%node, why, "cannot reach a node over TLS; the cluster continues without TLS until this succeeds");
+                        last_errors.insert(node, why);
                     }
                 }
             }
@@ -50,7 +51,7 @@ fn others(member: &Member) -> Vec<NodeId> {
     nodes
 }
 
-/// The nodes with which this one does not yet speak with TLS alone.
+/// Returns the nodes that this node does not yet reach exclusively over TLS.
 pub(crate) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
     let mut found = Vec::new();
     for node in others(member) {
@@ -61,39 +62,39 @@ pub(crate) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
     found
 }
 
-/// Why the cluster cannot be sealed yet, in words; nothing if it can.
+/// Returns the reasons why mutual TLS cannot be enforced yet, as messages. The list is empty if it can.
 pub async fn obstacles(member: &Arc<Member>) -> Vec<String> {
     let state = member.metadata.state();
     let nodes = state.nodes().filter(|row| row.leaving != Some(Leaving::Dead)).map(|row| row.id);
-    let said = join_all(nodes.map(|node| async move { (node, ask(member, node).await) })).await;
-    explain(&state, &said.into_iter().collect())
+    let reports = join_all(nodes.map(|node| async move { (node, ask(member, node).await) })).await;
+    explain(&state, &reports.into_iter().collect())
 }
 
-/// Whom a node reaches without TLS; `None` if it does not say.
+/// Returns the peers that a node reaches without TLS, or `None` if it does not respond.
 async fn ask(member: &Member, node: NodeId) -> Option<Vec<NodeId>> {
     if node == member.identity.node {
         return Some(reached_without_tls(member).await);
     }
     let asked = async {
-        let client = member.rpc.get(node).await.ok().filter(|client| client.version >= TOLD_SINCE)?;
+        let client = member.rpc.get(node).await.ok().filter(|client| client.version >= REPORTED_SINCE)?;
         client.reached_without_tls(within(CALL_TIMEOUT)).await.ok()?.ok()
     };
     tokio::time::timeout(CALL_TIMEOUT, asked).await.ok()?
 }
 
-fn explain(state: &MetadataState, said: &BTreeMap<NodeId, Option<Vec<NodeId>>>) -> Vec<String> {
+fn explain(state: &MetadataState, reports: &BTreeMap<NodeId, Option<Vec<NodeId>>>) -> Vec<String> {
     let keyless = state.without_key().map(|node| format!("node {node} has not registered its key yet"));
-    let of_node = |(node, said): (&NodeId, &Option<Vec<NodeId>>)| match said {
-        None => Some(format!("node {node} does not answer")),
+    let of_node = |(node, reports): (&NodeId, &Option<Vec<NodeId>>)| match reports {
+        None => Some(format!("node {node} is not responding")),
         Some(plain) => {
             let plain: Vec<String> =
                 plain.iter().filter(|node| !state.is_shunned(**node)).map(NodeId::to_string).collect();
             let are = if plain.len() > 1 { "nodes" } else { "node" };
-            let why = || format!("node {node} does not speak with TLS to {are} {} yet", plain.join(", "));
+            let why = || format!("node {node} does not use TLS for connections to {are} {} yet", plain.join(", "));
             (!plain.is_empty()).then(why)
         }
     };
-    keyless.chain(said.iter().filter_map(of_node)).collect()
+    keyless.chain(reports.iter().filter_map(of_node)).collect()
 }
 
 #[cfg(test)]
@@ -116,19 +117,19 @@ mod tests {
                 state.apply(&MetadataCommand::SetNodeKey { node, key: NodeKey([id as u8; 32]) }, 3 + id);
             }
         }
-        let mut said = BTreeMap::from([
+        let mut reports = BTreeMap::from([
             (NodeId(1), Some(vec![NodeId(2), NodeId(3)])),
             (NodeId(2), Some(Vec::new())),
             (NodeId(3), None),
         ]);
         let expected = [
             "node 3 has not registered its key yet",
-            "node 1 does not speak with TLS to nodes 2, 3 yet",
-            "node 3 does not answer",
+            "node 1 does not use TLS for connections to nodes 2, 3 yet",
+            "node 3 is not responding",
         ];
-        assert_eq!(explain(&state, &said), expected);
+        assert_eq!(explain(&state, &reports), expected);
         state.apply(&MetadataCommand::SetNodeKey { node: NodeId(3), key: NodeKey([3; 32]) }, 9);
-        said.values_mut().for_each(|said| *said = Some(Vec::new()));
-        assert_eq!(explain(&state, &said), Vec::<String>::new());
+        reports.values_mut().for_each(|reports| *reports = Some(Vec::new()));
+        assert_eq!(explain(&state, &reports), Vec::<String>::new());
     }
 }

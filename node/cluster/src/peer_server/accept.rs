@@ -1,4 +1,4 @@
-//! A connection to the peer port, until it is clear who has come.
+//! Authentication of incoming connections on the peer port.
 
 use std::time::Duration;
 
@@ -14,23 +14,24 @@ use crate::{
         Greeting, HandshakeError, Secured,
         handshake::{self, Caller, DEADLINE},
         link::PeerLink,
-        trust::{Standing, judge},
+        trust::{PeerAccess, authorize},
     },
 };
 
-/// How long a sealed node may ask the others about a key that it does not know.
-const ASKING_MAX: Duration = Duration::from_secs(1);
+/// The timeout for asking the other nodes about an unknown key, with mutual TLS.
+const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Finds out who has connected. Without TLS, a sealed cluster hangs up at the first bytes; strangers get no byte of ours in either case.
+/// Identifies the connecting peer. With mutual TLS, a plaintext connection is closed after its first bytes. Untrusted
+/// peers never receive a handshake response.
 pub(super) async fn receive(cluster: &Cluster, mut stream: Stream) -> Result<(PeerLink, Caller), HandshakeError> {
     let keyring = cluster.keyring();
     let mut first = [0; 4];
     timeout(DEADLINE, stream.read_exact(&mut first)).await.map_err(|_| HandshakeError::Timeout)??;
-    let (mut link, begun) = if is_tls(first[0]) {
+    let (mut link, prefix) = if is_tls(first[0]) {
         let accepting = timeout(DEADLINE, keyring.tls().accept(Prefixed::new(first, stream)));
         let (stream, secured) = accepting.await.map_err(|_| HandshakeError::Timeout)??;
         if keyring.trusted().is_sealed() && keyring.trusted().owner(secured.peer_key).is_none() {
-            drop(timeout(ASKING_MAX, discovery::learn(cluster)).await);
+            drop(timeout(KEY_LOOKUP_TIMEOUT, discovery::learn(cluster)).await);
         }
         (PeerLink { stream: Box::new(stream), secured: Some(secured) }, &[][..])
     } else if keyring.trusted().is_sealed() {
@@ -39,27 +40,29 @@ pub(super) async fn receive(cluster: &Cluster, mut stream: Stream) -> Result<(Pe
         (PeerLink { stream, secured: None }, &first[..])
     };
     let key = link.secured.map(|secured| secured.peer_key);
-    let judge = |who: &Greeting| standing(cluster, key, who);
-    let caller = handshake::answer(&mut link.stream, begun, cluster.greeting(), judge).await?;
+    let authorize = |who: &Greeting| access(cluster, key, who);
+    let caller = handshake::respond(&mut link.stream, prefix, cluster.greeting(), authorize).await?;
     Ok((link, caller))
 }
 
-fn standing(cluster: &Cluster, key: Option<NodeKey>, who: &Greeting) -> Standing {
+fn access(cluster: &Cluster, key: Option<NodeKey>, who: &Greeting) -> PeerAccess {
     let is_shunned = |node| cluster.member().is_some_and(|member| member.metadata.state().is_shunned(node));
     let trusted = cluster.keyring().trusted();
-    match judge(&trusted, key, who.node, is_shunned, cluster.welcomes_strangers()) {
-        // Whoever guesses the id of a removed node must not hear of which cluster this is.
-        Standing::Removed if trusted.is_sealed() && who.cluster != cluster.greeting().cluster => Standing::Stranger,
-        standing => standing,
+    match authorize(&trusted, key, who.node, is_shunned, cluster.accepts_unknown_keys()) {
+        // A peer that guesses the ID of a removed node must not learn the cluster ID.
+        PeerAccess::Removed if trusted.is_sealed() && who.cluster != cluster.greeting().cluster => {
+            PeerAccess::Untrusted
+        }
+        access => access,
     }
 }
 
-/// Returns once the keys that this node knows say that the other side must not go on.
-pub(super) async fn until_unwelcome(cluster: &Cluster, secured: Option<Secured>, who: &Greeting) {
+/// Waits until a change of the trusted keys revokes the access of the peer.
+pub(super) async fn until_untrusted(cluster: &Cluster, secured: Option<Secured>, who: &Greeting) {
     let (mut changes, key) = (cluster.keyring().changes(), secured.map(|secured| secured.peer_key));
     loop {
         changes.borrow_and_update();
-        if standing(cluster, key, who) == Standing::Stranger {
+        if access(cluster, key, who) == PeerAccess::Untrusted {
             return;
         }
         if changes.changed().await.is_err() {

@@ -1,4 +1,4 @@
-//! The peer port: handshakes, tarpc and lanes that others open.
+//! The server of the peer port: handshakes, tarpc requests and incoming lanes.
 
 mod accept;
 
@@ -42,27 +42,27 @@ use crate::{
     registry::AnyReplica,
 };
 
-/// Connections from peers, handshakes included: four a node, with room for reconnects.
+/// The limit on peer connections, including those in the handshake: four per node, with headroom for reconnects.
 const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 8;
-/// Requests of one tarpc connection that may be in work.
+/// The maximum number of concurrent requests on one tarpc connection.
 const RPCS_MAX: usize = 1024;
-/// Bytes of a lane's answers that wait to be written: some thousands of them. Beyond it their sessions wait.
-const UNSENT_ANSWER_BYTES_MAX: usize = 512 << 10;
-/// A lane without an open session is closed after so long without a frame.
+/// The limit on a lane's queued response bytes, enough for a few thousand responses. Sessions wait when it is reached.
+const UNSENT_RESPONSE_BYTES_MAX: usize = 512 << 10;
+/// A lane without an open session is closed after this long without a frame.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// More bytes than any heartbeat has.
+/// An upper bound on the size of a heartbeat.
 const HEARTBEAT_BYTES_MAX: usize = 4 << 10;
-/// The most bytes that one request claims of the node's budget.
+/// The maximum number of bytes that one request claims from the node's budget.
 const REPLICATION_CLAIM_MAX: u32 = limits::BATCH_BYTES_MAX as u32;
-/// How often it is checked whether this node is a member.
+/// The interval for checking whether this node has become part of a cluster.
 const MEMBER_POLL: Duration = Duration::from_millis(200);
-/// How long a call to a replica waits until there is one, and how often it looks.
-const REPLICA_PATIENCE: Duration = Duration::from_millis(500);
+/// The time that a request waits for its replica to be created, and the polling interval.
+const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
 const REPLICA_POLL: Duration = Duration::from_millis(5);
-/// After an error of `accept` (out of file descriptors, say).
+/// The pause after an `accept` error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Takes requests to a session, each with its claim on the node's byte budget.
+/// The request queue of a session. Each request holds its claim on the node's byte budget.
 type Requests = Sender<(Bytes, Option<OwnedSemaphorePermit>)>;
 
 /// The requests on the peer port that concern clients. The layers above implement them.
@@ -86,22 +86,22 @@ pub trait ClientServices: Debug + Send + Sync {
 pub struct PeerServer {
     cluster: Arc<Cluster>,
     clients: Arc<dyn ClientServices>,
-    /// What TLS proves about the connection that is served; `None` without TLS.
+    /// The TLS identity of the peer on this connection, or `None` without TLS.
     secured: Option<Secured>,
 }
 
 impl PeerServer {
-    /// Accepts connections until the task is cancelled.
+    /// Accepts connections until the task is canceled.
     pub async fn run(cluster: Arc<Cluster>, clients: Arc<dyn ClientServices>, mut listener: Box<dyn Listener>) {
         let server = Self { cluster, clients, secured: None };
-        // One address alone cannot keep the nodes from reaching each other.
-        let places = Budget::new(CONNECTIONS_MAX);
+        // A shared budget, so that one address cannot keep the nodes from reaching each other.
+        let slots = Budget::new(CONNECTIONS_MAX);
         loop {
             match listener.accept().await {
                 Ok((stream, from)) => {
-                    // Without a place, a node tries again soon.
-                    let Some(place) = places.of(from.into()).try_claim(1) else { continue };
-                    tokio::spawn(server.clone().connection(stream, place));
+                    // If no slot is free, drop the connection. A node retries soon.
+                    let Some(slot) = slots.of(from.into()).try_claim(1) else { continue };
+                    tokio::spawn(server.clone().connection(stream, slot));
                 }
                 Err(error) => {
                     log_limit::CANNOT_ACCEPT.count(format_args!("peer port: {error}"));
@@ -111,18 +111,19 @@ impl PeerServer {
         }
     }
 
-    async fn connection(mut self, stream: Stream, place: Claim) {
-        let (link, Caller { who: from, to, purpose, is_guest }) = match accept::receive(&self.cluster, stream).await {
+    async fn connection(mut self, stream: Stream, slot: Claim) {
+        let (link, Caller { who: from, to, purpose, is_join_only }) = match accept::receive(&self.cluster, stream).await
+        {
             Ok(accepted) => accepted,
-            Err(error) => return log_limit::REFUSED_PEER.count(error),
+            Err(error) => return log_limit::REJECTED_PEER.count(error),
         };
         self.secured = link.secured;
         let (cluster, secured) = (self.cluster.clone(), link.secured);
-        // Clients have places of their own: there may be many, and nodes must get through.
-        let _place = (purpose != Purpose::Client).then_some(place);
+        // Forwarded clients have their own slots: there may be many, and nodes must still be able to connect.
+        let _slot = (purpose != Purpose::Client).then_some(slot);
         let serve = async {
             match purpose {
-                Purpose::Rpc => self.rpc(link.stream, is_guest).await,
+                Purpose::Rpc => self.rpc(link.stream, is_join_only).await,
                 Purpose::Client => self.clients.serve_forwarded(link.stream).await,
                 lane => self.lane(link.stream, from.node, lane).await,
             }
@@ -136,41 +137,40 @@ impl PeerServer {
             () = until_shunned(&cluster, from.node) => {
                 log_limit::CLOSED_PEER.count(format_args!("node {:?} was removed", from.node));
             }
-            () = accept::until_unwelcome(&cluster, secured, &from) => {
+            () = accept::until_untrusted(&cluster, secured, &from) => {
                 log_limit::CLOSED_PEER.count(format_args!("the cluster does not know the key of node {:?}", from.node));
             }
             () = until_another(&cluster, to) => {
-                log_limit::CLOSED_PEER.count(format_args!("it was meant for node {to:?}, and came from {:?}", from.node));
+                log_limit::CLOSED_PEER.count(format_args!("it was intended for node {to:?} and came from {:?}", from.node));
             }
         }
     }
 
-    async fn rpc(self, stream: Stream, is_guest: bool) {
+    async fn rpc(self, stream: Stream, is_join_only: bool) {
         let transport = MessageTransport::new(stream, limits::PEER_FRAME_BYTES_MAX);
         let channel = BaseChannel::with_defaults(transport).max_concurrent_requests(RPCS_MAX);
         let mut requests = std::pin::pin!(channel.requests());
         while let Some(Ok(request)) = requests.next().await {
-            if is_guest && !is_open_to_guests(&request.get().message) {
-                log_limit::CLOSED_PEER.count("it has asked for what only nodes of the cluster may");
+            if is_join_only && !is_join_request(&request.get().message) {
+                log_limit::CLOSED_PEER.count("it sent a request that is restricted to nodes of the cluster");
                 return;
             }
             tokio::spawn(request.execute(self.clone().serve()));
         }
     }
 
-    /// Hands requests to their sessions in order of arrival. A slow replica does not hold up the others: its session has room for
-    /// all unanswered requests that its leader may have. The lane pauses only when all sessions together have used up the node's
-    /// byte budget.
+    /// Dispatches requests to their sessions in arrival order. A slow replica does not block the others, because its
+    /// session can queue all the requests that its leader may have in flight. The lane pauses only when all sessions
+    /// together have exhausted the node's byte budget.
     async fn lane(self, stream: Stream, from: Option<NodeId>, lane: Purpose) {
         let (reader, writer) = tokio::io::split(stream);
-        let answers = Arc::new(Outbox::new(UNSENT_ANSWER_BYTES_MAX));
-        // Dropping the set ends the writer, however this lane ends.
+        let responses = Arc::new(Outbox::new(UNSENT_RESPONSE_BYTES_MAX));
+        // Dropping the set aborts the writer, however this lane ends.
         let mut writers = JoinSet::new();
-        let unsent = answers.clone();
+        let unsent = responses.clone();
         writers.spawn(async move { unsent.write(writer).await });
         let mut reader = FrameReader::new(reader);
-        // A session that has ended stays in the map until the other side ends it, too: requests still on their way must not open it
-        // again.
+        // A closed session stays in the map until the peer also ends it, so that in-flight requests do not reopen it.
         let mut sessions: HashMap<SessionKey, Option<Requests>> = HashMap::new();
         let error = loop {
             let frame = {
@@ -191,12 +191,12 @@ impl PeerServer {
             match frame.kind {
                 LaneFrameKind::Request => {
                     if let Entry::Vacant(new) = sessions.entry(frame.session)
-                        && new.insert(self.open_session(frame.session, &answers)).is_none()
+                        && new.insert(self.open_session(frame.session, &responses)).is_none()
                     {
-                        drop(answers.send(LaneFrameKind::End, frame.session, &[]).await);
+                        drop(responses.send(LaneFrameKind::End, frame.session, &[]).await);
                     }
                     let Some(Some(session)) = sessions.get(&frame.session) else { continue };
-                    // One request of the greatest size must fit, however small the budget.
+                    // One request of the maximum size must fit, however small the budget is.
                     let size = u32::try_from(frame.body.len()).unwrap_or(u32::MAX).min(REPLICATION_CLAIM_MAX);
                     let claim = match self.cluster.replication_bytes(lane) {
                         Some(budget) => match budget.acquire_many_owned(size).await {
@@ -205,29 +205,30 @@ impl PeerServer {
                         },
                         // Heartbeats are small, and need no budget.
                         None if frame.body.len() <= HEARTBEAT_BYTES_MAX => None,
-                        None => break io::Error::new(io::ErrorKind::InvalidData, "entries on the lane of heartbeats"),
+                        None => break io::Error::new(io::ErrorKind::InvalidData, "entries on the heartbeat lane"),
                     };
                     match session.try_send((frame.body, claim)) {
                         Ok(()) => {}
                         Err(error) => {
                             if error == NotSent::Full {
-                                log_limit::GREEDY_PEER.count(format_args!("{:?} from {from:?}", frame.session));
+                                log_limit::PEER_OVER_LIMIT.count(format_args!("{:?} from {from:?}", frame.session));
                             }
                             sessions.insert(frame.session, None);
                         }
                     }
                 }
                 LaneFrameKind::End => drop(sessions.remove(&frame.session)),
-                LaneFrameKind::Answer => break io::Error::new(io::ErrorKind::InvalidData, "an unexpected answer"),
+                LaneFrameKind::Response => break io::Error::new(io::ErrorKind::InvalidData, "an unexpected response"),
             }
         };
         tracing::debug!(?from, %error, "a peer's lane ended");
     }
 
-    /// A replica on this node. All nodes make their replicas of a new partition at the same time, so the first vote may come before
-    /// there is one. Without the wait, that vote would fail, and the partition would have no leader for a second.
+    /// Returns a replica on this node, waiting briefly for it to be created. All nodes create the replicas of a new
+    /// partition concurrently, so the first vote request may arrive early. Without the wait, it would fail, and the
+    /// partition would have no leader for a second.
     async fn replica(&self, id: ReplicaId) -> Option<AnyReplica> {
-        let deadline = Instant::now() + REPLICA_PATIENCE;
+        let deadline = Instant::now() + REPLICA_TIMEOUT;
         loop {
             let replica = self.cluster.replica(id);
             if replica.is_some() || Instant::now() >= deadline {
@@ -241,16 +242,16 @@ impl PeerServer {
         self.cluster.member().ok_or(PeerFailure::NotReady)
     }
 
-    fn open_session(&self, key: SessionKey, answers: &Arc<Outbox>) -> Option<Requests> {
+    fn open_session(&self, key: SessionKey, responses: &Arc<Outbox>) -> Option<Requests> {
         self.cluster.with_replica(key.to, |replica| {
             let serves = replica.group_id().kind() == key.kind && replica.status().failure.is_none();
-            serves.then(|| replica.append_session(SessionAnswers { key, lane: answers.clone() }))
+            serves.then(|| replica.append_session(SessionResponses { key, lane: responses.clone() }))
         })?
     }
 }
 
-/// Whether somebody may ask for this whose key the cluster does not know: what it takes to become one of its nodes.
-fn is_open_to_guests(request: &PeerApiRequest) -> bool {
+/// Returns true if a peer with join-only access may send this request.
+fn is_join_request(request: &PeerApiRequest) -> bool {
     matches!(
         request,
         PeerApiRequest::Hello {}
@@ -262,25 +263,25 @@ fn is_open_to_guests(request: &PeerApiRequest) -> bool {
     )
 }
 
-/// Hands the answers of a session to its lane, and tells when it has ended.
-struct SessionAnswers {
+/// Forwards the responses of a session to its lane, and sends an `End` frame on drop.
+struct SessionResponses {
     key: SessionKey,
     lane: Arc<Outbox>,
 }
 
-impl Answers for SessionAnswers {
-    async fn take(&self, answer: Bytes) -> bool {
-        self.lane.send(LaneFrameKind::Answer, self.key, &[answer]).await.is_ok()
+impl Answers for SessionResponses {
+    async fn take(&self, response: Bytes) -> bool {
+        self.lane.send(LaneFrameKind::Response, self.key, &[response]).await.is_ok()
     }
 }
 
-impl Drop for SessionAnswers {
+impl Drop for SessionResponses {
     fn drop(&mut self) {
         self.lane.put(LaneFrameKind::End, self.key, &[], None);
     }
 }
 
-/// Waits until this node is a member. Other nodes may connect before.
+/// Waits until this node is a running part of its cluster. Other nodes may connect earlier.
 async fn until_member(cluster: &Cluster) -> &Arc<Member> {
     loop {
         match cluster.member() {
@@ -290,7 +291,7 @@ async fn until_member(cluster: &Cluster) -> &Arc<Member> {
     }
 }
 
-/// Returns once this node is a member, but not the expected one: it has lost its data and joined under a new id.
+/// Completes if this node turns out not to be the expected one, because it lost its data and rejoined under a new ID.
 async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
     let us = until_member(cluster).await.identity.node;
     if meant.is_none_or(|meant| meant == us) {
@@ -298,7 +299,7 @@ async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
     }
 }
 
-/// Returns once the node at the other end was removed from the cluster.
+/// Completes when the peer is removed from the cluster.
 async fn until_shunned(cluster: &Cluster, node: Option<NodeId>) {
     let Some(node) = node else { return std::future::pending().await };
     let member = until_member(cluster).await;
@@ -312,7 +313,7 @@ async fn until_shunned(cluster: &Cluster, node: Option<NodeId>) {
 
 impl PeerApi for PeerServer {
     async fn hello(self, _: Context) -> Hello {
-        self.cluster.hello_to_strangers().await
+        self.cluster.hello_unauthenticated().await
     }
 
     async fn accept_formation(self, _: Context, formation: Formation) -> Result<(), PeerFailure> {
@@ -340,9 +341,9 @@ impl PeerApi for PeerServer {
         self,
         _: Context,
         command: MetadataCommand,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(MetadataReply, u64), PeerFailure> {
-        execute::here(self.member()?, &command, patience).await
+        execute::here(self.member()?, &command, timeout).await
     }
 
     async fn take_step(self, _: Context, request: StepRequest) -> Result<StepProgress, PeerFailure> {
@@ -351,7 +352,7 @@ impl PeerApi for PeerServer {
 
     async fn ping(self, _: Context, from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId> {
         if self.cluster.identity().is_none() {
-            // The caller expects the node that had this address before. That node is gone, so nobody answers.
+            // The caller expects the node that previously had this address. That node is gone, so do not respond.
             return std::future::pending().await;
         }
         let hear = |member: &Arc<Member>| member.detector.hear_ping(from, suspects, heard, Instant::now());
@@ -405,7 +406,7 @@ impl PeerApi for PeerServer {
     }
 
     async fn introduce(self, _: Context, proof: Proof) -> Result<(Hello, Proof), PeerFailure> {
-        self.cluster.answer_seed(&proof, self.secured).await
+        self.cluster.handle_introduce(&proof, self.secured).await
     }
 
     async fn accept_closed_formation(
@@ -440,31 +441,31 @@ mod tests {
 
     const GROUPS: u64 = 100;
 
-    // One worker, and all within it: what is ready at the same time does not depend on other threads.
+    // Everything runs on one worker, so the set of ready tasks does not depend on other threads.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn small_answers_of_many_groups_share_writes() {
         let test = async {
             let (near, far, writes) = counted();
-            let answers = Arc::new(Outbox::new(UNSENT_ANSWER_BYTES_MAX));
-            let unsent = answers.clone();
+            let responses = Arc::new(Outbox::new(UNSENT_RESPONSE_BYTES_MAX));
+            let unsent = responses.clone();
             tokio::spawn(async move { unsent.write(near).await });
             for group in 0..GROUPS {
                 let (from, to) = (ReplicaId(group), ReplicaId(GROUPS + group));
                 let key = SessionKey { kind: GroupKind::Partition, from, to, number: group };
-                let session = SessionAnswers { key, lane: answers.clone() };
+                let session = SessionResponses { key, lane: responses.clone() };
                 tokio::spawn(async move { session.take(Bytes::from(vec![7; 30])).await });
             }
             let mut reader = FrameReader::new(far);
             let (mut answered, mut ended) = (0, 0);
             while ended < GROUPS {
                 match reader.next().await.unwrap().kind {
-                    LaneFrameKind::Answer => answered += 1,
+                    LaneFrameKind::Response => answered += 1,
                     _ => ended += 1,
                 }
             }
             let writes = writes.load(SeqCst);
-            println!("{answered} answers and the ends of their sessions took {writes} writes");
-            assert!(answered == GROUPS && writes <= 10, "{answered} answers, {writes} writes");
+            println!("{answered} responses and the ends of their sessions took {writes} writes");
+            assert!(answered == GROUPS && writes <= 10, "{answered} responses, {writes} writes");
         };
         tokio::spawn(test).await.unwrap();
     }

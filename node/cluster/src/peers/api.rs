@@ -1,4 +1,4 @@
-//! The tarpc service between nodes: everything but AppendEntries.
+//! The tarpc service between nodes, which covers every request except AppendEntries.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,69 +11,69 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::Formation;
 
-/// How a node introduces itself while clusters form.
+/// The description of a node that is exchanged during cluster formation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     /// Its advertised peer address.
     pub address: Address,
-    /// The seeds it is configured with, ascending. None if it tells them only to nodes that know the secret of its cluster.
+    /// Its configured seeds, in ascending order. Empty if it reveals them only to nodes that know the cluster secret.
     pub seeds: Vec<Address>,
-    /// The cluster it is part of, or whose formation it has accepted.
+    /// The cluster that it belongs to, or whose formation it has accepted.
     pub cluster: Option<ClusterId>,
-    /// Whether its metadata group has begun: then the cluster takes no further first members.
+    /// True if its metadata group is initialized. The cluster then accepts no more founding nodes.
     pub initialized: bool,
 }
 
-/// The answer to a node that joined.
+/// The response to a successful join request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joined {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The node's id.
+    /// The ID assigned to the node.
     pub node: NodeId,
     /// Its replica of the metadata group.
     pub metadata_replica: ReplicaId,
-    /// The peer addresses of the nodes there are.
+    /// The peer addresses of the cluster's nodes.
     pub nodes: BTreeMap<NodeId, Address>,
 }
 
-/// The answer to an invited node.
+/// The response to a successful join request with an invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
-    /// Its ids, and the other nodes.
+    /// The assigned IDs and the addresses of the other nodes.
     pub joined: Joined,
-    /// What the nodes know each other by.
+    /// The keys of the cluster's nodes.
     pub peers: Arc<PeersRow>,
-    /// Shows that the cluster has made the invitation.
+    /// The proof that the cluster issued the invitation.
     pub proof: Proof,
 }
 
-/// One replica as its node sees it.
+/// The status of a replica, as reported by its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaStatus {
     /// The replica.
     pub replica: ReplicaId,
     /// Its partition.
     pub partition: PartitionId,
-    /// What it does.
+    /// Its role.
     pub role: ReplicaRole,
     /// Its term.
     pub term: u64,
-    /// The node of its leader, as far as it knows.
+    /// The node of its leader, if known.
     pub leader: Option<NodeId>,
-    /// The first offset it does not know to be committed.
+    /// The first offset that is not known to be committed.
     pub high_watermark: u64,
     /// The end of its log on stable storage.
     pub log_end_offset: u64,
-    /// The high watermark it had a second or two ago: what every replica that keeps up has by now.
+    /// Its high watermark one or two seconds ago, which every replica that is keeping up has reached by now.
     pub settled_offset: u64,
-    /// The first offset it knows to be retained.
+    /// The first offset that is known to be retained.
     pub log_start_offset: u64,
-    /// The bytes of its log on disk.
+    /// The size of its log on disk, in bytes.
     pub log_bytes: u64,
-    /// Why it failed. With another role than `Failed`: which part of its log is damaged.
+    /// The reason for its failure. If the role is not `Failed`, the part of its log that is damaged.
     pub failure: Option<String>,
-    /// Whether its log is in doubt, so that it is not started: only another replica can take its place.
+    /// True if its log cannot be trusted. The replica is then not started and must be replaced by another one.
     pub in_doubt: bool,
 }
 
@@ -86,15 +86,15 @@ pub struct Survey {
     pub partition: PartitionId,
     /// Its node.
     pub node: NodeId,
-    /// How far its log goes.
+    /// The position of the end of its log.
     pub tail: LogTail,
     /// The end of its log on stable storage.
     pub log_end_offset: u64,
-    /// The first offset it does not know to be committed.
+    /// The first offset that is not known to be committed.
     pub high_watermark: u64,
-    /// Whether its log is damaged.
+    /// True if its log is damaged.
     pub damaged: bool,
-    /// The voters, as it knows them; two sets while a change is under way.
+    /// The voters known to the replica; two sets during a membership change.
     pub quorums: Vec<Members>,
     /// The leader's node, if the replica's own node does not suspect it and reaches a majority of the voters.
     pub leader: Option<NodeId>,
@@ -107,32 +107,32 @@ pub(crate) struct Findings {
     pub node: NodeId,
     /// Its running replicas.
     pub found: Vec<Survey>,
-    /// Why the answer is incomplete: replicas are still being opened, or stopped on a full disk.
+    /// The reason why the response is incomplete: replicas are still being opened, or have stopped on a full disk.
     pub unclear: Option<String>,
     /// The nodes that it suspects to be down.
     pub suspects: Vec<NodeId>,
 }
 
-/// The status of a node. Every other node asks for it twice a second.
+/// The status of a node. Every other node polls it twice per second.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// The node.
     pub node: NodeId,
-    /// Whether its disk has less free space than the reserve: then its leaders refuse batches.
+    /// True if its free disk space is below the reserve. Its leaders then reject batches.
     pub low_on_disk: bool,
-    /// The metadata levels that its build understands.
+    /// The metadata levels that its build supports.
     pub levels: Levels,
-    /// Its partition replicas, by id.
+    /// Its partition replicas, ordered by ID.
     pub replicas: Arc<Vec<ReplicaStatus>>,
 }
 
-/// Bytes of all failure reasons in a status together, so that the status fits into a message even in the largest cluster.
+/// The total size limit for failure reasons in a status, so that it fits in a message even in the largest cluster.
 const REASONS_BYTES_MAX: usize = 16 << 20;
-/// Bytes of one failure reason.
+/// The size limit for one failure reason.
 const REASON_BYTES_MAX: usize = 1 << 10;
 
 impl NodeStatus {
-    /// Shortens the failure reasons of replicas: when a disk breaks, all of its replicas have a long one.
+    /// Truncates the failure reasons: when a disk fails, every replica on it has a long one.
     pub(crate) fn shorten(&mut self) {
         let reasons = self.replicas.iter().filter(|replica| replica.failure.is_some()).count();
         let bytes_max = REASON_BYTES_MAX.min(REASONS_BYTES_MAX / reasons.max(1));
@@ -146,7 +146,7 @@ impl NodeStatus {
     }
 }
 
-/// The beginning of a text, at most so many bytes.
+/// Truncates a text to `bytes_max` bytes, marking the cut with an ellipsis.
 pub fn shortened(text: &str, bytes_max: usize) -> String {
     const MORE: &str = "…";
     match text.len() <= bytes_max {
@@ -160,137 +160,137 @@ pub fn shortened(text: &str, bytes_max: usize) -> String {
 pub struct VersionedStatus {
     /// A new random number for each new status. Never reused, not even after a restart.
     pub version: u64,
-    /// `None` if the caller has this version.
+    /// `None` if the caller already has this version.
     pub status: Option<NodeStatus>,
 }
 
-/// What a node reports besides its replicas. Older builds are not asked for it.
+/// The state that a node reports in addition to its replicas. It is not requested from older builds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeReport {
-    /// Its clock when it answered, milliseconds since 1970.
+    /// Its clock at the time of the response, in milliseconds since the Unix epoch.
     pub clock_ms: i64,
-    /// When the shared time of the nodes began, as far as this node knows; milliseconds since 1970.
+    /// The start of the nodes' shared time, if known to this node, in milliseconds since the Unix epoch.
     pub shared_since_ms: Option<i64>,
-    /// What an operator should know or fix.
+    /// The conditions that an operator should know about or fix.
     pub conditions: Vec<Condition>,
 }
 
-/// The advertised addresses of a node's further listeners for clients, by their names.
+/// The advertised addresses of a node's additional client listeners, by name.
 pub(crate) type Listeners = BTreeMap<Name, Address>;
 
-/// What a node runs, and how much room it has.
+/// The software version and free disk space of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
-    /// The version of its program, with the commit if that is known.
+    /// The version of its binary, with the commit if known.
     pub version: String,
-    /// Bytes free on the disk of its logs; none before it has looked.
+    /// The free space on its log disk, in bytes. `None` until first measured.
     pub disk_available_bytes: Option<u64>,
 }
 
 /// The leader of a partition, and its term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaderHint {
-    /// The term. A greater one is newer.
+    /// The term. A higher term is newer.
     pub epoch: u64,
     /// The node.
     pub node: Option<NodeId>,
 }
 
-/// Asks the leader of a partition for a step of a move.
+/// A request to the leader of a partition to execute one step of a reassignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StepRequest {
-    /// The move, at the step that is asked for.
+    /// The reassignment, at the requested step.
     pub row: MoveRow,
-    /// The metadata index at which the move was at that step. The leader checks that it still is: a delayed request must not take a
-    /// step of a move that was cancelled since.
+    /// The metadata index at which the reassignment was at that step. The leader checks that it still is, so that a
+    /// delayed request cannot advance a reassignment that has since been canceled.
     pub metadata_index: u64,
 }
 
-/// Why a peer did not do what it was asked.
+/// The error response to a peer request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum PeerFailure {
-    /// It is not part of a cluster yet, or about to stop.
+    /// The node is not part of a cluster yet, or is shutting down.
     #[error("the node is not ready")]
     NotReady,
-    /// It has no such replica.
+    /// The node has no such replica.
     #[error("the node does not run replica {0}")]
     UnknownReplica(ReplicaId),
-    /// It does not lead the metadata group.
+    /// The node is not the metadata leader.
     #[error("the node does not lead the metadata group")]
     NotLeader(Option<NodeId>),
-    /// It does not lead the partition.
+    /// The node is not the leader of the partition.
     #[error("the node does not lead the partition")]
     NotPartitionLeader(Option<NodeId>),
-    /// The move has gone on since the request, or this node does not have the metadata of the request yet.
-    #[error("the metadata have changed since the request, or the node does not have them yet")]
+    /// The reassignment has advanced since the request was sent, or the node's metadata is older than the request.
+    #[error("the metadata has changed since the request, or the node has not received it yet")]
     Outdated,
-    /// The cluster does not want what was asked for.
+    /// The cluster rejected the request.
     #[error("{0}")]
     Refused(String),
-    /// It has accepted another formation.
+    /// The node has accepted a different formation.
     #[error("the node has accepted another formation, of cluster {0}")]
     OtherFormation(ClusterId),
-    /// The proposed formation does not fit its configuration.
-    #[error("the proposed formation does not fit: {0}")]
+    /// The proposed formation does not match the node's configuration.
+    #[error("the proposed formation was rejected: {0}")]
     UnfitFormation(String),
-    /// Whether it happened is unknown.
+    /// The outcome of the request is unknown.
     #[error("{0}")]
     Unknown(String),
-    /// The caller forms a closed cluster, and the node does not.
+    /// The caller is forming a cluster with a secret, but the node has none.
     #[error("it has no cluster secret: start it with the same --cluster-secret-file as the other seeds")]
     NoClusterSecret,
-    /// The node forms a closed cluster with another secret.
-    #[error("it has another cluster secret: give all seeds the same file")]
+    /// The node is forming a cluster with a different secret.
+    #[error("it has a different cluster secret: give all seeds the same file")]
     OtherClusterSecret,
 }
 
-/// What a node may ask of another.
+/// The requests that one node can send to another.
 #[tarpc::service]
 pub(crate) trait PeerApi {
     /// Returns the address, the seeds and the cluster of the node.
     async fn hello() -> Hello;
-    /// Saves this formation, and accepts no other.
+    /// Persists this formation. The node accepts no other formation afterward.
     async fn accept_formation(formation: Formation) -> Result<(), PeerFailure>;
-    /// Gives the calling node an id in the cluster; the same one if it asks again.
+    /// Assigns the calling node an ID in the cluster. A repeated request returns the same ID.
     async fn join(join: Join) -> Result<Joined, PeerFailure>;
-    /// Joins the cluster of these nodes, if the node is on standby; returns its id there.
+    /// Joins the cluster of these nodes, if the node is on standby. Returns its new node ID.
     async fn invite(nodes: Vec<Address>) -> Result<NodeId, PeerFailure>;
-    /// Hands a Raft call to a replica.
+    /// Delivers a Raft request to a replica.
     async fn raft_call(to: ReplicaId, request: Bytes) -> Result<Bytes, PeerFailure>;
-    /// Executes a metadata command, as the leader of the metadata group.
-    async fn execute(command: MetadataCommand, patience: Duration) -> Result<(MetadataReply, u64), PeerFailure>;
-    /// Returns how far the metadata are committed, as the leader of the metadata group.
+    /// Executes a metadata command. The node must be the metadata leader.
+    async fn execute(command: MetadataCommand, timeout: Duration) -> Result<(MetadataReply, u64), PeerFailure>;
+    /// Returns the end of the committed metadata log. The node must be the metadata leader.
     async fn metadata_end() -> Result<u64, PeerFailure>;
-    /// Takes a step of a move, as the leader of its partition.
+    /// Executes one step of a reassignment. The node must be the leader of the partition.
     async fn take_step(request: StepRequest) -> Result<StepProgress, PeerFailure>;
-    /// Shows that `from` is up. `suspects` are the nodes it suspects, `heard` is whether it hears the node. Returns the node's
-    /// suspects.
+    /// Signals that `from` is up. `suspects` are the nodes that it suspects, and `heard` is true if it hears from the
+    /// called node. Returns the suspects of the called node.
     async fn ping(from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId>;
-    /// Returns how far the node's logs of these partitions go.
+    /// Returns the tails of the node's logs for these partitions.
     async fn log_tails(partitions: Vec<PartitionId>) -> Vec<Option<LogTail>>;
-    /// Returns the running replicas of these partitions on the node, and how far their logs go.
+    /// Returns the node's running replicas of these partitions, with their log tails.
     async fn survey(partitions: Vec<PartitionId>) -> Result<Findings, PeerFailure>;
-    /// Returns the status of the node, or only its version if that is the `known` one.
+    /// Returns the status of the node, or only its version if that equals `known`.
     async fn status(known: Option<u64>) -> Result<VersionedStatus, PeerFailure>;
     /// Since version 8: returns the time on the node's clock, and its conditions.
     async fn report() -> Result<NodeReport, PeerFailure>;
-    /// Since version 9: the same, and the listeners of the node.
+    /// Since version 9: like `report`, plus the listeners of the node.
     async fn report_with_listeners() -> Result<(NodeReport, Listeners), PeerFailure>;
-    /// Since version 10: returns the clients without a login that have come to the node.
+    /// Since version 10: returns the unauthenticated clients that the node has seen.
     async fn anonymous_clients() -> Result<Vec<AnonymousClient>, PeerFailure>;
-    /// Since version 10: the keys that the node knows, if they are newer than this revision.
+    /// Since version 10: returns the node keys known to the node, if they are newer than this revision.
     async fn newer_keys(revision: u64) -> Option<PeersRow>;
-    /// Since version 10: the nodes with which the node does not yet speak with TLS alone.
+    /// Since version 10: returns the peers that the node does not yet reach exclusively over TLS.
     async fn reached_without_tls() -> Result<Vec<NodeId>, PeerFailure>;
-    /// Since version 10: as `hello`, between seeds of a closed cluster. Each proves that it knows the secret.
+    /// Since version 10: like `hello`, between seeds that each prove that they know the cluster secret.
     async fn introduce(proof: Proof) -> Result<(Hello, Proof), PeerFailure>;
-    /// Since version 10: as `accept_formation`, for a closed cluster whose nodes have these keys.
+    /// Since version 10: like `accept_formation`, for a cluster with mutual TLS whose nodes have these keys.
     async fn accept_closed_formation(formation: Formation, keys: SeedKeys, proof: Proof) -> Result<(), PeerFailure>;
-    /// Since version 10: as `join`, with the proof of an invitation.
+    /// Since version 10: like `join`, with the proof of an invitation.
     async fn join_invited(join: Join, proof: Proof) -> Result<Admission, PeerFailure>;
-    /// Since version 10: appends records to the audit, as the leader of its partition.
+    /// Since version 10: appends records to the audit topic. The node must be the leader of its partition.
     async fn record(records: Vec<AuditRecord>) -> Result<(), PeerFailure>;
-    /// Since version 12: as `report_with_listeners`, and what the node runs on.
+    /// Since version 12: like `report_with_listeners`, plus the node's version and free disk space.
     async fn report_with_machine() -> Result<(NodeReport, Listeners, Machine), PeerFailure>;
 }
 
@@ -312,19 +312,19 @@ impl Carrier for PeerApiRequest {
 impl Carrier for PeerApiResponse {
     fn take(&mut self) -> Payload {
         match self {
-            Self::RaftCall(Ok(answer)) => std::mem::take(answer).into(),
+            Self::RaftCall(Ok(response)) => std::mem::take(response).into(),
             _ => Payload::default(),
         }
     }
 
     fn put(&mut self, payload: Bytes) -> bool {
-        let Self::RaftCall(Ok(answer)) = self else { return false };
-        *answer = payload;
+        let Self::RaftCall(Ok(response)) = self else { return false };
+        *response = payload;
         true
     }
 }
 
-/// What the nodes of a closed cluster know each other by.
+/// The keys of the seeds of a cluster that is formed with a secret.
 pub(crate) type SeedKeys = BTreeMap<NodeId, NodeKey>;
 
 #[cfg(test)]
@@ -357,8 +357,8 @@ mod tests {
     fn the_status_of_a_node_with_a_replica_of_each_partition_fits_into_a_message_even_if_all_have_failed() {
         let mut status = status(limits::PARTITIONS_MAX, &"the disk is gone ".repeat(100));
         status.shorten();
-        let answer = PeerApiResponse::Status(Ok(VersionedStatus { version: 1, status: Some(status) }));
-        let size = quorate_protocol::encoded_size(&answer).unwrap();
+        let response = PeerApiResponse::Status(Ok(VersionedStatus { version: 1, status: Some(status) }));
+        let size = quorate_protocol::encoded_size(&response).unwrap();
         assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 - (1 << 20), "{size}");
     }
 
@@ -377,12 +377,12 @@ mod tests {
             quorums: vec![voters; 2],
             leader: Some(NodeId(1)),
         };
-        // It is asked for the partitions of one topic.
+        // A survey covers the partitions of one topic.
         let found = vec![survey; limits::PARTITIONS_PER_TOPIC_MAX as usize];
         let suspects = vec![NodeId(1); limits::NODES_MAX as usize];
         let findings = PeerApiResponse::Survey(Ok(Findings { node: NodeId(1), found, unclear: None, suspects }));
-        for answer in [tails, findings] {
-            let size = quorate_protocol::encoded_size(&answer).unwrap();
+        for response in [tails, findings] {
+            let size = quorate_protocol::encoded_size(&response).unwrap();
             assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 / 8, "{size}");
         }
     }

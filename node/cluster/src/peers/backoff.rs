@@ -1,14 +1,14 @@
-//! Pauses between failed tries to reach a peer.
+//! Exponential backoff between failed attempts to reach a peer.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The pause after the first failure, and the longest one; it doubles in between.
+/// The delay after the first failure, and the maximum delay. The delay doubles with each failure.
 const FIRST: Duration = Duration::from_millis(50);
 const MAX: Duration = Duration::from_secs(1);
 
-/// The failures in a row to reach one peer.
+/// The consecutive failures to reach one peer.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,
@@ -16,7 +16,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Whether the pause is still going on.
+    /// Returns true if the current delay has not elapsed yet.
     pub(super) fn waits(&self, now: Instant) -> bool {
         self.until.is_some_and(|until| now < until)
     }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_a_second_and_begin_anew_after_a_success() {
+    fn delays_double_up_to_a_second_and_reset_after_a_success() {
         let now = Instant::now();
         let mut backoff = Backoff::default();
         assert!(!backoff.waits(now));

@@ -12,10 +12,10 @@ use super::{PeerFailure, RpcPool, within};
 const SINCE: u16 = 10;
 
 impl RpcPool {
-    /// Has the leader of the audit topic append records.
+    /// Asks the leader of the audit topic to append records.
     ///
     /// # Errors
-    /// If the node does not lead, cannot be reached, or runs an older build.
+    /// Fails if the node is not the leader, cannot be reached, or runs an older build.
     pub async fn append_audit(
         &self,
         leader: NodeId,

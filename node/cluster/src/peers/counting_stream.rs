@@ -12,17 +12,17 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 
-/// More than any of these tests writes.
+/// Larger than the amount that any test writes.
 const BUFFER: usize = 1 << 22;
 
-/// Counts the calls that write to a stream in memory.
+/// An in-memory stream that counts write calls.
 #[derive(Debug)]
 pub(crate) struct Counted {
     stream: DuplexStream,
     writes: Arc<AtomicUsize>,
 }
 
-/// Both ends of a stream, and how often the first one has written.
+/// Returns both ends of a stream, and the number of writes on the first end.
 pub(crate) fn counted() -> (Counted, DuplexStream, Arc<AtomicUsize>) {
     let (stream, far) = duplex(BUFFER);
     let writes = Arc::new(AtomicUsize::new(0));

@@ -5,7 +5,7 @@
 //!  8  from replica u64   16  to replica u64   24  session u64
 //! 32  CRC-32C u32 of the body   36  CRC-32C u32 of the prefix up to here
 //! ```
-//! A wrong checksum ends the lane: the frames after it cannot be found any more.
+//! A checksum mismatch closes the lane, because the following frame boundaries can no longer be trusted.
 
 use std::io::{self, IoSlice};
 
@@ -14,14 +14,14 @@ use crc32c::{crc32c, crc32c_append};
 use quorate_cluster_config::{GroupKind, ReplicaId, limits};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The bytes before the body.
+/// The size of the prefix, in bytes.
 pub(crate) const PREFIX: usize = 40;
-/// Where the checksum of the prefix lies.
+/// The position of the prefix checksum.
 const CHECKSUM_AT: usize = 36;
-/// Bodies up to this size are copied into a buffer to be written, and cut out of the read buffer. Larger ones have memory
-/// of their own.
+/// Bodies up to this size are copied into a write buffer and sliced out of the read buffer. Larger bodies get their own
+/// allocation.
 pub(crate) const SMALL: usize = 4 << 10;
-/// Slices handed to one vectored write.
+/// The maximum number of slices in one vectored write.
 const SLICES_MAX: usize = 256;
 
 /// The kind of a frame.
@@ -29,13 +29,13 @@ const SLICES_MAX: usize = 256;
 pub(crate) enum LaneFrameKind {
     /// An AppendEntries request.
     Request = 1,
-    /// The answer to the oldest unanswered request of the session.
-    Answer = 2,
-    /// The session is over: no further request, or no further answer, will come.
+    /// The response to the oldest pending request of the session.
+    Response = 2,
+    /// The end of the session: the sender will send no further requests or responses.
     End = 3,
 }
 
-/// The session that a frame belongs to. A connection never uses a session number twice.
+/// The session that a frame belongs to. A connection never reuses a session number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SessionKey {
     pub(crate) kind: GroupKind,
@@ -63,12 +63,12 @@ fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("malformed frame from a peer: {what}"))
 }
 
-/// The bytes of a frame with this body.
+/// Returns the size of a frame with this body, in bytes.
 pub(crate) fn size(body: &[Bytes]) -> usize {
     PREFIX + body.iter().map(Bytes::len).sum::<usize>()
 }
 
-/// What is written before the parts of a body.
+/// Encodes the prefix for a body.
 pub(crate) fn prefix(kind: LaneFrameKind, session: SessionKey, body: &[Bytes]) -> [u8; PREFIX] {
     let mut prefix = [0; PREFIX];
     let mut fields = &mut prefix[..CHECKSUM_AT];
@@ -85,7 +85,7 @@ pub(crate) fn prefix(kind: LaneFrameKind, session: SessionKey, body: &[Bytes]) -
     prefix
 }
 
-/// Writes all parts with as few calls as possible, and flushes the stream. Leaves the vector empty.
+/// Writes all parts with as few system calls as possible, and flushes the stream. Leaves the vector empty.
 pub(crate) async fn write_all<W: AsyncWrite + Unpin>(writer: &mut W, parts: &mut Vec<Bytes>) -> io::Result<()> {
     let mut first = 0;
     while first < parts.len() {
@@ -96,7 +96,7 @@ pub(crate) async fn write_all<W: AsyncWrite + Unpin>(writer: &mut W, parts: &mut
         }
         while first < parts.len() && written >= parts[first].len() {
             written -= parts[first].len();
-            // Frees the memory of what is sent, however long the rest takes.
+            // Free each part as soon as it is sent, however long the rest takes.
             parts[first] = Bytes::new();
             first += 1;
         }
@@ -120,11 +120,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { reader, buffer: BytesMut::with_capacity(2 * SMALL) }
     }
 
-    /// The next frame. Dropping the future while it waits for a small frame loses nothing.
+    /// Returns the next frame. Cancel-safe while waiting for a small frame.
     pub(crate) async fn next(&mut self) -> io::Result<LaneFrame> {
         self.fill(PREFIX).await?;
         if crc32c(&self.buffer[..CHECKSUM_AT]).to_le_bytes() != self.buffer[CHECKSUM_AT..PREFIX] {
-            return Err(malformed("damaged on its way"));
+            return Err(malformed("corrupted in transit"));
         }
         let size = u32::from_le_bytes([self.buffer[0], self.buffer[1], self.buffer[2], self.buffer[3]]) as usize;
         if size > limits::PEER_FRAME_BYTES_MAX {
@@ -137,7 +137,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         prefix.advance(4);
         let kind = match prefix.get_u8() {
             1 => LaneFrameKind::Request,
-            2 => LaneFrameKind::Answer,
+            2 => LaneFrameKind::Response,
             3 => LaneFrameKind::End,
             _ => return Err(malformed("unknown kind")),
         };
@@ -153,7 +153,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let checksum = prefix.get_u32_le();
         let body = self.body(size).await?;
         if crc32c(&body) != checksum {
-            return Err(malformed("damaged on its way"));
+            return Err(malformed("corrupted in transit"));
         }
         Ok(LaneFrame { kind, session, body })
     }
@@ -213,9 +213,9 @@ mod tests {
     #[tokio::test]
     async fn whatever_bit_is_damaged_on_the_way_the_lane_ends() {
         for body in [vec![], vec![Bytes::from_static(b"some body"), Bytes::from_static(b"in parts")]] {
-            let sound = frame(body);
-            for bit in 0..sound.len() * 8 {
-                let mut damaged = sound.clone();
+            let intact = frame(body);
+            for bit in 0..intact.len() * 8 {
+                let mut damaged = intact.clone();
                 damaged[bit / 8] ^= 1 << (bit % 8);
                 let error = FrameReader::new(&damaged[..]).next().await.unwrap_err();
                 assert_eq!(error.kind(), io::ErrorKind::InvalidData, "bit {bit}");

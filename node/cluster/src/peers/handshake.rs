@@ -1,10 +1,10 @@
-//! The handshake between nodes, before the first byte of anything else. Big-endian.
+//! The handshake that starts every connection between nodes, after TLS if that is used. Big-endian.
 //!
 //! ```text
-//!  0  "QRTP"   4  version_min u16   6  version_max u16 (of an answer: the chosen version twice)
-//!  8  purpose u8 (of an answer: status)   9  reserved [u8; 7]
+//!  0  "QRTP"   4  version_min u16   6  version_max u16 (in a response: the chosen version twice)
+//!  8  purpose u8 (in a response: status)   9  reserved [u8; 7]
 //! 16  cluster id u128 (0: none yet)   32  node id u64 (0: none yet)
-//! 40  node id u64 of the node meant (0: whoever listens)   48  reserved [u8; 12]   60  CRC-32C u32 of all before
+//! 40  expected node id u64 (0: any node)   48  reserved [u8; 12]   60  CRC-32C u32 of all preceding bytes
 //! ```
 //! Builds up to version 6 send 0 for the checksum.
 
@@ -14,48 +14,49 @@ use crc32c::crc32c;
 use quorate_cluster_config::{Address, ClusterId, NodeId, NodeKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::trust::Standing;
+use super::trust::PeerAccess;
 use crate::net::Stream;
 
 const MAGIC: &[u8; 4] = b"QRTP";
 const SIZE: usize = 64;
 const CHECKSUM_AT: usize = 60;
-/// The versions of the peer protocol this build speaks. Version 1 sent log frames of format 0. Version 2 had neither snapshots nor
-/// trims, version 3 no versions of statuses, version 4 no nodes that join, version 5 no metadata levels, version 6 no checksums of
-/// messages, version 7 no reports, version 8 no listeners in reports, version 9 neither TLS nor an audit, and no questions about clients.
-/// Version 10 had no clients whom other nodes have let in, version 11 no machine in reports.
+/// The peer protocol versions that this build supports.
+///
+/// Each version added a feature: 2 a new log frame format, 3 snapshots and trims, 4 versioned statuses, 5 joining, 6
+/// metadata levels, 7 message checksums, 8 reports, 9 listeners in reports, 10 TLS, auditing and queries about clients,
+/// 11 forwarded clients, and 12 machine details in reports.
 pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 12 };
-/// The first version in which a node takes clients whom another one has let in.
+/// The first version that accepts clients forwarded by another node.
 const CLIENTS_SINCE: u16 = 11;
-/// How long TLS, and after it the handshake, may take.
+/// The timeout for the TLS handshake, and separately for the peer handshake that follows.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(2);
 
-/// What a connection between nodes is for.
+/// The purpose of a connection between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Purpose {
-    /// tarpc.
+    /// Requests and responses over tarpc.
     Rpc,
-    /// The lane of AppendEntries.
+    /// The lane for AppendEntries requests.
     Append,
-    /// The lane of heartbeats.
+    /// The lane for heartbeats.
     Heartbeat,
-    /// The lane of old entries, for replicas that lag.
+    /// The lane for old entries, used by lagging replicas.
     Bulk,
-    /// A client whom the other node has let in. Who it is comes next, and after that the protocol of the client port.
+    /// A client that the other node has authenticated and forwards. Its identity follows, then the client protocol.
     Client,
 }
 
-/// Versions of the peer protocol. Two nodes speak the highest one that both know.
+/// A range of peer protocol versions. Two nodes use the highest version that both support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerVersions {
-    /// The lowest one.
+    /// The lowest supported version.
     pub min: u16,
-    /// The highest one.
+    /// The highest supported version.
     pub max: u16,
 }
 
 impl PeerVersions {
-    /// The highest version that both know.
+    /// Returns the highest version that both ranges include.
     fn common(self, other: Self) -> Option<u16> {
         let version = self.max.min(other.max);
         (version >= self.min.max(other.min)).then_some(version)
@@ -77,12 +78,14 @@ impl Default for PeerVersions {
     }
 }
 
-/// How a node introduces itself.
+/// The identity and protocol versions that a node sends in the handshake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Greeting {
+    /// The node's cluster, or `None` if it has none yet.
     pub cluster: Option<ClusterId>,
+    /// The node's ID, or `None` if it has none yet.
     pub node: Option<NodeId>,
-    /// The versions it speaks; in an answer, the chosen version as `min` and `max`.
+    /// The supported versions. In a response, `min` and `max` are both the chosen version.
     pub versions: PeerVersions,
 }
 
@@ -97,43 +100,65 @@ enum Status {
     Removed = 5,
 }
 
-/// Why a handshake failed.
+/// An error while establishing a connection between nodes.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
+    /// An I/O error occurred, or the handshake was corrupted.
     #[error("{0}")]
     Io(#[from] io::Error),
+    /// The handshake timed out.
     #[error("no handshake within {DEADLINE:?}")]
     Timeout,
+    /// The peer does not use the Quorate peer protocol.
     #[error("not the peer port of a Quorate node")]
     NotQuorate,
+    /// The two nodes have no protocol version in common.
     #[error("no common version of the peer protocol (ours {ours}, theirs {theirs}); upgrade the older node")]
-    Version { ours: PeerVersions, theirs: PeerVersions },
+    Version {
+        /// The versions that this node supports.
+        ours: PeerVersions,
+        /// The versions that the peer supports.
+        theirs: PeerVersions,
+    },
+    /// The peer belongs to a different cluster.
     #[error("it belongs to cluster {theirs}, this node to {ours}")]
-    OtherCluster { ours: ClusterId, theirs: ClusterId },
+    OtherCluster {
+        /// The cluster of this node.
+        ours: ClusterId,
+        /// The cluster of the peer.
+        theirs: ClusterId,
+    },
+    /// One of the nodes is not part of a cluster yet.
     #[error("it is not part of a cluster yet")]
     NotFormed,
-    #[error("another node listens there: {0:?}")]
+    /// The node at the address is not the expected one.
+    #[error("a different node is listening at that address: {0:?}")]
     OtherNode(Option<NodeId>),
+    /// The connecting node was removed from the cluster.
     #[error("node {0:?} was removed from the cluster")]
     Removed(Option<NodeId>),
-    #[error("it has the key {0}, which is not the one expected there: somebody else may listen at that address")]
+    /// The peer presented an unexpected key.
+    #[error("it presented the unexpected key {0}: a different process may be listening at that address")]
     WrongKey(NodeKey),
-    #[error(
-        "the key of that node is not known yet, and the nodes of this cluster speak only with nodes that they know"
-    )]
+    /// The cluster enforces mutual TLS or is migrating to it, and the key of the peer is not known.
+    #[error("the key of that node is not known yet, and this cluster only communicates with nodes whose keys it knows")]
     NoKey,
-    #[error("it says that it is node {0:?}, and does not have the key by which the cluster knows that node")]
-    Stranger(Option<NodeId>),
+    /// The connecting peer did not present the key of the node that it claims to be.
+    #[error("it claims to be node {0:?}, but does not have the key registered for that node")]
+    Untrusted(Option<NodeId>),
+    /// The connection could not be opened.
     #[error("{0}")]
     Unreachable(io::Error),
-    #[error("it does not speak TLS, as the nodes of this cluster do")]
+    /// The peer connected without TLS, but the cluster enforces mutual TLS.
+    #[error("it does not use TLS, which this cluster requires between nodes")]
     Plain,
-    #[error("it hung up on this node, whose key {0} it may not know ({1})")]
+    /// The peer closed the TLS connection without a response, possibly because it does not know this node's key.
+    #[error("it closed the connection, possibly because it does not know this node's key {0} ({1})")]
     TurnedAway(NodeKey, io::Error),
 }
 
 impl Purpose {
-    /// What the other side wants, if this version has it.
+    /// Decodes the purpose, if this protocol version supports it.
     fn from_code(code: u8, version: u16) -> Option<Self> {
         let all = [Self::Rpc, Self::Append, Self::Heartbeat, Self::Bulk, Self::Client];
         let purpose = all.into_iter().find(|purpose| *purpose as u8 == code);
@@ -162,17 +187,17 @@ impl Message {
         bytes
     }
 
-    /// `begun` are the first bytes of it, if they were read already.
-    async fn read(begun: &[u8], stream: &mut Stream) -> Result<Self, HandshakeError> {
+    /// Reads a message. `prefix` holds any of its bytes that were already read.
+    async fn read(prefix: &[u8], stream: &mut Stream) -> Result<Self, HandshakeError> {
         let mut bytes = [0; SIZE];
-        bytes[..begun.len()].copy_from_slice(begun);
-        stream.read_exact(&mut bytes[begun.len()..]).await?;
+        bytes[..prefix.len()].copy_from_slice(prefix);
+        stream.read_exact(&mut bytes[prefix.len()..]).await?;
         if &bytes[..4] != MAGIC {
             return Err(HandshakeError::NotQuorate);
         }
         let sealed = &bytes[CHECKSUM_AT..];
         if sealed != [0; 4] && sealed != crc32c(&bytes[..CHECKSUM_AT]).to_be_bytes() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the handshake was damaged on its way").into());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the handshake was corrupted in transit").into());
         }
         let number = |at: usize, size: usize| bytes[at..at + size].iter().fold(0u128, |n, b| n << 8 | u128::from(*b));
         let node = |at| Some(NodeId(number(at, 8) as u64)).filter(|node| node.0 != 0);
@@ -182,7 +207,7 @@ impl Message {
     }
 }
 
-/// Shakes hands as the side that connected. `to` is the expected node, if it is known.
+/// Performs the handshake as the connecting side. `to` is the expected node, if known.
 pub(crate) async fn greet(
     stream: &mut Stream,
     us: Greeting,
@@ -193,66 +218,68 @@ pub(crate) async fn greet(
         let hello = Message { code: purpose as u8, who: us, to };
         stream.write_all(&hello.encode()).await?;
         stream.flush().await?;
-        let answer = Message::read(&[], stream).await?;
-        match answer.code {
-            code if code == Status::Accepted as u8 => Ok(answer.who),
+        let response = Message::read(&[], stream).await?;
+        match response.code {
+            code if code == Status::Accepted as u8 => Ok(response.who),
             code if code == Status::OtherCluster as u8 => Err(HandshakeError::OtherCluster {
                 ours: us.cluster.unwrap_or_default(),
-                theirs: answer.who.cluster.unwrap_or_default(),
+                theirs: response.who.cluster.unwrap_or_default(),
             }),
             code if code == Status::NotFormed as u8 => Err(HandshakeError::NotFormed),
-            code if code == Status::OtherNode as u8 => Err(HandshakeError::OtherNode(answer.who.node)),
+            code if code == Status::OtherNode as u8 => Err(HandshakeError::OtherNode(response.who.node)),
             code if code == Status::Removed as u8 => Err(HandshakeError::Removed(us.node)),
-            _ => Err(HandshakeError::Version { ours: us.versions, theirs: answer.who.versions }),
+            _ => Err(HandshakeError::Version { ours: us.versions, theirs: response.who.versions }),
         }
     };
     tokio::time::timeout(DEADLINE, exchange).await.map_err(|_| HandshakeError::Timeout)?
 }
 
-/// The node that has connected.
+/// The peer on an incoming connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub who: Greeting,
-    /// The node it expects here, if it knows.
+    /// The node that it expects at this address, if any.
     pub(crate) to: Option<NodeId>,
     pub(crate) purpose: Purpose,
-    /// Whether it may do only what it takes to join the cluster.
-    pub(crate) is_guest: bool,
+    /// True if it may only send the requests that are needed to form or join the cluster.
+    pub(crate) is_join_only: bool,
 }
 
-/// Shakes hands as the side that listens. Only members of the same cluster may open lanes; tarpc also serves forming and joining.
-/// `begun` are the bytes that were read to find out whether the other side speaks TLS. `judge` decides by what it says about itself.
-pub(crate) async fn answer(
+/// Performs the handshake as the listening side. Only nodes of the same cluster may open lanes; tarpc connections are
+/// also accepted for forming and joining.
+///
+/// `prefix` holds the bytes that were read to detect TLS. `authorize` determines the peer's access from its greeting.
+pub(crate) async fn respond(
     stream: &mut Stream,
-    begun: &[u8],
+    prefix: &[u8],
     us: Greeting,
-    judge: impl Fn(&Greeting) -> Standing,
+    authorize: impl Fn(&Greeting) -> PeerAccess,
 ) -> Result<Caller, HandshakeError> {
     let exchange = async {
-        let hello = Message::read(begun, stream).await?;
+        let hello = Message::read(prefix, stream).await?;
         let version = us.versions.common(hello.who.versions);
         let purpose = version.and_then(|version| Purpose::from_code(hello.code, version));
-        let standing = judge(&hello.who);
-        let (is_guest, is_rpc) = (standing == Standing::Guest, purpose == Some(Purpose::Rpc));
+        let access = authorize(&hello.who);
+        let (is_join_only, is_rpc) = (access == PeerAccess::JoinOnly, purpose == Some(Purpose::Rpc));
         let status = match (us.cluster, hello.who.cluster) {
-            // Not a byte: it must not even learn whom it has found.
-            _ if standing == Standing::Stranger => {
-                return Err(HandshakeError::Stranger(hello.who.node));
+            // Send nothing: an untrusted peer must not even learn which node this is.
+            _ if access == PeerAccess::Untrusted => {
+                return Err(HandshakeError::Untrusted(hello.who.node));
             }
             _ if version.is_none() || purpose.is_none() => Status::Version,
             (Some(ours), Some(theirs)) if ours != theirs => Status::OtherCluster,
-            (Some(_), Some(_)) if standing == Standing::Removed => Status::Removed,
+            (Some(_), Some(_)) if access == PeerAccess::Removed => Status::Removed,
             (Some(_), Some(_)) if hello.to.is_some() && hello.to != us.node => Status::OtherNode,
-            (Some(_), Some(_)) if !is_guest || is_rpc => Status::Accepted,
+            (Some(_), Some(_)) if !is_join_only || is_rpc => Status::Accepted,
             _ if is_rpc => Status::Accepted,
             _ => Status::NotFormed,
         };
         let versions = version.map_or(us.versions, |version| PeerVersions { min: version, max: version });
-        let answer = Message { code: status as u8, who: Greeting { versions, ..us }, to: hello.who.node };
-        stream.write_all(&answer.encode()).await?;
+        let response = Message { code: status as u8, who: Greeting { versions, ..us }, to: hello.who.node };
+        stream.write_all(&response.encode()).await?;
         stream.flush().await?;
         match (status, purpose) {
-            (Status::Accepted, Some(purpose)) => Ok(Caller { who: hello.who, to: hello.to, purpose, is_guest }),
+            (Status::Accepted, Some(purpose)) => Ok(Caller { who: hello.who, to: hello.to, purpose, is_join_only }),
             (Status::OtherCluster, _) => Err(HandshakeError::OtherCluster {
                 ours: us.cluster.unwrap_or_default(),
                 theirs: hello.who.cluster.unwrap_or_default(),
@@ -266,11 +293,12 @@ pub(crate) async fn answer(
     tokio::time::timeout(DEADLINE, exchange).await.map_err(|_| HandshakeError::Timeout)?
 }
 
-/// A failed connection and its address, for the log.
+/// A failed connection attempt and its address.
 #[derive(Debug, thiserror::Error)]
 #[error("{address}: {source}")]
 pub struct ConnectError {
     pub(crate) address: Address,
+    /// The cause of the failure.
     pub source: HandshakeError,
 }
 
@@ -288,14 +316,14 @@ mod tests {
     ) -> (Result<Greeting, HandshakeError>, Result<Caller, HandshakeError>) {
         let (near, far) = tokio::io::duplex(256);
         let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
-        tokio::join!(greet(&mut near, us, to, purpose), answer(&mut far, &[], them, judge))
+        tokio::join!(greet(&mut near, us, to, purpose), respond(&mut far, &[], them, authorize))
     }
 
-    fn judge(who: &Greeting) -> Standing {
+    fn authorize(who: &Greeting) -> PeerAccess {
         match who.node {
-            Some(NodeId(8)) => Standing::Stranger,
-            Some(NodeId(9)) => Standing::Removed,
-            _ => Standing::Member,
+            Some(NodeId(8)) => PeerAccess::Untrusted,
+            Some(NodeId(9)) => PeerAccess::Removed,
+            _ => PeerAccess::Member,
         }
     }
 
@@ -307,7 +335,7 @@ mod tests {
         Greeting { versions: PeerVersions { min, max }, ..member(7, node) }
     }
 
-    /// The greeting of the other side once both have agreed on the newest version.
+    /// Returns the peer's greeting after both sides have agreed on the newest version.
     fn agreed(greeting: Greeting) -> Greeting {
         let newest = PEER_VERSIONS.max;
         Greeting { versions: PeerVersions { min: newest, max: newest }, ..greeting }
@@ -319,7 +347,7 @@ mod tests {
         assert_eq!(ours.unwrap(), agreed(member(7, 2)));
         assert_eq!(
             theirs.unwrap(),
-            Caller { who: member(7, 1), to: Some(NodeId(2)), purpose: Purpose::Append, is_guest: false }
+            Caller { who: member(7, 1), to: Some(NodeId(2)), purpose: Purpose::Append, is_join_only: false }
         );
     }
 
@@ -346,22 +374,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_gets_no_byte_and_a_guest_no_lane() {
+    async fn an_untrusted_peer_gets_no_response_and_a_joining_peer_no_lane() {
         let (mut near, far) = tokio::io::duplex(256);
         let mut far: Stream = Box::new(far);
         let hello = Message { code: Purpose::Rpc as u8, who: member(7, 8), to: None }.encode();
         near.write_all(&hello[4..]).await.unwrap();
-        let refused = answer(&mut far, &hello[..4], member(7, 2), judge).await;
-        assert!(matches!(refused, Err(HandshakeError::Stranger(_))), "{refused:?}");
+        let refused = respond(&mut far, &hello[..4], member(7, 2), authorize).await;
+        assert!(matches!(refused, Err(HandshakeError::Untrusted(_))), "{refused:?}");
         drop(far);
-        let mut told = Vec::new();
-        near.read_to_end(&mut told).await.unwrap();
-        assert!(told.is_empty(), "{told:?}");
+        let mut message = Vec::new();
+        near.read_to_end(&mut message).await.unwrap();
+        assert!(message.is_empty(), "{message:?}");
         for (purpose, accepted) in [(Purpose::Rpc, true), (Purpose::Append, false)] {
             let (near, far) = tokio::io::duplex(256);
             let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
-            let guest = answer(&mut far, &[], member(7, 2), |_| Standing::Guest);
-            let greeted = tokio::join!(greet(&mut near, member(7, 1), None, purpose), guest);
+            let join_only = respond(&mut far, &[], member(7, 2), |_| PeerAccess::JoinOnly);
+            let greeted = tokio::join!(greet(&mut near, member(7, 1), None, purpose), join_only);
             assert_eq!((greeted.0.is_ok(), greeted.1.is_ok()), (accepted, accepted));
         }
     }
@@ -385,8 +413,8 @@ mod tests {
         {
             let (us, them) = (speaking(1, ours.0, ours.1), speaking(2, theirs.0, theirs.1));
             let (greeted, answered) = shake(us, Some(NodeId(2)), Purpose::Append, them).await;
-            let told = greeted.unwrap_err().to_string();
-            assert!(told.contains(expected) && told.contains("upgrade the older node"), "{told}");
+            let message = greeted.unwrap_err().to_string();
+            assert!(message.contains(expected) && message.contains("upgrade the older node"), "{message}");
             assert!(matches!(answered, Err(HandshakeError::Version { .. })), "{answered:?}");
         }
     }
@@ -400,7 +428,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_damaged_on_its_way_is_not_taken_for_another_node_or_cluster() {
+    async fn a_corrupted_handshake_is_not_mistaken_for_another_node_or_cluster() {
         let hello = Message { code: Purpose::Rpc as u8, who: member(7, 1), to: Some(NodeId(2)) }.encode();
         for bit in 4 * 8..SIZE * 8 {
             let mut damaged = hello;
@@ -408,7 +436,7 @@ mod tests {
             let (mut near, far) = tokio::io::duplex(256);
             let mut far: Stream = Box::new(far);
             near.write_all(&damaged).await.unwrap();
-            let refused = answer(&mut far, &[], member(7, 2), judge).await;
+            let refused = respond(&mut far, &[], member(7, 2), authorize).await;
             assert!(matches!(refused, Err(HandshakeError::Io(_))), "bit {bit}: {refused:?}");
         }
     }

@@ -1,10 +1,10 @@
-//! The key of this node, and the keys of the others that it knows.
+//! The key of this node, and the known keys of the other nodes.
 //!
 //! ```text
 //! key 'n' 'p'   value bincode of PeersRow
 //! ```
-//! The row of the metadata is saved here once more. The peer port is open before the metadata are, and a node that joins a sealed
-//! cluster has none yet.
+//! This is a copy of the row in the metadata. It is needed because the peer port opens before the metadata is loaded,
+//! and because a node that joins a cluster with mutual TLS has no metadata yet.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,18 +17,18 @@ use tokio::{sync::watch, time::Instant};
 
 const KEY: &[u8] = &[FAMILY_NODE, b'p'];
 
-/// What this node proves itself with, and whom it trusts.
+/// The TLS identity of this node and the peer keys that it trusts.
 #[derive(Debug)]
 pub struct Keyring {
     tls: PeerTls,
     store: Arc<dyn KvStore>,
     trusted: watch::Sender<Arc<PeersRow>>,
-    /// Held while the row is saved, so that the newest one comes last.
+    /// Held while the row is saved, so that the newest row is written last.
     saving: Mutex<()>,
 }
 
 impl Keyring {
-    /// Trusts whom this node trusted when it stopped. Blocks.
+    /// Loads the keys that this node trusted when it last stopped. Blocks.
     pub fn open(tls: PeerTls, store: Arc<dyn KvStore>) -> Result<Self, KvError> {
         let malformed = |error| KvError(format!("the keys of the other nodes are malformed: {error}"));
         let row = match store.get(KEY)? {
@@ -42,28 +42,29 @@ impl Keyring {
         &self.tls
     }
 
-    /// The key by which the others know this node.
+    /// Returns the key that identifies this node to its peers.
     pub(crate) fn own(&self) -> NodeKey {
         self.tls.own_key()
     }
 
-    /// The newest row that this node has heard of.
+    /// Returns the newest set of keys known to this node.
     pub fn trusted(&self) -> Arc<PeersRow> {
         self.trusted.borrow().clone()
     }
 
-    /// Tells when that changes.
+    /// Subscribes to changes of the trusted keys.
     pub(crate) fn changes(&self) -> watch::Receiver<Arc<PeersRow>> {
         self.trusted.subscribe()
     }
 
-    /// Goes by this row from now on, whatever there was before: for a node that becomes part of a sealed cluster. Blocks.
+    /// Replaces the trusted keys unconditionally and persists them, when this node enters a cluster with mutual TLS.
+    /// Blocks.
     pub(crate) fn begin(&self, row: &PeersRow) -> Result<(), KvError> {
         self.trusted.send_replace(Arc::new(row.clone()));
         self.save()
     }
 
-    /// Goes by this row from now on, also after a restart, unless it is older than the present one. Blocks.
+    /// Replaces the trusted keys and persists them, unless `row` is older than the current row. Blocks.
     pub(crate) fn adopt(&self, row: &PeersRow) -> Result<(), KvError> {
         let is_newer = self.trusted.send_if_modified(|trusted| match trusted.updated(row) {
             Some(newer) => {
@@ -99,7 +100,7 @@ pub(super) mod tests {
         Keyring::open(tls, store).unwrap()
     }
 
-    /// A new node, which trusts these others.
+    /// Creates the keyring of a new node that trusts the given nodes.
     pub(in crate::peers) fn keyring(security: Option<PeerSecurity>, others: &[(NodeId, NodeKey)]) -> Arc<Keyring> {
         let keyring = open(&tempfile::tempdir().unwrap(), &Arc::default());
         keyring.adopt(&PeersRow { revision: 1, security, keys: others.iter().copied().collect() }).unwrap();
@@ -120,18 +121,18 @@ pub(super) mod tests {
     }
 }
 
-/// Strangers can make a node ask, but not more often.
-const ASK_INTERVAL: Duration = Duration::from_millis(500);
+/// The minimum interval between key lookups, which unauthenticated peers can trigger.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
 
-/// When this node last asked the others.
+/// A rate limiter for key lookups: the time at which this node last asked its peers for keys.
 #[derive(Debug, Default)]
-pub(crate) struct Asked(Mutex<Option<Instant>>);
+pub(crate) struct KeyLookupLimiter(Mutex<Option<Instant>>);
 
-impl Asked {
-    /// Whether it is time to ask. Then it counts as asked.
+impl KeyLookupLimiter {
+    /// Returns true if a lookup is allowed now, and if so records it.
     pub(crate) fn is_due(&self) -> bool {
         let mut last = self.0.lock();
-        let is_due = last.is_none_or(|last| last.elapsed() >= ASK_INTERVAL);
+        let is_due = last.is_none_or(|last| last.elapsed() >= LOOKUP_INTERVAL);
         if is_due {
             *last = Some(Instant::now());
         }

@@ -1,4 +1,4 @@
-//! One lane to another node: an ordered stream that the sessions of all replicas share.
+//! A lane to another node: an ordered stream that multiplexes the replication sessions of all replicas.
 
 use std::{
     collections::HashMap,
@@ -23,18 +23,18 @@ use super::{
 };
 use crate::net::Stream;
 
-/// Bytes handed to a lane and not yet written to its socket. Beyond it senders wait.
+/// The limit on bytes queued on a lane but not yet written to its socket. Senders wait when it is reached.
 const UNSENT_BYTES_MAX: usize = limits::PEER_FRAME_BYTES_MAX;
-/// Answers of one session that wait to be taken; more than any session has requests in flight.
-const ANSWERS_MAX: usize = 512;
-/// A lane counts as broken if requests wait for answers and nothing at all arrives for so long.
+/// The capacity of a session's response queue, larger than the number of requests that a session has in flight.
+const RESPONSES_MAX: usize = 512;
+/// A lane is considered broken if requests are pending and nothing arrives for this long.
 const SILENCE_MAX: Duration = limits::PEER_IDLE_MAX;
 
 #[derive(Debug)]
 struct OpenSession {
-    answers: Sender<Bytes>,
-    /// Requests without an answer.
-    unanswered: usize,
+    responses: Sender<Bytes>,
+    /// The number of requests that await a response.
+    pending: usize,
 }
 
 /// A connected lane.
@@ -44,7 +44,7 @@ pub(crate) struct Lane {
     sessions: Mutex<HashMap<u64, OpenSession>>,
     next_session: AtomicU64,
     broken: AtomicBool,
-    /// Whether the connection has TLS.
+    /// True if the connection uses TLS.
     pub(super) is_secured: bool,
     replaced: Notify,
 }
@@ -67,7 +67,7 @@ impl Lane {
         tokio::spawn(async move {
             let error = tokio::select! {
                 error = reads.read(reader) => error,
-                () = reads.replaced.notified() => io::Error::other("another one has taken its place"),
+                () = reads.replaced.notified() => io::Error::other("the lane was replaced"),
             };
             reads.fail(&error);
             writer.abort();
@@ -75,7 +75,7 @@ impl Lane {
         lane
     }
 
-    /// Closes the connection. The sessions go on at the lane that has taken its place: replicas send again what was not answered.
+    /// Closes the connection. Sessions resume on the replacement lane, where replicas resend unacknowledged requests.
     pub(super) fn replace(&self) {
         self.replaced.notify_one();
     }
@@ -87,41 +87,41 @@ impl Lane {
     /// Opens a session. Its number has never been used on this lane.
     pub(crate) fn open_session(self: &Arc<Self>, route: Route) -> Result<Session, PeerUnreachable> {
         let number = self.next_session.fetch_add(1, Relaxed);
-        let (sender, answers) = queue(ANSWERS_MAX);
-        self.lock().insert(number, OpenSession { answers: sender, unanswered: 0 });
+        let (sender, responses) = queue(RESPONSES_MAX);
+        self.lock().insert(number, OpenSession { responses: sender, pending: 0 });
         if self.is_broken() {
             self.lock().remove(&number);
             return Err(broken());
         }
         let key = SessionKey { kind: route.kind, from: route.from, to: route.to, number };
-        Ok(Session { requests: Box::new(LaneSession { lane: self.clone(), key }), answers })
+        Ok(Session { requests: Box::new(LaneSession { lane: self.clone(), key }), answers: responses })
     }
 
     fn lock(&self) -> parking_lot::MutexGuard<'_, HashMap<u64, OpenSession>> {
         self.sessions.lock()
     }
 
-    /// Hands answers to their sessions until the stream breaks.
+    /// Dispatches responses to their sessions until the stream fails.
     async fn read(&self, reader: ReadHalf<Stream>) -> io::Error {
         let mut reader = FrameReader::new(reader);
         loop {
             let frame = match tokio::time::timeout(SILENCE_MAX, reader.next()).await {
                 Ok(Ok(frame)) => frame,
                 Ok(Err(error)) => return error,
-                Err(_) if self.lock().values().any(|session| session.unanswered > 0) => {
-                    return io::Error::new(io::ErrorKind::TimedOut, "the peer is silent");
+                Err(_) if self.lock().values().any(|session| session.pending > 0) => {
+                    return io::Error::new(io::ErrorKind::TimedOut, "the peer is not responding");
                 }
-                // Answers are small frames: `next` loses nothing when it is dropped.
+                // Responses are small frames, so `next` is cancel-safe here.
                 Err(_) => continue,
             };
             let number = frame.session.number;
             match frame.kind {
-                LaneFrameKind::Answer => {
+                LaneFrameKind::Response => {
                     let mut sessions = self.lock();
-                    // An answer to a session that has ended is dropped.
+                    // A response for a closed session is dropped.
                     if let Some(session) = sessions.get_mut(&number) {
-                        session.unanswered = session.unanswered.saturating_sub(1);
-                        if session.answers.try_send(frame.body).is_err() {
+                        session.pending = session.pending.saturating_sub(1);
+                        if session.responses.try_send(frame.body).is_err() {
                             sessions.remove(&number);
                         }
                     }
@@ -134,7 +134,7 @@ impl Lane {
         }
     }
 
-    /// Ends all sessions: their answers close.
+    /// Ends all sessions by closing their response queues.
     fn fail(&self, error: &io::Error) {
         if !self.broken.swap(true, Relaxed) {
             tracing::debug!(%error, "a lane to a peer broke");
@@ -155,12 +155,12 @@ struct LaneSession {
 impl SessionSender for LaneSession {
     fn send(&self, parts: Vec<Bytes>) -> BoxFuture<'_, Result<(), PeerUnreachable>> {
         Box::pin(async move {
-            let room = self.lane.requests.room(&parts).await.map_err(|_| broken())?;
+            let permit = self.lane.requests.reserve(&parts).await.map_err(|_| broken())?;
             match self.lane.lock().get_mut(&self.key.number) {
-                Some(session) => session.unanswered += 1,
+                Some(session) => session.pending += 1,
                 None => return Err(PeerUnreachable("the peer ended the session".to_owned())),
             }
-            self.lane.requests.put(LaneFrameKind::Request, self.key, &parts, Some(room));
+            self.lane.requests.put(LaneFrameKind::Request, self.key, &parts, Some(permit));
             Ok(())
         })
     }
@@ -169,7 +169,7 @@ impl SessionSender for LaneSession {
 impl Drop for LaneSession {
     fn drop(&mut self) {
         self.lane.lock().remove(&self.key.number);
-        // A broken lane writes nothing, but then the other side has ended the session already.
+        // A broken lane writes nothing, but in that case the peer has already ended the session.
         self.lane.requests.put(LaneFrameKind::End, self.key, &[], None);
     }
 }
@@ -186,7 +186,7 @@ mod tests {
 
     const GROUPS: u64 = 100;
 
-    /// How many writes the small appends of many groups take together.
+    /// Returns the total number of writes for small appends from many groups.
     async fn writes_of_small_appends(with_tls: bool) -> usize {
         let (near, far, writes) = counted();
         let (near, far): (Stream, Stream) = match with_tls {
@@ -221,7 +221,7 @@ mod tests {
         writes.load(SeqCst) - of_handshake
     }
 
-    // One worker, and all within it: every group is ready before the lane first writes.
+    // Everything runs on one worker, so every group is ready before the lane's first write.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn small_appends_of_many_groups_share_writes() {
         for with_tls in [false, true] {

@@ -1,4 +1,4 @@
-//! Connections to other nodes, with TLS or without: both look the same to whatever is said on them.
+//! Connections to other nodes. The protocols above this layer work the same with and without TLS.
 
 use std::{io, sync::Arc};
 
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::{
     handshake::{self, ConnectError, DEADLINE, Greeting, HandshakeError, Purpose},
     keyring::Keyring,
-    trust::{Expected, Way, ways},
+    trust::{ConnectMode, Expected, connect_modes},
 };
 use crate::net::{CONNECT_TIMEOUT, Net, Stream};
 
@@ -16,19 +16,22 @@ pub(crate) use quorate_protocol::tls::Secured;
 
 /// A connection to another node, after the handshake.
 pub struct PeerLink {
+    /// The byte stream, positioned after the handshake.
     pub stream: Stream,
-    /// What TLS proves about the other side; `None` without TLS.
+    /// The TLS identity of the peer, or `None` without TLS.
     pub(crate) secured: Option<Secured>,
 }
 
 /// Opens connections to other nodes.
 #[derive(Clone, Debug)]
 pub struct Dialer {
+    /// The network to connect through.
     pub net: Arc<dyn Net>,
+    /// The key of this node and the trusted peer keys.
     pub keyring: Arc<Keyring>,
 }
 
-/// Connects to a peer as the cluster wants it, and shakes hands.
+/// Connects to a peer, with or without TLS as the cluster requires, and performs the handshake.
 pub async fn connect(
     dialer: &Dialer,
     address: &Address,
@@ -36,25 +39,25 @@ pub async fn connect(
     to: Option<NodeId>,
     purpose: Purpose,
 ) -> Result<(PeerLink, Greeting), ConnectError> {
-    let ways = ways(&dialer.keyring.trusted(), to);
+    let modes = connect_modes(&dialer.keyring.trusted(), to);
     let mut last = HandshakeError::NoKey;
-    for way in ways {
-        match dialer.go(address, way, us, to, purpose).await {
-            Err(error) if error.source.may_be_the_way(way) => last = error.source,
+    for mode in modes {
+        match dialer.dial(address, mode, us, to, purpose).await {
+            Err(error) if error.source.allows_fallback(mode) => last = error.source,
             connected => return connected,
         }
     }
     Err(ConnectError { address: address.clone(), source: last })
 }
 
-/// Connects with TLS to whoever listens at an address, whatever its key is. The caller has to find out whether it is the right one.
+/// Connects to an address with TLS and accepts any key. The caller must authenticate the peer.
 pub(crate) async fn connect_with_tls(
     dialer: &Dialer,
     address: &Address,
     us: Greeting,
     purpose: Purpose,
 ) -> Result<(PeerLink, Greeting), ConnectError> {
-    dialer.go(address, Way::Tls(Expected::Any), us, None, purpose).await
+    dialer.dial(address, ConnectMode::Tls(Expected::Any), us, None, purpose).await
 }
 
 /// Connects to a node with TLS, if its key is known.
@@ -67,14 +70,14 @@ pub(super) async fn connect_by_key(
 ) -> Result<(PeerLink, Greeting), ConnectError> {
     let key = dialer.keyring.trusted().keys.get(&to).copied();
     let key = key.ok_or_else(|| ConnectError { address: address.clone(), source: HandshakeError::NoKey })?;
-    dialer.go(address, Way::Tls(Expected::Key(key)), us, Some(to), purpose).await
+    dialer.dial(address, ConnectMode::Tls(Expected::Key(key)), us, Some(to), purpose).await
 }
 
 impl Dialer {
-    async fn go(
+    async fn dial(
         &self,
         address: &Address,
-        way: Way,
+        mode: ConnectMode,
         us: Greeting,
         to: Option<NodeId>,
         purpose: Purpose,
@@ -84,18 +87,19 @@ impl Dialer {
             |_| Err(io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {CONNECT_TIMEOUT:?}")));
         let connected = timeout(CONNECT_TIMEOUT, self.net.connect(address)).await.unwrap_or_else(late);
         let stream = connected.map_err(|error| failed(HandshakeError::Unreachable(error)))?;
-        let mut link = self.secure(stream, way).await.map_err(failed)?;
+        let mut link = self.secure(stream, mode).await.map_err(failed)?;
         let greeted = handshake::greet(&mut link.stream, us, to, purpose).await;
         let them = greeted.map_err(|error| failed(self.explain(error, link.secured)))?;
         let owner = link.secured.and_then(|secured| self.keyring.trusted().owner(secured.peer_key));
         match (owner, them.node) {
             (Some(owner), Some(node)) if node != owner => Err(failed(HandshakeError::OtherNode(them.node))),
-            // One that has no id yet claims to be nobody.
+            // A peer without an ID makes no claim that could be checked.
             _ => Ok((link, them)),
         }
     }
 
-    /// A node gives strangers no answer, so only the way in which the connection ended tells why.
+    /// Classifies a handshake error. Untrusted peers get no response, so a closed connection is the only sign of
+    /// rejection.
     fn explain(&self, error: HandshakeError, secured: Option<Secured>) -> HandshakeError {
         match error {
             HandshakeError::Io(error) if secured.is_some() => HandshakeError::TurnedAway(self.keyring.own(), error),
@@ -103,8 +107,8 @@ impl Dialer {
         }
     }
 
-    async fn secure(&self, stream: Stream, way: Way) -> Result<PeerLink, HandshakeError> {
-        let Way::Tls(expected) = way else { return Ok(PeerLink { stream, secured: None }) };
+    async fn secure(&self, stream: Stream, mode: ConnectMode) -> Result<PeerLink, HandshakeError> {
+        let ConnectMode::Tls(expected) = mode else { return Ok(PeerLink { stream, secured: None }) };
         let connecting = timeout(DEADLINE, self.keyring.tls().connect(stream));
         let (stream, secured) = connecting.await.map_err(|_| HandshakeError::Timeout)??;
         match expected.fits(secured.peer_key, &self.keyring.trusted()) {
@@ -115,12 +119,12 @@ impl Dialer {
 }
 
 impl HandshakeError {
-    /// Whether another way to the same node may do: this one was closed, or leads to somebody else.
-    fn may_be_the_way(&self, way: Way) -> bool {
+    /// Returns true if another connection mode may succeed: this connection was closed, or reached a different peer.
+    fn allows_fallback(&self, mode: ConnectMode) -> bool {
         match self {
             Self::Io(_) | Self::TurnedAway(..) | Self::WrongKey(_) => true,
-            // Something in between may swallow what it does not know.
-            Self::Timeout => way != Way::Plain,
+            // A middlebox may silently drop traffic that it does not recognize.
+            Self::Timeout => mode != ConnectMode::Plain,
             _ => false,
         }
     }

@@ -1,6 +1,6 @@
-//! How nodes talk to each other: a handshake, then either tarpc (`rpc`) or an ordered lane of frames (`lane`).
+//! The peer protocol: a handshake, followed by either tarpc (`rpc`) or an ordered lane of frames (`lane`).
 //!
-//! Below all of it there may be TLS (`link`). `trust` decides who may speak, by the keys that the node knows (`keyring`).
+//! Connections may use TLS (`link`). `trust` decides which peers may connect, based on the known keys (`keyring`).
 
 pub(crate) mod api;
 mod backoff;

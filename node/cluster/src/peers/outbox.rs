@@ -1,8 +1,8 @@
-//! The frames that wait to be written to one stream. All sessions put theirs here.
+//! The send queue of one stream, shared by all of its sessions.
 //!
-//! The writer waits for the end of the turn, when every task that was ready has run. So the small frames of many groups
-//! share one write. On an idle node nothing else is ready, and a frame leaves at once. The bytes of one write are
-//! bounded, too, so that large frames never wait for others.
+//! The writer yields until every ready task has run, so small frames from many groups share one write. On an idle node
+//! no other task is ready, and a frame is sent immediately. The writer also stops waiting once enough bytes are queued,
+//! so large frames never wait for others.
 
 #[cfg(test)]
 mod tests;
@@ -22,27 +22,27 @@ use tokio::{
 
 use super::frame::{self, LaneFrameKind, PREFIX, SMALL, SessionKey};
 
-/// With so many bytes the writer does not wait for the end of the turn.
+/// The number of queued bytes at which the writer stops waiting for other tasks.
 const GATHERED_MAX: usize = 64 << 10;
-/// Small frames are copied into memory of this size, one behind the other.
+/// The size of the buffers into which consecutive small frames are copied.
 const CHUNK: usize = 16 << 10;
 
-/// Takes frames from many tasks, and writes them in the order in which they came.
+/// A queue that accepts frames from many tasks and writes them in arrival order.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     frames: Mutex<Frames>,
-    /// The bytes for which there is room. Closed when the writer ends.
-    room: Semaphore,
+    /// The free capacity, in bytes. Closed when the writer exits.
+    capacity: Semaphore,
     bytes_max: usize,
 }
 
 #[derive(Debug, Default)]
 struct Frames {
     parts: Vec<Bytes>,
-    /// The small frames behind these parts.
+    /// The small frames that follow `parts`.
     copied: BytesMut,
     bytes: usize,
-    /// The room that the frames take.
+    /// The capacity that the frames have reserved.
     claimed: usize,
     /// Set while the writer waits for frames.
     writer: Option<Waker>,
@@ -73,39 +73,45 @@ impl Frames {
     }
 }
 
-/// Closes the outbox of a writer that has ended, however it ended.
+/// A guard that closes the outbox when the writer exits, for any reason.
 struct Closing<'a>(&'a Outbox);
 
 impl Drop for Closing<'_> {
     fn drop(&mut self) {
-        self.0.room.close();
+        self.0.capacity.close();
         *self.0.frames.lock() = Frames::default();
     }
 }
 
 impl Outbox {
-    /// Has room for `bytes_max` bytes. A frame that is longer needs all of it.
+    /// Creates an outbox with a capacity of `bytes_max` bytes. A larger frame reserves the whole capacity.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self { frames: Mutex::default(), room: Semaphore::new(bytes_max), bytes_max }
+        Self { frames: Mutex::default(), capacity: Semaphore::new(bytes_max), bytes_max }
     }
 
-    /// Waits until there is room for a frame with this body. Fails once the writer has ended.
-    pub(crate) async fn room(&self, body: &[Bytes]) -> Result<SemaphorePermit<'_>, AcquireError> {
+    /// Waits for the capacity for a frame with this body and reserves it. Fails once the writer has exited.
+    pub(crate) async fn reserve(&self, body: &[Bytes]) -> Result<SemaphorePermit<'_>, AcquireError> {
         let size = frame::size(body).min(self.bytes_max);
-        self.room.acquire_many(u32::try_from(size).unwrap_or(u32::MAX)).await
+        self.capacity.acquire_many(u32::try_from(size).unwrap_or(u32::MAX)).await
     }
 
-    /// Puts a frame behind the others, unless the writer has ended. Only the end of a session may come without room.
-    pub(crate) fn put(&self, kind: LaneFrameKind, key: SessionKey, body: &[Bytes], room: Option<SemaphorePermit<'_>>) {
+    /// Enqueues a frame, unless the writer has exited. Only an `End` frame may be enqueued without a permit.
+    pub(crate) fn put(
+        &self,
+        kind: LaneFrameKind,
+        key: SessionKey,
+        body: &[Bytes],
+        permit: Option<SemaphorePermit<'_>>,
+    ) {
         let prefix = frame::prefix(kind, key, body);
-        // The writer gives the room back.
-        let claimed = room.map_or(0, |room| {
-            let claimed = room.num_permits();
-            room.forget();
+        // The writer releases the capacity.
+        let claimed = permit.map_or(0, |permit| {
+            let claimed = permit.num_permits();
+            permit.forget();
             claimed
         });
         let mut frames = self.frames.lock();
-        if self.room.is_closed() {
+        if self.capacity.is_closed() {
             return;
         }
         let before = frames.bytes;
@@ -119,32 +125,32 @@ impl Outbox {
         }
     }
 
-    /// Waits for room and puts a frame behind the others.
+    /// Waits for capacity and enqueues a frame.
     pub(crate) async fn send(&self, kind: LaneFrameKind, key: SessionKey, body: &[Bytes]) -> Result<(), AcquireError> {
-        let room = self.room(body).await?;
-        self.put(kind, key, body, Some(room));
+        let permit = self.reserve(body).await?;
+        self.put(kind, key, body, Some(permit));
         Ok(())
     }
 
-    /// Writes frames until the stream breaks.
+    /// Writes frames until the stream fails.
     pub(crate) async fn write<W: AsyncWrite + Unpin>(&self, mut stream: W) -> io::Error {
         let _closing = Closing(self);
         let mut parts = Vec::new();
         loop {
             if self.filled().await < GATHERED_MAX {
-                // tokio polls this task again when no other is ready, or after some dozens of polls. It does so earlier
-                // if `put` wakes it.
+                // Tokio polls this task again when no other task is ready, after a few dozen polls, or as soon as `put`
+                // wakes it.
                 tokio::task::yield_now().await;
             }
             let claimed = self.take(&mut parts);
             if let Err(error) = frame::write_all(&mut stream, &mut parts).await {
                 return error;
             }
-            self.room.add_permits(claimed);
+            self.capacity.add_permits(claimed);
         }
     }
 
-    /// Waits for a frame; returns how many bytes there are.
+    /// Waits for a frame and returns the number of queued bytes.
     async fn filled(&self) -> usize {
         poll_fn(|context| {
             let mut frames = self.frames.lock();
@@ -154,7 +160,7 @@ impl Outbox {
         .await
     }
 
-    /// Moves all frames into `parts`, which is empty; returns the room that they take until they are written.
+    /// Moves all frames into `parts`, which must be empty. Returns the capacity that they hold until they are written.
     fn take(&self, parts: &mut Vec<Bytes>) -> usize {
         let mut frames = self.frames.lock();
         frames.seal();

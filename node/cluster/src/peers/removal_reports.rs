@@ -1,6 +1,7 @@
-//! What other nodes say about the removal of this one. Time is an argument.
+//! Reports from other nodes that this node was removed. The caller passes in the time.
 //!
-//! In an open cluster, whoever answers at the address of a node can say so. So one answer alone must not stop this node.
+//! Without mutual TLS, any process at a node's address can send such a report, so one report alone must not stop this
+//! node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,57 +11,59 @@ use std::{
 use quorate_cluster_config::{Address, NodeId};
 use tokio::time::Instant;
 
-/// A node that has not repeated it for so long says so no more. It is asked about once a second.
+/// A report expires unless it is repeated within this time. Each node is contacted about once per second.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10);
-/// By then, each node that is up has answered at least once.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
-/// How long all other nodes must be silent before a single one is believed.
+/// Every node that is up responds at least once within this time.
+const RESPONDED_WITHIN: Duration = Duration::from_secs(3);
+/// The time for which all other nodes must be silent before a single report is trusted.
 const SILENT_MIN: Duration = Duration::from_secs(30);
 
-/// The nodes that say that this one was removed.
+/// The nodes that report that this node was removed.
 #[derive(Debug, Default)]
-pub(super) struct Hearsay(BTreeMap<NodeId, Said>);
+pub(super) struct RemovalReports(BTreeMap<NodeId, Report>);
 
 #[derive(Debug)]
-struct Said {
+struct Report {
     address: Address,
     first: Instant,
     last: Instant,
 }
 
-impl Hearsay {
-    /// Notes that this node was refused as a removed one; returns whether that is new.
-    pub(super) fn note(&mut self, node: NodeId, address: &Address, now: Instant) -> bool {
+impl RemovalReports {
+    /// Records that a node rejected this node as removed. Returns true if the report is new.
+    pub(super) fn record(&mut self, node: NodeId, address: &Address, now: Instant) -> bool {
         let mut is_new = false;
-        let said = self.0.entry(node).or_insert_with(|| {
+        let report = self.0.entry(node).or_insert_with(|| {
             is_new = true;
-            Said { address: address.clone(), first: now, last: now }
+            Report { address: address.clone(), first: now, last: now }
         });
-        said.last = now;
+        report.last = now;
         is_new
     }
 
-    /// Whether this node was removed. `others` are the other nodes, and when each of them last answered as if it was not.
+    /// Returns true if the reports confirm that this node was removed. `others` maps each other node to the time of its
+    /// last normal response.
     ///
-    /// * Two nodes with two addresses are believed.
-    /// * One is believed if there is no other, or if none of the others answers: they may have left long ago.
+    /// * Reports from two nodes at different addresses are trusted.
+    /// * A single report is trusted if there is no other node, or if no other node responds (they may have left long
+    ///   ago).
     ///
-    /// `leaves` tells whether the metadata of this node say that it is to be removed. Then nobody has to be silent for long.
-    pub(super) fn is_believed(
+    /// `leaves` is true if the local metadata schedules this node for removal, which shortens the required silence.
+    pub(super) fn is_confirmed(
         &mut self,
         others: &BTreeMap<NodeId, Option<Instant>>,
         leaves: bool,
         now: Instant,
     ) -> bool {
-        let answered_since = |node: &NodeId, since| others.get(node).copied().flatten().is_some_and(|at| at > since);
-        self.0.retain(|node, said| now - said.last < REPEATED_WITHIN && !answered_since(node, said.last));
-        let Some((node, said)) = self.0.first_key_value() else { return false };
-        let addresses: BTreeSet<_> = self.0.values().map(|said| &said.address).collect();
+        let responded_since = |node: &NodeId, since| others.get(node).copied().flatten().is_some_and(|at| at > since);
+        self.0.retain(|node, report| now - report.last < REPEATED_WITHIN && !responded_since(node, report.last));
+        let Some((node, report)) = self.0.first_key_value() else { return false };
+        let addresses: BTreeSet<_> = self.0.values().map(|report| &report.address).collect();
         if addresses.len() > 1 || others.keys().all(|other| other == node) {
             return true;
         }
-        let silent_min = if leaves { ANSWERED_WITHIN } else { SILENT_MIN };
-        now - said.first >= silent_min && !others.keys().any(|other| answered_since(other, said.first))
+        let silent_min = if leaves { RESPONDED_WITHIN } else { SILENT_MIN };
+        now - report.first >= silent_min && !others.keys().any(|other| responded_since(other, report.first))
     }
 }
 
@@ -75,16 +78,17 @@ mod tests {
         Address::parse(&format!("10.0.0.{node}:7201")).unwrap()
     }
 
-    /// After how many seconds node 1 believes that it was removed, if `liars` say so each second, and `answering` answer.
+    /// Returns the seconds until node 1 accepts its removal, if `liars` report it every second and `answering` respond
+    /// normally.
     fn believes(others: &[u64], liars: &[u64], answering: &[u64], leaves: bool) -> Option<u64> {
-        let (mut hearsay, began) = (Hearsay::default(), Instant::now());
+        let (mut reports, began) = (RemovalReports::default(), Instant::now());
         (0..600).find(|second| {
             let now = began + *second as u32 * SECOND;
             for node in liars {
-                hearsay.note(NodeId(*node), &address(*node), now);
+                reports.record(NodeId(*node), &address(*node), now);
             }
             let heard = |node: &u64| (NodeId(*node), answering.contains(node).then_some(now));
-            hearsay.is_believed(&others.iter().map(heard).collect(), leaves, now)
+            reports.is_confirmed(&others.iter().map(heard).collect(), leaves, now)
         })
     }
 
@@ -111,14 +115,14 @@ mod tests {
 
     #[test]
     fn two_nodes_at_one_address_count_as_one_and_who_answers_again_takes_it_back() {
-        let (mut hearsay, now) = (Hearsay::default(), Instant::now());
+        let (mut reports, now) = (RemovalReports::default(), Instant::now());
         let others = |heard| BTreeMap::from([(NodeId(2), None), (NodeId(3), None), (NodeId(4), heard)]);
-        assert!(hearsay.note(NodeId(2), &address(2), now) && hearsay.note(NodeId(3), &address(2), now));
-        assert!(!hearsay.note(NodeId(2), &address(2), now) && !hearsay.is_believed(&others(None), false, now));
-        assert!(hearsay.note(NodeId(4), &address(4), now));
-        assert!(!hearsay.is_believed(&others(Some(now + SECOND)), false, now + SECOND));
-        hearsay.note(NodeId(4), &address(4), now + 2 * SECOND);
-        assert!(hearsay.is_believed(&others(Some(now + SECOND)), false, now + 2 * SECOND));
-        assert!(!hearsay.is_believed(&others(None), false, now + 20 * SECOND), "nobody says so any more");
+        assert!(reports.record(NodeId(2), &address(2), now) && reports.record(NodeId(3), &address(2), now));
+        assert!(!reports.record(NodeId(2), &address(2), now) && !reports.is_confirmed(&others(None), false, now));
+        assert!(reports.record(NodeId(4), &address(4), now));
+        assert!(!reports.is_confirmed(&others(Some(now + SECOND)), false, now + SECOND));
+        reports.record(NodeId(4), &address(4), now + 2 * SECOND);
+        assert!(reports.is_confirmed(&others(Some(now + SECOND)), false, now + 2 * SECOND));
+        assert!(!reports.is_confirmed(&others(None), false, now + 20 * SECOND), "the reports have expired");
     }
 }

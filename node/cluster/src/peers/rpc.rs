@@ -1,4 +1,4 @@
-//! tarpc connections to other nodes, one each, made when needed.
+//! A pool of tarpc connections to other nodes: one per node, opened on demand.
 
 use std::{
     collections::HashMap,
@@ -23,18 +23,18 @@ use super::{
     link::{Dialer, PeerLink, connect, connect_by_key},
 };
 
-/// Calls to one node that may be in flight.
+/// The maximum number of in-flight requests to one node.
 const CALLS_MAX: usize = 1024;
 
-/// The calls that another node answers.
+/// The RPC client for one peer.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerCalls {
     calls: PeerApiClient,
-    /// The protocol version that both nodes agreed on. Calls that only later versions have would end the connection.
+    /// The negotiated protocol version. A request from a later version would close the connection.
     pub(crate) version: u16,
-    /// Whether the connection has TLS.
+    /// True if the connection uses TLS.
     pub(crate) is_secured: bool,
-    /// Lives as long as anybody may call.
+    /// Alive as long as any clone of this client exists.
     in_use: Arc<()>,
 }
 
@@ -53,14 +53,14 @@ impl Deref for PeerCalls {
     }
 }
 
-/// A tarpc client over a connection, after the handshake.
+/// Creates a tarpc client on a connection that has completed the handshake.
 pub(crate) fn client(link: PeerLink) -> PeerApiClient {
     let mut config = client::Config::default();
     config.max_in_flight_requests = CALLS_MAX;
     PeerApiClient::new(config, MessageTransport::new(link.stream, limits::PEER_FRAME_BYTES_MAX)).spawn()
 }
 
-/// A tarpc context with a deadline.
+/// Creates a tarpc context that expires after `deadline`.
 pub(crate) fn within(deadline: Duration) -> context::Context {
     let mut context = context::current();
     context.deadline = std::time::Instant::now() + deadline;
@@ -70,7 +70,7 @@ pub(crate) fn within(deadline: Duration) -> context::Context {
 #[derive(Debug, Default)]
 struct Slot {
     client: Option<PeerCalls>,
-    /// The connection without TLS that was replaced by the present one: calls may still be under way there.
+    /// The plaintext connection that the current one replaced. It may still have requests in flight.
     replaced: Weak<()>,
     backoff: Backoff,
 }
@@ -89,17 +89,17 @@ impl RpcPool {
         Self { dialer, us, directory, slots: parking_lot::Mutex::default() }
     }
 
-    /// How this node introduces itself.
+    /// Returns the greeting that this node sends in handshakes.
     pub fn us(&self) -> Greeting {
         self.us
     }
 
-    /// A client for a node; connects if there is no connection.
+    /// Returns a client for a node, connecting first if necessary.
     pub(crate) async fn get(&self, node: NodeId) -> Result<PeerCalls, String> {
         let slot = self.slots.lock().entry(node).or_default().clone();
         let mut slot = slot.lock().await;
         let Some(address) = self.directory.get(node) else {
-            // The node is not in the cluster any more.
+            // The node is no longer in the cluster.
             slot.client = None;
             return Err(format!("the address of node {node} is not known"));
         };
@@ -107,7 +107,7 @@ impl RpcPool {
             return Ok(client.clone());
         }
         if slot.backoff.waits(Instant::now()) {
-            return Err(format!("node {node} could not be reached just now"));
+            return Err(format!("node {node} was unreachable on the last attempt"));
         }
         match connect(&self.dialer, &address, self.us, Some(node), Purpose::Rpc).await {
             Ok((link, them)) => {
@@ -117,14 +117,15 @@ impl RpcPool {
                 Ok(client)
             }
             Err(error) => {
-                self.directory.heed(node, &error);
+                self.directory.record_error(node, &error);
                 slot.backoff.failed(Instant::now());
                 Err(error.to_string())
             }
         }
     }
 
-    /// Replaces a connection without TLS. Calls that are under way end there. Meanwhile others begin, as TLS may not get through.
+    /// Replaces a plaintext connection with TLS. In-flight requests complete on the old connection. New requests are
+    /// not blocked during the attempt, because TLS may not get through.
     pub(super) async fn secure(&self, node: NodeId, address: &Address) -> Result<(), ConnectError> {
         let slot = self.slots.lock().entry(node).or_default().clone();
         if slot.lock().await.client.as_ref().is_some_and(|client| client.is_secured) {
@@ -138,7 +139,7 @@ impl RpcPool {
         Ok(())
     }
 
-    /// Whether all calls to a node have TLS by now.
+    /// Returns true if all requests to a node now use TLS.
     pub(super) async fn is_secured(&self, node: NodeId) -> bool {
         let slot = self.slots.lock().get(&node).cloned();
         let Some(slot) = slot else { return false };
@@ -146,14 +147,14 @@ impl RpcPool {
         slot.client.as_ref().is_some_and(|client| client.is_secured) && slot.replaced.strong_count() == 0
     }
 
-    /// Forgets the connection to a node after a failed call, unless the connection still works.
+    /// Drops the connection to a node after a failed request, unless the connection is still usable.
     pub(crate) async fn forget_after(&self, error: &RpcError, node: NodeId) {
         if !fails_alone(error) {
             self.forget(node).await;
         }
     }
 
-    /// Forgets the connection to a node, after a failed call.
+    /// Drops the connection to a node after a failed request.
     pub(crate) async fn forget(&self, node: NodeId) {
         let slot = self.slots.lock().get(&node).cloned();
         if let Some(slot) = slot {
@@ -162,7 +163,7 @@ impl RpcPool {
     }
 }
 
-/// Whether a call failed only because it or its answer was too large: the connection still works.
+/// Returns true if a request failed only because it or its response was too large. The connection is still usable.
 fn fails_alone(error: &RpcError) -> bool {
     matches!(error, RpcError::Send(_) | RpcError::Server(_))
 }
@@ -186,7 +187,7 @@ mod tests {
             directory::Expulsion,
             handshake,
             keyring::{Keyring, tests::keyring},
-            trust::Standing,
+            trust::PeerAccess,
         },
     };
 
@@ -197,24 +198,24 @@ mod tests {
     async fn what_fits_into_no_message_fails_alone_on_either_side() {
         let (near, far) = tokio::io::duplex(1 << 16);
         let requests = BaseChannel::with_defaults(MessageTransport::new(far, MESSAGE_BYTES_MAX)).requests();
-        let answer = |_, request| async move {
+        let response = |_, request| async move {
             Ok(match request {
                 PeerApiRequest::Ping { .. } => PeerApiResponse::Ping(vec![NodeId(7)]),
                 _ => PeerApiResponse::LogTails(vec![None; 2 * MESSAGE_BYTES_MAX]),
             })
         };
-        tokio::spawn(requests.for_each(move |request| request.unwrap().execute(serve(answer))));
+        tokio::spawn(requests.for_each(move |request| request.unwrap().execute(serve(response))));
         let transport = MessageTransport::new(near, MESSAGE_BYTES_MAX);
         let client = PeerApiClient::new(client::Config::default(), transport).spawn();
 
-        let long_answer = client.log_tails(within(TIMEOUT), Vec::new()).await.unwrap_err();
+        let long_response = client.log_tails(within(TIMEOUT), Vec::new()).await.unwrap_err();
         let partitions = vec![PartitionId { topic: TopicId(1), index: 0 }; MESSAGE_BYTES_MAX];
         let long_request = client.log_tails(within(TIMEOUT), partitions).await.unwrap_err();
-        assert!(fails_alone(&long_answer) && fails_alone(&long_request), "{long_answer:?} {long_request:?}");
+        assert!(fails_alone(&long_response) && fails_alone(&long_request), "{long_response:?} {long_request:?}");
         assert_eq!(client.ping(within(TIMEOUT), NodeId(1), Vec::new(), true).await.unwrap(), [NodeId(7)]);
     }
 
-    /// At every address, somebody says that the caller was removed: with this key if there is TLS.
+    /// A network in which every peer reports that the caller was removed. With TLS, the peers use this key.
     #[derive(Debug)]
     struct Liars(Arc<Keyring>);
 
@@ -232,7 +233,7 @@ mod tests {
                         true => Box::new(liar.tls().accept(far).await.unwrap().0),
                         false => Box::new(far),
                     };
-                    drop(handshake::answer(&mut far, &[], greeting(2), |_| Standing::Removed).await);
+                    drop(handshake::respond(&mut far, &[], greeting(2), |_| PeerAccess::Removed).await);
                 });
                 Ok(Box::new(near) as Stream)
             })
@@ -243,7 +244,7 @@ mod tests {
         Greeting { cluster: Some(ClusterId(7)), node: Some(NodeId(node)), ..Greeting::default() }
     }
 
-    /// This node, number 1, with two others that say that it was removed.
+    /// Sets up node 1 with two peers that report that it was removed.
     fn among_liars(us: Arc<Keyring>, liar: Arc<Keyring>) -> (RpcPool, Arc<Directory>) {
         let directory = Arc::new(Directory::default());
         let address = |node: u64| Address::parse(&format!("10.0.0.{node}:7201")).unwrap();
@@ -258,12 +259,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_false_peer_says_that_this_node_was_removed_and_the_node_goes_on() {
+    async fn a_single_false_removal_report_does_not_stop_the_node() {
         let (pool, directory) = among_liars(keyring(None, &[]), keyring(None, &[]));
         assert!(pool.get(NodeId(2)).await.unwrap_err().contains("removed"));
         assert_eq!(expulsion(&directory), None);
         assert!(pool.get(NodeId(3)).await.is_err());
-        assert_eq!(expulsion(&directory), Some(Expulsion::Disowned), "two say so");
+        assert_eq!(expulsion(&directory), Some(Expulsion::Disowned), "two nodes report it");
     }
 
     #[tokio::test]
@@ -274,7 +275,7 @@ mod tests {
         let (pool, directory) = among_liars(others(NodeKey([2; 32])), liar.clone());
         for node in [2, 3] {
             let error = pool.get(NodeId(node)).await.unwrap_err();
-            assert!(error.contains("not the one expected there"), "{error}");
+            assert!(error.contains("presented the unexpected key"), "{error}");
         }
         assert_eq!(expulsion(&directory), None);
         let (pool, _) = among_liars(others(liar.own()), liar);

@@ -26,7 +26,7 @@ struct Slot {
 
 type Slots = HashMap<(NodeId, LaneKind), Arc<Mutex<Slot>>>;
 
-/// The lanes and calls from this node to the others.
+/// The lanes and RPC connections from this node to its peers.
 #[derive(Debug)]
 pub struct NodeTransport {
     dialer: Dialer,
@@ -37,6 +37,7 @@ pub struct NodeTransport {
 }
 
 impl NodeTransport {
+    /// Creates a transport that connects to the nodes in `directory` on demand.
     pub fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
         let rpc = Arc::new(RpcPool::new(dialer.clone(), us, directory.clone()));
         Self { dialer, us, directory, rpc, lanes: parking_lot::Mutex::default() }
@@ -49,7 +50,7 @@ impl NodeTransport {
         };
         let mut slot = slot.lock().await;
         let Some(address) = self.directory.get(node) else {
-            // The node is not in the cluster any more.
+            // The node is no longer in the cluster.
             slot.lane = None;
             return Err(PeerUnreachable(format!("the address of node {node} is not known")));
         };
@@ -58,7 +59,7 @@ impl NodeTransport {
         }
         slot.lane = None;
         if slot.backoff.waits(Instant::now()) {
-            return Err(PeerUnreachable(format!("node {node} could not be reached just now")));
+            return Err(PeerUnreachable(format!("node {node} was unreachable on the last attempt")));
         }
         match connect(&self.dialer, &address, self.us, Some(node), purpose(kind)).await {
             Ok((link, _)) => {
@@ -68,14 +69,14 @@ impl NodeTransport {
                 Ok(lane)
             }
             Err(error) => {
-                self.directory.heed(node, &error);
+                self.directory.record_error(node, &error);
                 slot.backoff.failed(Instant::now());
                 Err(PeerUnreachable(error.to_string()))
             }
         }
     }
 
-    /// Moves all connections to a node to TLS. Each one is replaced only once the new one is there.
+    /// Switches all connections to a node to TLS. Each is replaced only after the new connection is established.
     pub(crate) async fn secure(&self, node: NodeId) -> Result<(), ConnectError> {
         let Some(address) = self.directory.get(node) else { return Ok(()) };
         self.rpc.secure(node, &address).await?;
@@ -92,7 +93,7 @@ impl NodeTransport {
         Ok(())
     }
 
-    /// Whether this node speaks with another one, and only with TLS.
+    /// Returns true if this node is connected to the given node, and only over TLS.
     pub(crate) async fn is_secured(&self, node: NodeId) -> bool {
         for kind in LANES {
             if self.plain_lane(node, kind).await.is_some() {
@@ -102,7 +103,7 @@ impl NodeTransport {
         self.rpc.is_secured(node).await
     }
 
-    /// A lane without TLS that is in use.
+    /// Returns the lane of this kind if it is in use and does not use TLS.
     async fn plain_lane(&self, node: NodeId, kind: LaneKind) -> Option<Arc<Lane>> {
         let slot = self.lanes.lock().get(&(node, kind)).cloned()?;
         let slot = slot.lock().await;
@@ -127,7 +128,7 @@ impl PeerTransport for NodeTransport {
         Box::pin(async move {
             let client = self.rpc.get(route.node).await.map_err(PeerUnreachable)?;
             match client.raft_call(within(deadline), route.to, request).await {
-                Ok(answer) => answer.map_err(|failure| PeerUnreachable(failure.to_string())),
+                Ok(response) => response.map_err(|failure| PeerUnreachable(failure.to_string())),
                 Err(error) => {
                     self.rpc.forget_after(&error, route.node).await;
                     Err(PeerUnreachable(error.to_string()))

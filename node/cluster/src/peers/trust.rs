@@ -1,23 +1,23 @@
-//! Who may speak to this node, and how it speaks to the others: decisions about the keys that it knows.
+//! Trust decisions based on the known node keys: which peers may connect to this node, and how it connects to them.
 
 use quorate_cluster_config::{NodeId, NodeKey};
 use quorate_metadata::{PeerSecurity, PeersRow};
 
-/// How to speak to another node.
+/// The transport security of an outgoing connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum ConnectMode {
     Plain,
     Tls(Expected),
 }
 
-/// The key that the other side must have.
+/// The key that the peer must present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// That of a certain node.
+    /// The key of a specific node.
     Key(NodeKey),
-    /// That of any node of the cluster.
+    /// The key of any node in the cluster.
     Known,
-    /// Whatever it is: the caller decides.
+    /// Any key; the caller authenticates the peer.
     Any,
 }
 
@@ -31,62 +31,63 @@ impl Expected {
     }
 }
 
-/// The ways to reach a node, or whoever listens at an address. If the first one fails, the next one is tried.
+/// Returns the connection modes to try, in order, for a node or (if `to` is `None`) for an unidentified peer.
 ///
-/// A cluster that is not sealed protects nothing, so there the other way is never worse. It is needed: a node that was down while the
-/// cluster was opened again takes only TLS, and something between two nodes may let no TLS through. In a sealed cluster, a node whose
-/// key is not known cannot be reached.
-pub(super) fn ways(trusted: &PeersRow, to: Option<NodeId>) -> Vec<Way> {
-    let key = to.and_then(|node| trusted.keys.get(&node)).map(|key| Way::Tls(Expected::Key(*key)));
+/// Unless mutual TLS is enforced, the peer port is unprotected anyway, so falling back to the other mode loses nothing.
+/// The fallback is needed: a node that was down while mutual TLS was disabled still accepts only TLS, and a middlebox
+/// may block TLS. With mutual TLS enforced, a node whose key is unknown cannot be reached.
+pub(super) fn connect_modes(trusted: &PeersRow, to: Option<NodeId>) -> Vec<ConnectMode> {
+    let key = to.and_then(|node| trusted.keys.get(&node)).map(|key| ConnectMode::Tls(Expected::Key(*key)));
     match (trusted.security, to) {
-        (Some(PeerSecurity::Sealed), None) => vec![Way::Tls(Expected::Known)],
+        (Some(PeerSecurity::Sealed), None) => vec![ConnectMode::Tls(Expected::Known)],
         (Some(PeerSecurity::Sealed), Some(_)) => key.into_iter().collect(),
-        (Some(PeerSecurity::Moving), Some(_)) => key.into_iter().chain([Way::Plain]).collect(),
-        (_, Some(_)) => [Way::Plain].into_iter().chain(key).collect(),
-        (_, None) => vec![Way::Plain, Way::Tls(Expected::Any)],
+        (Some(PeerSecurity::Moving), Some(_)) => key.into_iter().chain([ConnectMode::Plain]).collect(),
+        (_, Some(_)) => [ConnectMode::Plain].into_iter().chain(key).collect(),
+        (_, None) => vec![ConnectMode::Plain, ConnectMode::Tls(Expected::Any)],
     }
 }
 
-/// What somebody who connects to this node may do.
+/// The access level of a peer that connects to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
-    /// Everything, as a node of the cluster.
+pub(crate) enum PeerAccess {
+    /// Full access, as a node of the cluster.
     Member,
-    /// Only what it takes to become one.
-    Guest,
-    /// It was removed from the cluster, and is told so.
+    /// Access only to the requests that are needed to form or join the cluster.
+    JoinOnly,
+    /// The peer was removed from the cluster, and the response says so.
     Removed,
-    /// Nothing. It gets no answer.
-    Stranger,
+    /// No access. The peer gets no response.
+    Untrusted,
 }
 
-/// Judges a caller by the key that it has proved to have, and by the id that it claims.
+/// Determines the access level of a peer from its verified key and the node ID that it claims.
 ///
-/// `is_shunned` tells which nodes were removed. `are_welcome` is whether the cluster takes new nodes with unknown keys now.
-pub(crate) fn judge(
+/// `is_shunned` returns true for removed nodes. `are_welcome` is true if the cluster currently accepts new nodes with
+/// unknown keys.
+pub(crate) fn authorize(
     trusted: &PeersRow,
     key: Option<NodeKey>,
     claims: Option<NodeId>,
     is_shunned: impl Fn(NodeId) -> bool,
     are_welcome: bool,
-) -> Standing {
+) -> PeerAccess {
     if trusted.is_sealed() && key.is_none() {
-        return Standing::Stranger;
+        return PeerAccess::Untrusted;
     }
     if claims.is_some_and(&is_shunned) {
-        return Standing::Removed;
+        return PeerAccess::Removed;
     }
     let owner = key.and_then(|key| trusted.owner(key)).filter(|owner| !is_shunned(*owner));
     match (owner, claims) {
-        (Some(owner), Some(claimed)) if owner == claimed => Standing::Member,
-        (Some(_), Some(_)) => Standing::Stranger,
-        // Its answer was lost when it joined.
-        (Some(_), None) => Standing::Guest,
-        (None, None) if trusted.is_sealed() && are_welcome => Standing::Guest,
-        (None, _) if trusted.is_sealed() => Standing::Stranger,
-        // With TLS, it would have shown the key of that node.
-        (None, Some(claimed)) if key.is_some() && trusted.keys.contains_key(&claimed) => Standing::Stranger,
-        (None, _) => Standing::Member,
+        (Some(owner), Some(claimed)) if owner == claimed => PeerAccess::Member,
+        (Some(_), Some(_)) => PeerAccess::Untrusted,
+        // The node has joined, but the response was lost.
+        (Some(_), None) => PeerAccess::JoinOnly,
+        (None, None) if trusted.is_sealed() && are_welcome => PeerAccess::JoinOnly,
+        (None, _) if trusted.is_sealed() => PeerAccess::Untrusted,
+        // Over TLS, the real node would have presented its registered key.
+        (None, Some(claimed)) if key.is_some() && trusted.keys.contains_key(&claimed) => PeerAccess::Untrusted,
+        (None, _) => PeerAccess::Member,
     }
 }
 
@@ -105,18 +106,18 @@ mod tests {
         PeersRow { revision: 3, security, keys: keys.into() }
     }
 
-    fn standing(security: Option<PeerSecurity>, shown: Option<u8>, claims: Option<u64>) -> Standing {
-        judge(&trusted(security), shown.map(key), claims.map(NodeId), |node| node == REMOVED, false)
+    fn access(security: Option<PeerSecurity>, shown: Option<u8>, claims: Option<u64>) -> PeerAccess {
+        authorize(&trusted(security), shown.map(key), claims.map(NodeId), |node| node == REMOVED, false)
     }
 
     #[test]
     fn a_sealed_cluster_speaks_only_with_nodes_that_have_the_key_of_their_id() {
-        let sealed = |shown, claims| standing(Some(PeerSecurity::Sealed), shown, claims);
-        assert_eq!(sealed(Some(1), Some(1)), Standing::Member);
+        let sealed = |shown, claims| access(Some(PeerSecurity::Sealed), shown, claims);
+        assert_eq!(sealed(Some(1), Some(1)), PeerAccess::Member);
         for (shown, claims) in
             [(None, Some(1)), (None, None), (Some(2), Some(1)), (Some(7), Some(1)), (Some(7), Some(7))]
         {
-            assert_eq!(sealed(shown, claims), Standing::Stranger, "{shown:?} {claims:?}");
+            assert_eq!(sealed(shown, claims), PeerAccess::Untrusted, "{shown:?} {claims:?}");
         }
     }
 
@@ -125,15 +126,15 @@ mod tests {
         let mut row = trusted(Some(PeerSecurity::Sealed));
         for forgotten in [false, true] {
             if !forgotten {
-                // Given up as dead, and not forgotten yet.
+                // Declared dead, but its key is still registered.
                 row.keys.insert(REMOVED, key(9));
             } else {
                 row.keys.remove(&REMOVED);
             }
             for claims in [None, Some(1), Some(2), Some(3), Some(9)] {
-                let standing = judge(&row, Some(key(9)), claims.map(NodeId), |node| node == REMOVED, false);
-                let expected = if claims == Some(9) { Standing::Removed } else { Standing::Stranger };
-                assert_eq!(standing, expected, "{claims:?}");
+                let access = authorize(&row, Some(key(9)), claims.map(NodeId), |node| node == REMOVED, false);
+                let expected = if claims == Some(9) { PeerAccess::Removed } else { PeerAccess::Untrusted };
+                assert_eq!(access, expected, "{claims:?}");
             }
         }
     }
@@ -141,10 +142,10 @@ mod tests {
     #[test]
     fn who_wants_to_join_a_sealed_cluster_is_heard_only_while_it_takes_nodes() {
         let row = trusted(Some(PeerSecurity::Sealed));
-        let standing = |shown, welcome| judge(&row, Some(key(shown)), None, |_| false, welcome);
-        assert_eq!((standing(7, true), standing(7, false)), (Standing::Guest, Standing::Stranger));
-        assert_eq!(standing(1, false), Standing::Guest, "it has joined, but has not heard of it");
-        assert_eq!(judge(&row, None, None, |_| false, true), Standing::Stranger, "not without TLS");
+        let access = |shown, welcome| authorize(&row, Some(key(shown)), None, |_| false, welcome);
+        assert_eq!((access(7, true), access(7, false)), (PeerAccess::JoinOnly, PeerAccess::Untrusted));
+        assert_eq!(access(1, false), PeerAccess::JoinOnly, "it has joined, but missed the response");
+        assert_eq!(authorize(&row, None, None, |_| false, true), PeerAccess::Untrusted, "not without TLS");
     }
 
     #[test]
@@ -153,24 +154,24 @@ mod tests {
             for (shown, claims) in
                 [(None, Some(1)), (None, Some(3)), (None, None), (Some(1), Some(1)), (Some(7), Some(3))]
             {
-                assert_eq!(standing(security, shown, claims), Standing::Member, "{shown:?} {claims:?}");
+                assert_eq!(access(security, shown, claims), PeerAccess::Member, "{shown:?} {claims:?}");
             }
-            assert_eq!(standing(security, Some(7), Some(1)), Standing::Stranger);
-            assert_eq!(standing(security, Some(2), Some(1)), Standing::Stranger);
-            assert_eq!(standing(security, None, Some(9)), Standing::Removed);
+            assert_eq!(access(security, Some(7), Some(1)), PeerAccess::Untrusted);
+            assert_eq!(access(security, Some(2), Some(1)), PeerAccess::Untrusted);
+            assert_eq!(access(security, None, Some(9)), PeerAccess::Removed);
         }
     }
 
     #[test]
     fn tls_comes_first_once_the_cluster_moves_and_is_all_there_is_in_a_sealed_one() {
-        let of = |security, to: Option<u64>| ways(&trusted(security), to.map(NodeId));
-        let first = Way::Tls(Expected::Key(key(1)));
-        assert_eq!(of(None, Some(1)), [Way::Plain, first]);
-        assert_eq!(of(Some(PeerSecurity::Moving), Some(1)), [first, Way::Plain]);
+        let of = |security, to: Option<u64>| connect_modes(&trusted(security), to.map(NodeId));
+        let first = ConnectMode::Tls(Expected::Key(key(1)));
+        assert_eq!(of(None, Some(1)), [ConnectMode::Plain, first]);
+        assert_eq!(of(Some(PeerSecurity::Moving), Some(1)), [first, ConnectMode::Plain]);
         assert_eq!(of(Some(PeerSecurity::Sealed), Some(1)), [first]);
         // A node of an older build has no key.
-        assert_eq!(of(Some(PeerSecurity::Moving), Some(3)), [Way::Plain]);
+        assert_eq!(of(Some(PeerSecurity::Moving), Some(3)), [ConnectMode::Plain]);
         assert!(of(Some(PeerSecurity::Sealed), Some(3)).is_empty());
-        assert_eq!(of(Some(PeerSecurity::Sealed), None), [Way::Tls(Expected::Known)]);
+        assert_eq!(of(Some(PeerSecurity::Sealed), None), [ConnectMode::Tls(Expected::Known)]);
     }
 }

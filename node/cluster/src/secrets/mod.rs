@@ -1,4 +1,4 @@
-//! The secrets with which this node enters a closed cluster.
+//! The secrets that this node uses to form or join a cluster with mutual TLS.
 
 pub(crate) mod secret_file;
 
@@ -10,35 +10,37 @@ use quorate_protocol::scram::Secret;
 use self::secret_file::{Purpose, SecretFileError};
 use crate::identity::{Identity, Origin};
 
-/// What was in the files that the settings name. Nothing once this node is in its cluster: the files may be gone by then.
+/// The contents of the configured secret files. They are not required once this node is in its cluster, because the
+/// files may have been deleted by then.
 #[derive(Default)]
-pub(crate) struct EntrySecrets {
+pub(crate) struct BootstrapSecrets {
     forming: OnceLock<Secret>,
     joining: OnceLock<Secret>,
 }
 
-impl fmt::Debug for EntrySecrets {
+impl fmt::Debug for BootstrapSecrets {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("EntrySecrets")
+        formatter.write_str("BootstrapSecrets")
     }
 }
 
-impl EntrySecrets {
-    /// Reads the files, before this node listens.
+impl BootstrapSecrets {
+    /// Reads the files. Must be called before the node starts listening.
     pub(crate) fn read(&self, config: &NodeConfig, identity: Option<&Identity>) -> Result<(), SecretFileError> {
         if let Some(path) = &config.cluster_secret_file {
             match (secret_file::read(path, Purpose::Forming), identity) {
                 (Ok(secret), None) => _ = self.forming.set(secret),
-                // The other seeds may not have accepted the formation yet, and then this node has to prove itself once more.
+                // The other seeds may not have accepted the formation yet, in which case this node must authenticate
+                // again.
                 (Ok(secret), Some(identity)) if identity.is_formed_closed() => _ = self.forming.set(secret),
                 (Err(error), None) => return Err(error),
                 (_, Some(Identity { origin: Origin::Formed(_), .. })) => tracing::warn!(
-                    "cluster_secret_file closes only a cluster that forms, and this node is in one already: `quorate security status` says how to close it"
+                    "cluster_secret_file only applies to a new cluster, and this node already belongs to one: run `quorate security status` to see how to require authentication"
                 ),
                 (_, Some(_)) => {}
             }
         }
-        // Where all nodes have the same settings, the first ones form the cluster, and later ones get the file when they are invited.
+        // If all nodes share one configuration, the seeds have no invitation file; only later nodes get one.
         let may_be_missing = config.cluster_secret_file.is_some();
         let invitation = config.invitation_file.as_ref().filter(|path| !may_be_missing || path.exists());
         if let (Some(path), None) = (invitation, identity) {
@@ -47,12 +49,12 @@ impl EntrySecrets {
         Ok(())
     }
 
-    /// The secret of a new cluster.
+    /// Returns the secret for forming a new cluster.
     pub(crate) fn forming(&self) -> Option<&Secret> {
         self.forming.get()
     }
 
-    /// The invitation to a closed cluster.
+    /// Returns the invitation for joining an existing cluster.
     pub(crate) fn joining(&self) -> Option<&Secret> {
         self.joining.get()
     }

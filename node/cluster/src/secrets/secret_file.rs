@@ -1,4 +1,4 @@
-//! Reads a secret from a file as people save it: with an empty last line, a byte-order mark or blanks around it.
+//! Reads a secret from a file, ignoring a trailing newline, a byte order mark and surrounding whitespace.
 
 use std::{
     fs::File,
@@ -10,25 +10,25 @@ use std::{
 use quorate_cluster_config::decode_text;
 use quorate_protocol::scram::Secret;
 
-/// Fewer could be guessed by whoever has recorded a proof. Sixteen random bytes have as many hexadecimal digits.
+/// A shorter secret could be brute-forced from a captured proof. This is the length of 16 random bytes in hexadecimal.
 const CHARACTERS_MIN: usize = 32;
-/// More than any secret has.
+/// The read limit, larger than any secret.
 const FILE_BYTES_MAX: u64 = 64 << 10;
-/// The permissions of others than the owner to read a file.
+/// The read permission bits for the group and for others.
 const OTHERS_READ: u32 = 0o044;
 
-/// What a secret is for.
+/// The purpose of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Forming a closed cluster.
+    /// Forming a new cluster.
     Forming,
-    /// Joining a closed cluster.
+    /// Joining an existing cluster.
     Joining,
 }
 
-/// Why a node does not take the secret in a file.
+/// An error for a secret file that cannot be read or does not contain a valid secret.
 #[derive(Debug, thiserror::Error)]
-#[error("{setting}: {path} {why}; `{made_by}` makes one", path = .path.display())]
+#[error("{setting}: {path} {why}; create one with `{made_by}`", path = .path.display())]
 pub struct SecretFileError {
     setting: &'static str,
     path: PathBuf,
@@ -36,7 +36,7 @@ pub struct SecretFileError {
     made_by: &'static str,
 }
 
-/// Reads the secret. Warns if other users of the machine can read it, too.
+/// Reads the secret. Logs a warning if other users on this machine can read the file.
 pub(super) fn read(path: &Path, purpose: Purpose) -> Result<Secret, SecretFileError> {
     let (setting, made_by) = match purpose {
         Purpose::Forming => ("cluster_secret_file", "quorate tls secret"),
@@ -47,7 +47,7 @@ pub(super) fn read(path: &Path, purpose: Purpose) -> Result<Secret, SecretFileEr
     let secret = parse(&bytes).map_err(failed)?;
     if mode & OTHERS_READ != 0 {
         let path = path.display();
-        tracing::warn!(%path, "other users of this machine may read the secret in this file: `chmod 600` it");
+        tracing::warn!(%path, "other users on this machine can read this secret file: restrict it with `chmod 600`");
     }
     Ok(secret)
 }
@@ -61,11 +61,13 @@ fn contents(path: &Path) -> io::Result<(Vec<u8>, u32)> {
 }
 
 fn parse(bytes: &[u8]) -> Result<Secret, String> {
-    let text = decode_text(bytes).map_err(|error| format!("holds no secret: {error}"))?;
+    let text = decode_text(bytes).map_err(|error| format!("does not contain a valid secret: {error}"))?;
     let text = text.trim();
     if text.chars().count() < CHARACTERS_MIN {
         let found = text.chars().count();
-        return Err(format!("has a secret of {found} characters, and fewer than {CHARACTERS_MIN} could be guessed"));
+        return Err(format!(
+            "has a secret of {found} characters, but at least {CHARACTERS_MIN} are required to prevent guessing"
+        ));
     }
     Secret::parse(text).map_err(|error| format!("cannot be used: {error}"))
 }
@@ -105,8 +107,8 @@ mod tests {
         ] {
             std::fs::write(&path, contents).unwrap();
             let error = refused(Purpose::Forming);
-            assert!(error.contains(part) && error.ends_with("`quorate tls secret` makes one"), "{error}");
+            assert!(error.contains(part) && error.ends_with("create one with `quorate tls secret`"), "{error}");
         }
-        assert!(refused(Purpose::Joining).ends_with("`quorate node invite` makes one"));
+        assert!(refused(Purpose::Joining).ends_with("create one with `quorate node invite`"));
     }
 }

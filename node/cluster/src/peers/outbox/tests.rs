@@ -32,8 +32,8 @@ async fn frames_arrive_in_order_however_large_they_are_and_however_slowly_they_a
             let size = sizes[number as usize % sizes.len()];
             outbox.send(LaneFrameKind::Request, session(number), &body(number, size)).await.unwrap();
         }
-        // All room is given back once everything is written.
-        drop(outbox.room.acquire_many(100_000).await.unwrap());
+        // All capacity is released once everything is written.
+        drop(outbox.capacity.acquire_many(100_000).await.unwrap());
         outbox.put(LaneFrameKind::End, session(500), &[], None);
     });
     let mut reader = FrameReader::new(far);
@@ -46,7 +46,7 @@ async fn frames_arrive_in_order_however_large_they_are_and_however_slowly_they_a
 }
 
 #[tokio::test]
-async fn who_waits_for_room_hears_that_the_stream_broke() {
+async fn a_sender_waiting_for_capacity_fails_when_the_stream_breaks() {
     let outbox = Outbox::new(1_000);
     let (near, far) = duplex(10);
     let full = async { while outbox.send(LaneFrameKind::Request, session(1), &body(1, 300)).await.is_ok() {} };
@@ -58,10 +58,10 @@ async fn who_waits_for_room_hears_that_the_stream_broke() {
     assert_eq!(error.kind(), io::ErrorKind::BrokenPipe);
 }
 
-/// Puts small frames into an outbox, one each time that a task runs which is always ready. Returns how often it ran until
-/// the first frame was written, at most `polls_max` times.
+/// Runs an always-ready task that enqueues one small frame per poll. Returns the number of polls until the first frame
+/// was written, at most `polls_max`.
 fn polls_until_written(frames: usize, polls_max: usize) -> usize {
-    // Without this the runtime ends a turn every 61 polls.
+    // By default, the runtime wakes yielded tasks every 61 polls.
     let runtime = tokio::runtime::Builder::new_current_thread().event_interval(u32::MAX).build().unwrap();
     runtime.block_on(async {
         let outbox = Arc::new(Outbox::new(1 << 20));
@@ -75,7 +75,7 @@ fn polls_until_written(frames: usize, polls_max: usize) -> usize {
             arrived.store(true, SeqCst);
             far
         });
-        // Both wait now.
+        // Let both tasks start waiting.
         tokio::task::yield_now().await;
         let mut polls = 0;
         let busy = poll_fn(move |context| {
