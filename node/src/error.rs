@@ -1,4 +1,4 @@
-//! Why a node does not start.
+//! Startup errors.
 
 use std::{io, path::PathBuf};
 
@@ -8,32 +8,42 @@ use quorate_node_cluster::{
 };
 use quorate_raft::{KvError, ReplicaOpenError};
 
-/// Why a node did not start.
+/// The remedy for a lost key-value store. A node restored from a backup would have forgotten its votes.
+const REPLACE_NODE: &str = "do not restore a backup: if the other nodes have a majority, start this node with an empty \
+    data directory and --join, then run `quorate node remove OLD_ID --dead`";
+
+/// An error that prevented a node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// See [`DataDirError`].
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The keyed store could not be opened or read.
-    #[error("{0}; the store may be damaged: restore the data directory, or start this node anew with an empty one")]
+    /// The key-value store could not be opened or read.
+    #[error(
+        "{0}; check for a full disk, wrong file permissions and the open-file limit; if the store is damaged, \
+         {REPLACE_NODE}"
+    )]
     Store(#[from] KvError),
-    /// The keyed store was written by another build.
-    #[error("the keyed store {0}")]
+    /// The key-value store has a format that this build does not support.
+    #[error("the key-value store {0}")]
     StoreFormat(String),
-    /// There are replicas, but no identity.
-    #[error("{path}: holds replicas, but the store with the identity of the node is gone; restore the whole data directory, or start with an empty one as a new node", path = path.display())]
+    /// The data directory contains replicas, but no node identity.
+    #[error(
+        "{path}: contains replicas, but the key-value store with the node's identity is missing; {REPLACE_NODE}",
+        path = path.display()
+    )]
     IdentityLost {
         /// The data directory.
         path: PathBuf,
     },
-    /// A port could not be listened on.
-    #[error("cannot listen on {address}: {source}; stop what uses it or choose another {flag}")]
+    /// A listen address could not be bound.
+    #[error("cannot listen on {address}: {source}; stop the process that uses it, or choose another {flag}")]
     Listen {
         /// The address.
         address: Address,
         /// The flag that sets it.
         flag: &'static str,
-        /// What the operating system said.
+        /// The operating system error.
         source: io::Error,
     },
     /// See [`CertificatesError`].
@@ -45,16 +55,17 @@ pub enum NodeError {
     /// See [`FormError`].
     #[error(transparent)]
     Form(#[from] FormError),
-    /// The node's replica of the metadata group is damaged or in doubt.
-    #[error("the metadata replica is not started: {0}; its files are left as they are")]
+    /// The node's metadata replica is damaged, or may have lost data.
+    #[error("the metadata replica is not started: {0}; its files were left unchanged")]
     Metadata(#[from] ReplicaOpenError),
-    /// The operating system refused threads, or the journal of the logs is missing, damaged or cannot be written.
+    /// Threads could not be created, or the journal is missing, damaged or not writable.
     #[error("cannot start the log engine: {0}")]
     Engine(io::Error),
 }
 
 impl NodeError {
-    /// Whether the others say that this node was removed from its cluster. It would hear the same at each further start.
+    /// Returns true if other nodes report that this node was removed from the cluster. A restart would fail in the same
+    /// way.
     #[must_use]
     pub fn is_removal(&self) -> bool {
         matches!(self, Self::Form(FormError::Removed { .. }))

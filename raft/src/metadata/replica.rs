@@ -43,8 +43,13 @@ pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log) -> Result<(), String> {
     if start <= loaded.applied.map_or(0, |id| id.index + 1) {
         return Ok(());
     }
-    let refused =
-        || format!("its log starts at {start}, but the key-value store is behind that: restore both or neither");
+    let refused = || {
+        format!(
+            "its log starts at {start}, but the key-value store is behind that; do not restore a backup: if the other \
+             nodes have a majority, start this node with an empty data directory and --join, then run `quorate node \
+             remove OLD_ID --dead`"
+        )
+    };
     let snapshot = snapshots::of_checkpoint(log, start).ok_or_else(refused)?;
     let checkpoint = Checkpoint::decode(snapshot.snapshot).map_err(|error| error.to_string())?;
     let (GroupState::Metadata(state), Some(last)) = (checkpoint.state, snapshot.meta.last_log_id) else {
