@@ -1,5 +1,5 @@
-//! `DATA_DIR/admin.sock`: who can open it is an administrator, without a login. So the first administrator is whoever owns the data
-//! directory, and a lost password is mended there, too.
+//! The admin socket, `DATA_DIR/admin.sock`. Any process that can open it is an administrator, without a login. The
+//! owner of the data directory uses it to create the first administrator and to reset a lost password.
 
 use std::{
     fs::{self, Permissions},
@@ -13,9 +13,9 @@ use quorate_node_cluster::net::{Listener, Stream};
 use quorate_raft::BoxFuture;
 use tokio::net::{UnixListener, UnixSocket};
 
-/// The longest path that the address of a socket holds, bytes.
+/// The maximum length of a Unix socket path, in bytes.
 const PATH_BYTES_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
-/// Connections that wait to be accepted.
+/// The maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 16;
 
 /// The socket. Its file is removed when it is dropped.
@@ -25,22 +25,22 @@ pub(crate) struct AdminSocket {
     path: PathBuf,
 }
 
-/// Listens at this path, in a data directory that this process has locked. Without the socket, the node works as well, so a failure
-/// is only reported.
+/// Listens on `path`, in a data directory that this process has locked. The node works without the socket, so a failure
+/// is only logged.
 pub(crate) fn listen(path: &Path) -> Option<AdminSocket> {
     let size = path.as_os_str().as_bytes().len();
     if size > PATH_BYTES_MAX {
         tracing::warn!(
             path = %path.display(),
-            "there is no socket for administrators: its path has {size} bytes, and at most {PATH_BYTES_MAX} are possible; choose a \
-             shorter --data-dir if you need it"
+            "cannot create the admin socket: its path is {size} bytes long, and the limit is {PATH_BYTES_MAX}; if you \
+             need the socket, choose a shorter --data-dir"
         );
         return None;
     }
     match bind(path) {
         Ok(listener) => Some(AdminSocket { listener, path: path.to_owned() }),
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "there is no socket for administrators");
+            tracing::warn!(path = %path.display(), %error, "cannot create the admin socket");
             None
         }
     }
@@ -55,7 +55,7 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
     }
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
-    // Nobody can connect before `listen`, whatever the permissions are until here.
+    // No client can connect before `listen`, so the initial file mode does not matter.
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
     socket.listen(BACKLOG)
 }
@@ -71,7 +71,7 @@ impl Listener for AdminSocket {
 
 impl Drop for AdminSocket {
     fn drop(&mut self) {
-        // The next start removes it, too.
+        // If this fails, the next start removes the file.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -96,9 +96,9 @@ mod tests {
         let mut client = UnixStream::connect(&path).await.unwrap();
         client.write_all(b"hello").await.unwrap();
         let (mut stream, from) = socket.accept().await.unwrap();
-        let mut heard = [0; 5];
-        stream.read_exact(&mut heard).await.unwrap();
-        assert_eq!((&heard, from.ip().is_loopback()), (b"hello", true));
+        let mut received = [0; 5];
+        stream.read_exact(&mut received).await.unwrap();
+        assert_eq!((&received, from.ip().is_loopback()), (b"hello", true));
         drop(socket);
         assert!(!path.exists());
     }

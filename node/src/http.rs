@@ -1,17 +1,18 @@
-//! The HTTP port: `/metrics` for Prometheus, `/livez` and `/readyz` for those who run the node, and for everybody else the interface of
-//! the crate `quorate-http`.
+//! The HTTP port: `/metrics` for Prometheus, the `/livez` and `/readyz` probes, and the API and console of
+//! `quorate-http`.
 //!
-//! The port takes TLS as well: its first byte differs from that of a plain request.
+//! The port also accepts TLS, which it detects by the first byte.
 //!
-//! What comes first on a connection decides where it goes. Probes are answered by the threads that run the node, so they tell whether
-//! those work, and they have places of their own. Everything else has threads of its own (`web.rs`). So neither followers nor slow clients
-//! cost the probes anything, however many they are.
+//! The first request on a connection determines how it is served. Probes run on the node's main runtime, so they show
+//! whether that runtime is responsive, and they have reserved connection slots. All other requests run on a separate
+//! runtime (`web.rs`), so that no number of subscribers or slow clients can starve the probes.
 //!
-//! * `probes.rs` answers `/livez`, `/readyz` and `/metrics`; `monitor.rs` decides who may see the metrics, and `caught_up.rs` when the next
-//!   node may be restarted;
-//! * `web.rs` serves the interface, on connections that `paced.rs` ends if the client stands still, with bodies that `arriving.rs` does not
-//!   wait for too long;
-//! * `host.rs` is what the interface knows of this node, and `dialer.rs` connects it to all nodes in the name of whoever asks.
+//! * `probes.rs` serves `/livez`, `/readyz` and `/metrics`. `metrics_auth.rs` authorizes access to the metrics, and
+//!   `caught_up.rs` decides when a rolling restart may continue.
+//! * `web.rs` serves the API and console. `write_timeout.rs` and `request_body.rs` time out slow clients, and
+//!   `revocable.rs` closes connections whose certificate no longer identifies the user.
+//! * `host.rs` is the view that `quorate-http` has of this node, and `dialer.rs` connects it to any node on behalf of a
+//!   client.
 
 mod caught_up;
 mod dialer;
@@ -41,43 +42,46 @@ use quorate_node_cluster::{
 use quorate_protocol::tls::{ClientCertificate, is_tls};
 use tokio::{io::AsyncReadExt, time::timeout};
 
-use self::{probes::FIRST_BYTES, revocable::Ending};
+use self::{probes::FIRST_BYTES, revocable::RevocableStream};
 
 pub(crate) use web::Web;
 pub(crate) use web::WebGuard;
 
-/// Connections that have not said yet what they want. After a restart of the node, all followers come at once.
-const ENTERING_MAX: u64 = 1_024;
-/// Connections of probes. One address cannot have all of them: probes of the others must get through.
+/// The maximum number of connections that have not been routed yet. After a node restart, all subscribers reconnect
+/// simultaneously.
+const PENDING_MAX: u64 = 1_024;
+/// The maximum number of probe connections. One address cannot use them all, so probes from other addresses still
+/// succeed.
 const PROBES_MAX: u64 = 64;
-/// How long a probe may take, its answer included.
-const PROBE_MAX: Duration = Duration::from_secs(30);
-/// How long the handshake of TLS and the header of a probe may take.
+/// The timeout for a probe, including its response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the TLS handshake and for the request header of a probe.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Bytes read ahead of a probe.
+/// The size of the read buffer for a probe.
 const BUFFER_BYTES: usize = 16 << 10;
-/// After an error of `accept` (out of file descriptors, say).
+/// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Answers until the node stops.
+/// Serves connections until the node stops.
 pub(crate) async fn serve(mut listener: Box<dyn Listener>, broker: Arc<Broker>, web: Arc<Web>) {
-    let (entrance, probes) = (Budget::new(ENTERING_MAX), Budget::new(PROBES_MAX));
+    let (pending_slots, probes) = (Budget::new(PENDING_MAX), Budget::new(PROBES_MAX));
     loop {
         match listener.accept().await {
             Ok((stream, from)) => {
-                let Some(entering) = entrance.of(from.into()).try_claim(1) else { continue };
+                let Some(pending) = pending_slots.of(from.into()).try_claim(1) else { continue };
                 let (broker, web, probes) = (broker.clone(), web.clone(), probes.clone());
                 tokio::spawn(async move {
-                    let Ok(Ok((first, stream, caller))) = timeout(HEADER_TIMEOUT, begin(&broker, stream, from)).await
+                    let Ok(Ok((first, stream, caller))) =
+                        timeout(HEADER_TIMEOUT, read_prefix(&broker, stream, from)).await
                     else {
                         return;
                     };
-                    if !probes::begins(&first) {
-                        return web.receive(stream, caller, entering).await;
+                    if !probes::is_probe(&first) {
+                        return web.receive(stream, caller, pending).await;
                     }
-                    if let Some(place) = probes.of(from.into()).try_claim(1) {
-                        drop(entering);
-                        probe(broker, stream, caller, place).await;
+                    if let Some(slot) = probes.of(from.into()).try_claim(1) {
+                        drop(pending);
+                        probe(broker, stream, caller, slot).await;
                     }
                 });
             }
@@ -89,8 +93,8 @@ pub(crate) async fn serve(mut listener: Box<dyn Listener>, broker: Arc<Broker>, 
     }
 }
 
-/// Shakes hands if the client wants TLS, and reads how its first request begins.
-async fn begin(
+/// Performs the TLS handshake if the client starts one, and reads the first bytes of the first request.
+async fn read_prefix(
     broker: &Broker,
     mut stream: Stream,
     from: SocketAddr,
@@ -101,16 +105,16 @@ async fn begin(
     if is_tls(first[0]) {
         let (secured, binding) = broker.cluster.certificates().http_port.accept(Prefixed::new(first, stream)).await?;
         caller.channel = Channel::Tls { binding };
-        let shown = ClientCertificate::of(&secured);
+        let certificate = ClientCertificate::of(&secured);
         stream = Box::new(secured);
-        if let Some(shown) = shown
+        if let Some(certificate) = certificate
             && let Some(member) = broker.cluster.member()
         {
-            caller.who = broker.logins.identify_certificate(member, from.ip(), &shown);
-            // Beyond this connection only the name is known, which other certificates may have, too.
+            caller.who = broker.logins.identify_certificate(member, from.ip(), &certificate);
+            // Later layers see only the user name, which other certificates may share, so watch the key here.
             if matches!(caller.who, Identity::Certified(_)) {
-                let (member, key) = (member.clone(), shown.key());
-                stream = Box::new(Ending::new(stream, async move { until_key_is_known(&member, key).await }));
+                let (member, key) = (member.clone(), certificate.key());
+                stream = Box::new(RevocableStream::new(stream, async move { until_key_is_known(&member, key).await }));
             }
         }
         stream.read_exact(&mut first).await?;
@@ -118,12 +122,12 @@ async fn begin(
     Ok((first, Box::new(Prefixed::new(first, stream)), caller))
 }
 
-/// Answers one request for `/livez`, `/readyz` or `/metrics`. Whatever the client wants next comes by another connection.
-async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _place: Claim) {
+/// Serves one request for `/livez`, `/readyz` or `/metrics`, then closes the connection.
+async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _slot: Claim) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (head, _) = request.into_parts();
         let (broker, caller) = (broker.clone(), caller.clone());
-        async move { Ok::<_, Infallible>(metrics_auth::answer(broker, &caller, &head).await) }
+        async move { Ok::<_, Infallible>(metrics_auth::respond(broker, &caller, &head).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -132,5 +136,5 @@ async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _place: Clai
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
     // The client may disconnect at any time.
-    drop(timeout(PROBE_MAX, connection).await);
+    drop(timeout(PROBE_TIMEOUT, connection).await);
 }

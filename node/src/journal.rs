@@ -1,7 +1,8 @@
-//! The engine of this node's logs, and its journal.
+//! Startup and shutdown of the log engine and its journal.
 //!
-//! While a journal is in force, segments may lack what only the journal has. A build that knows no journal must not open them. The
-//! format of the keyed store keeps it away: see [`store_format`](crate::store_format).
+//! While the journal is active, segments may lack entries that only the journal contains, so a build without journal
+//! support must not open them. The format version of the key-value store prevents that: see
+//! [`store_format`](crate::store_format).
 
 #[cfg(test)]
 mod tests;
@@ -15,7 +16,8 @@ use quorate_raft::{KvStore, ReplicaRecord, log_directory};
 
 use crate::{error::NodeError, seams::Seams, store_format};
 
-/// The journal in this data directory. `metadata` is the record of the node's metadata replica, whose log each node has.
+/// Returns the journal options for a data directory. `metadata` is the record of the node's metadata replica, whose log
+/// exists on every node.
 pub(crate) fn options(seams: &Seams, data_dir: &DataDir, metadata: &ReplicaRecord) -> JournalOptions {
     JournalOptions {
         landmark: Some(log_directory(&data_dir.replicas(), metadata.log)),
@@ -35,43 +37,43 @@ fn engine_options(config: &LogConfig, journal: Option<JournalOptions>) -> Engine
     }
 }
 
-/// Starts the engine, after an earlier journal was put back into the logs. Blocks.
+/// Replays any existing journal into the logs, and starts the engine. Blocks.
 ///
 /// # Errors
-/// When the logs are not there, when the journal is missing, damaged or cannot be written, when the store fails, and when threads are
-/// refused.
+/// Fails if the logs are missing, if the journal is missing, damaged or not writable, if the store fails, or if threads
+/// cannot be created.
 pub(crate) fn start_engine(
     config: &LogConfig,
     journal: JournalOptions,
     store: &Arc<dyn KvStore>,
 ) -> Result<Arc<LogEngine>, NodeError> {
-    let was_in_force = store_format::has_journal(store)?;
-    let journal = JournalOptions { must_exist: was_in_force, ..journal };
-    let is_in_force = if config.journal {
+    let was_active = store_format::has_journal(store)?;
+    let journal = JournalOptions { must_exist: was_active, ..journal };
+    let is_active = if config.journal {
         true
     } else {
-        // Also if the store knows of none: a damaged flush may have taken it back to what came before.
+        // Replay even if the store records no journal: a damaged flush may have reverted the store to an earlier state.
         recover_journal(&journal).map_err(NodeError::Engine)?;
         journal_is_needed(&*journal.vfs, &journal.directory)
     };
     let options = engine_options(config, config.journal.then_some(journal));
     let engine = LogEngine::start(options).map_err(NodeError::Engine)?;
-    // After the journal's files exist, and before a log is opened.
-    if is_in_force != was_in_force {
-        store_format::set_journal(store, is_in_force)?;
+    // This must happen after the journal files are created, and before any log is opened.
+    if is_active != was_active {
+        store_format::set_journal(store, is_active)?;
     }
     Ok(engine)
 }
 
-/// Leaves nothing in the journal, so that each build can open the logs. Blocks. If this fails, the next start needs the journal.
+/// Empties the journal, so that any build can open the logs. Blocks. If this fails, the next start needs the journal.
 pub(crate) fn close(engine: &LogEngine, store: &Arc<dyn KvStore>) {
     let closed = engine.close_journal().map_err(|error| error.to_string());
-    let noted = closed.and_then(|is_closed| match store_format::has_journal(store) {
+    let recorded = closed.and_then(|is_closed| match store_format::has_journal(store) {
         Ok(true) if is_closed => store_format::set_journal(store, false).map_err(|error| error.to_string()),
         Ok(_) => Ok(()),
         Err(error) => Err(error.to_string()),
     });
-    if let Err(error) = noted {
-        tracing::warn!(error, "the journal of the logs could not be closed: the next start reads it");
+    if let Err(error) = recorded {
+        tracing::warn!(error, "cannot close the journal; it will be replayed on the next start");
     }
 }

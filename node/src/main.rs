@@ -1,4 +1,4 @@
-//! `quorate-node`: one node of a cluster.
+//! The `quorate-node` binary, which runs one node of a cluster.
 
 mod args;
 mod man;
@@ -18,58 +18,61 @@ use tracing_subscriber::{EnvFilter, util::SubscriberInitExt};
 
 use self::args::{Args, Command};
 
-/// Many small batches are many small allocations, made by one thread and freed by another. With glibc's allocator a node grew and
-/// shrank its heaps once for every other batch.
+/// Small batches cause many small allocations that are made on one thread and freed on another. With glibc's allocator,
+/// a node grows and shrinks its heaps about once every two batches.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// openraft warns of every heartbeat to a node that is down. `quorate cluster health` shows such nodes.
+/// The default log filter.
 ///
-/// tarpc opens a span for each request, at the level of `info`. Nothing prints it, and it took a thirtieth of a busy node's time.
+/// openraft logs a warning for every heartbeat to a node that is down; `quorate cluster health` already shows such
+/// nodes. tarpc opens an `info` span for each request, which is never printed but costs about 3% of a busy node's CPU
+/// time.
 const FILTER_DEFAULT: &str = "info,openraft=error,tarpc=error";
 
-/// The exit code of a node that the others have given up as dead, or that was removed before it started. Nodes are removed for good, so
-/// service managers should not start it again.
-const DISOWNED: u8 = 3;
+/// The exit code of a node that was removed as dead, or removed before it started. Removal is permanent, so service
+/// managers should not restart it.
+const EXIT_REMOVED: u8 = 3;
 
-/// How long a node may take to stop. Service managers kill after 30 seconds or more, without a word.
-const STOP_MAX: Duration = Duration::from_secs(25);
+/// The shutdown timeout. Service managers kill the process silently after 30 seconds or more.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 
 fn main() -> ExitCode {
-    // The allocator spreads what a replica needs over many pages. With huge ones, an idle replica took 1.8 MB.
+    // The allocator spreads a replica's memory over many pages. With huge pages, an idle replica uses 1.8 MB.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     let args = Args::parse();
     match run(args) {
         Ok(code) => code,
         Err(error) => {
-            // Another node may have said why.
+            // The message may contain text from another node.
             eprintln!("quorate-node: {}", visible(&error.to_string(), ""));
             let is_removal = error.downcast_ref().is_some_and(NodeError::is_removal);
-            if is_removal { ExitCode::from(DISOWNED) } else { ExitCode::FAILURE }
+            if is_removal { ExitCode::from(EXIT_REMOVED) } else { ExitCode::FAILURE }
         }
     }
 }
 
-/// The log. Other nodes and clients have a say in it, but cannot write lines of their own.
+/// Creates the log subscriber. It escapes text from other nodes and clients, so that they cannot forge log lines.
 fn log<W: io::Write + 'static>(filter: EnvFilter, to: fn() -> W) -> impl Subscriber + Send + Sync {
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || LogLines(to())).with_ansi(false).finish()
 }
 
-/// One thread for each core. At least two, so that a task that computes for long does not stop all others.
+/// Returns one thread per core, but at least two, so that one CPU-bound task does not block all others.
 fn workers_default() -> usize {
     std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2))
 }
 
-/// Describes the metadata on a stopped node, and whether they were recovered.
+/// Describes the metadata on a stopped node, and whether it was recovered.
 fn describe(rescue: &MetadataRescue) -> String {
     let list = |nodes: &[NodeId]| match nodes {
         [] => "none".to_owned(),
         nodes => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     };
-    let last = rescue.last.map_or_else(|| "nothing".to_owned(), |(term, index)| format!("term {term}, index {index}"));
+    let last = rescue.last.map_or_else(|| "none".to_owned(), |(term, index)| format!("term {term}, index {index}"));
     let mut text = format!(
-        "node {} of cluster {}\nlast entry of the metadata: {last}\ntopics known: {}\nnodes that voted: {}\nnodes that take the metadata from this one: {}\n",
+        "node {} of cluster {}\nlast metadata entry: {last}\ntopics known: {}\nmetadata voters: {}\n\
+         nodes that will copy the metadata from this node: {}\n",
         rescue.node,
         rescue.cluster,
         rescue.topics,
@@ -77,9 +80,11 @@ fn describe(rescue: &MetadataRescue) -> String {
         list(&rescue.left),
     );
     text.push_str(if rescue.done {
-        "the metadata go on from this node: start it, then the others; partitions without a majority need `quorate topic recover`"
+        "the metadata was recovered from this node: start it, then the others, and run `quorate topic recover` for \
+         partitions without a majority"
     } else {
-        "nothing was changed; whatever was decided after that entry would be lost. If no other node that is left has a greater last entry, add --accept-data-loss"
+        "nothing was changed; metadata changes after that entry would be lost. If no other surviving node has a higher \
+         last entry, add --accept-data-loss"
     });
     text
 }
@@ -91,7 +96,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     }
     let loaded = args.load()?;
     if let Some(Command::Ready { caught_up }) = args.command {
-        ready::ask(loaded.config.http_listen.as_ref(), caught_up)?;
+        ready::check(loaded.config.http_listen.as_ref(), caught_up)?;
         return Ok(ExitCode::SUCCESS);
     }
     if matches!(args.command, Some(Command::Config { .. })) {
@@ -126,7 +131,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
             _ = interrupt.recv() => None,
         };
         let Some(node) = node else {
-            end_process_after(STOP_MAX);
+            end_process_after(SHUTDOWN_TIMEOUT);
             return Ok(ExitCode::SUCCESS);
         };
         if let Some(identity) = node.identity() {
@@ -139,19 +144,25 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         };
         match expelled {
             Some(Expulsion::Removed) => {
-                tracing::warn!("this node was removed from the cluster and stops; to use the machine again, start it with an empty data directory and --join");
+                tracing::warn!(
+                    "this node was removed from the cluster and is stopping; to reuse the machine, start the node with \
+                     an empty data directory and --join"
+                );
             }
             Some(Expulsion::Disowned) => {
-                tracing::error!("the other nodes say that this node was removed from the cluster, as if it was dead, and it stops; to use the machine again, start it with an empty data directory and --join");
+                tracing::error!(
+                    "other nodes report that this node was removed from the cluster as dead, so it is stopping; to \
+                     reuse the machine, start the node with an empty data directory and --join"
+                );
             }
             Some(Expulsion::NotUnderstood(_)) | None => {}
         }
         tracing::info!("stopping");
-        end_process_after(STOP_MAX);
+        end_process_after(SHUTDOWN_TIMEOUT);
         node.stop().await;
         match expelled {
             Some(Expulsion::NotUnderstood(reason)) => Err(reason.into()),
-            Some(Expulsion::Disowned) => Ok(ExitCode::from(DISOWNED)),
+            Some(Expulsion::Disowned) => Ok(ExitCode::from(EXIT_REMOVED)),
             Some(Expulsion::Removed) | None => Ok(ExitCode::SUCCESS),
         }
     })
@@ -178,10 +189,10 @@ mod tests {
     }
 
     #[test]
-    fn what_others_say_stays_within_its_line_of_the_log() {
-        let said = "gone\n2026-12-22T00:00:00Z  INFO quorate_node: stopping \u{9b}2J\u{202e}\x1b[2J";
+    fn untrusted_text_cannot_forge_log_lines() {
+        let forged = "gone\n2026-12-22T00:00:00Z  INFO quorate_node: stopping \u{9b}2J\u{202e}\x1b[2J";
         tracing::subscriber::with_default(log(EnvFilter::new("info"), || Written), || {
-            tracing::info!(error = %said, text = said, "{said}");
+            tracing::info!(error = %forged, text = forged, "{forged}");
         });
         let written = WRITTEN.lock().map(|written| String::from_utf8_lossy(&written).into_owned()).unwrap_or_default();
         let line = written.strip_suffix('\n').unwrap_or_default();

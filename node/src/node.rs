@@ -38,7 +38,7 @@ use crate::{
 pub struct Node {
     broker: Arc<Broker>,
     tasks: JoinSet<()>,
-    /// Serves HTTP, if anybody may ask.
+    /// The HTTP server, unless `http_listen` is off.
     web: Option<WebGuard>,
     store: Arc<dyn KvStore>,
     engine: Arc<LogEngine>,
@@ -50,9 +50,9 @@ async fn listen(net: &Arc<dyn Net>, address: &Address, flag: &'static str) -> Re
 }
 
 impl Node {
-    /// Starts a node. Returns once it is part of its cluster: a new cluster waits here for all of its seeds.
+    /// Starts a node and returns once it has joined its cluster. When forming a new cluster, this waits for all seeds.
     ///
-    /// Boxed, so that the future is compiled here and not again in every program that starts a node.
+    /// The future is boxed so that it is compiled once, in this crate, and not in every crate that starts a node.
     ///
     /// # Errors
     /// See [`NodeError`].
@@ -65,9 +65,9 @@ impl Node {
         let certificates = Certificates::new(&config)?;
         let peer_listener = listen(&seams.net, &config.peer_listen, "--peer-listen").await?;
         let mut client_listeners = vec![(ClientListener::First, listen(&seams.net, &config.listen, "--listen").await?)];
-        for further in &config.listeners {
-            let listener = listen(&seams.net, &further.listen, "--listeners").await?;
-            client_listeners.push((ClientListener::Further(Arc::new(further.clone())), listener));
+        for additional in &config.listeners {
+            let listener = listen(&seams.net, &additional.listen, "--listeners").await?;
+            client_listeners.push((ClientListener::Further(Arc::new(additional.clone())), listener));
         }
         if let Some(socket) = admin_socket::listen(&data_dir.admin_socket()) {
             client_listeners.push((ClientListener::Owner, Box::new(socket)));
@@ -99,8 +99,8 @@ impl Node {
         read_secrets(&cluster)?;
         let mut tasks = JoinSet::new();
         tasks.spawn(PeerServer::run(cluster.clone(), Arc::new(BrokerServices(broker.clone())), peer_listener));
-        for (by, listener) in client_listeners {
-            tasks.spawn(native::listener::run(broker.clone(), by, listener));
+        for (kind, listener) in client_listeners {
+            tasks.spawn(native::listener::run(broker.clone(), kind, listener));
         }
         let mut web = None;
         if let Some(listener) = http_listener {
@@ -115,8 +115,9 @@ impl Node {
             return Err(NodeError::Store(KvError("the node has no identity".to_owned())));
         };
         let record = metadata_record(&store, &identity)?;
-        let (log, place, of_store) = (config.log.clone(), journal::options(&seams, &data_dir, &record), store.clone());
-        let engine = tokio::task::spawn_blocking(move || journal::start_engine(&log, place, &of_store))
+        let (log, options, engine_store) =
+            (config.log.clone(), journal::options(&seams, &data_dir, &record), store.clone());
+        let engine = tokio::task::spawn_blocking(move || journal::start_engine(&log, options, &engine_store))
             .await
             .unwrap_or_else(|error| Err(NodeError::Engine(error.into())))?;
         let transport = Arc::new(transport(net, &identity, seams.build));
@@ -130,13 +131,13 @@ impl Node {
         Ok(Self { broker, tasks, web, store, engine, _data_dir: data_dir })
     }
 
-    /// The identity of this node.
+    /// Returns the identity of this node.
     #[must_use]
     pub fn identity(&self) -> Option<&Identity> {
         self.broker.cluster.identity()
     }
 
-    /// Returns once this node cannot go on. The caller then stops it.
+    /// Waits until this node can no longer take part in the cluster. The caller should then stop it.
     pub async fn expelled(&self) -> Expulsion {
         match self.broker.cluster.member() {
             Some(member) => member.directory.expelled().await,
@@ -144,23 +145,23 @@ impl Node {
         }
     }
 
-    /// Hands over leadership, stops serving, stops all replicas, and saves how far their logs are committed.
+    /// Transfers leadership, stops serving clients, stops all replicas, and saves their commit positions.
     pub fn stop(self) -> BoxFuture<'static, ()> {
-        Box::pin(self.end())
+        Box::pin(self.shut_down())
     }
 
-    async fn end(mut self) {
+    async fn shut_down(mut self) {
         if let Some(WebGuard(web)) = &self.web {
-            web.say_farewell();
+            web.begin_shutdown();
         }
         service_manager::stopping();
         if let Some(member) = self.broker.cluster.member() {
-            // Clients are still served meanwhile: they learn the new leaders.
+            // Clients are still served during the transfer, so that they discover the new leaders.
             transfer_all_leadership(member).await;
             audit::write_last_events(member, &self.broker.audit).await;
         }
         if let Some(WebGuard(web)) = &self.web {
-            web.until_empty().await;
+            web.until_drained().await;
         }
         self.tasks.shutdown().await;
         let Some(member) = self.broker.cluster.member().cloned() else { return };
@@ -176,12 +177,12 @@ impl Node {
         };
         let ticked = tokio::task::spawn_blocking(last).await;
         if let Ok(Err(error)) = ticked {
-            tracing::error!(%error, "the committed marks could not be written");
+            tracing::error!(%error, "cannot write the committed marks");
         }
     }
 }
 
-/// What this node needs to reach the others: the network, and its key.
+/// Creates the dialer for peer connections from the network and the node key.
 async fn dialer(seams: &Seams, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> Result<Dialer, NodeError> {
     let (path, store) = (data_dir.node_key(), store.clone());
     let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open::<NodeError>(&path, &store)?, store)?);
@@ -190,7 +191,7 @@ async fn dialer(seams: &Seams, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> 
     Ok(Dialer { net: seams.net.clone(), keyring: Arc::new(keyring?) })
 }
 
-/// The connections of a node to the others, of which it knows those of the time when it joined.
+/// Creates the peer transport. Its directory starts with the nodes that were known when this node joined.
 fn transport(net: Dialer, identity: &Identity, build: Build) -> NodeTransport {
     let us = Greeting { cluster: Some(identity.cluster), node: Some(identity.node), versions: build.peer_versions };
     let directory = Arc::new(Directory::default());
@@ -198,7 +199,7 @@ fn transport(net: Dialer, identity: &Identity, build: Build) -> NodeTransport {
     NodeTransport::new(net, us, directory)
 }
 
-/// The environment that a node gives its replicas.
+/// Creates the environment shared by the node's replicas.
 pub(crate) fn environment(
     config: &NodeConfig,
     seams: &Seams,
@@ -227,7 +228,7 @@ pub(crate) fn environment(
     }
 }
 
-/// The creation record of this node's metadata replica: the saved one, or a new one.
+/// Returns the saved creation record of this node's metadata replica, or a new one.
 pub(crate) fn metadata_record(store: &Arc<dyn KvStore>, identity: &Identity) -> Result<ReplicaRecord, KvError> {
     let replica = identity.metadata_replica;
     Ok(ReplicaRecords::new(store.clone()).get(replica)?.unwrap_or_else(|| ReplicaRecord {
@@ -240,5 +241,5 @@ pub(crate) fn metadata_record(store: &Arc<dyn KvStore>, identity: &Identity) -> 
     }))
 }
 
-/// Bytes of a segment of the metadata log. Finished segments are deleted once they are applied.
+/// The segment size of the metadata log. Sealed segments are deleted once they are applied.
 const METADATA_SEGMENT_BYTES: u64 = 1 << 20;

@@ -1,4 +1,5 @@
-//! `quorate-node ready`: asks the node with the same settings whether it is ready, for health checks without another program.
+//! `quorate-node ready`: a readiness check that needs no external HTTP client. It queries the node that runs with the
+//! same settings.
 
 use std::{
     io::{self, Read, Write},
@@ -8,49 +9,50 @@ use std::{
 
 use quorate_cluster_config::Address;
 
-/// How long each step may take.
-const STEP_MAX: Duration = Duration::from_secs(5);
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
+/// The timeout for connecting, and for each read and write.
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-/// Why a node is not ready.
+/// The reason that the readiness check failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotReady {
-    /// It answers no probes.
-    #[error("http_listen is off, so the node cannot be asked whether it is ready: set an address")]
+    /// The HTTP port is disabled.
+    #[error("cannot check readiness because http_listen is off: set it to an address")]
     Off,
-    /// It cannot be reached.
-    #[error("no node answers at {0}: {1}; is it started, with the same http_listen?")]
-    Silent(Address, io::Error),
-    /// It says so itself.
+    /// The node is unreachable.
+    #[error("no node responds at {0}: {1}; check that it is running with the same http_listen")]
+    Unreachable(Address, io::Error),
+    /// The node reports that it is not ready.
     #[error("{0}")]
-    Says(String),
-    /// Something else listens there.
-    #[error("what answers at {0} is no node")]
-    NoNode(Address),
+    Reported(String),
+    /// Another service listens on the address.
+    #[error("the service at {0} is not a Quorate node")]
+    NotANode(Address),
 }
 
-/// Returns if the node that listens there is ready; with `caught_up`, if its replicas have caught up since its start, too.
-pub(crate) fn ask(listens: Option<&Address>, caught_up: bool) -> Result<(), NotReady> {
-    let address = listens.ok_or(NotReady::Off)?;
+/// Succeeds if the node at this address is ready. With `caught_up`, its replicas must also have caught up since it
+/// started.
+pub(crate) fn check(http_listen: Option<&Address>, caught_up: bool) -> Result<(), NotReady> {
+    let address = http_listen.ok_or(NotReady::Off)?;
     let path = if caught_up { "/readyz?caught-up" } else { "/readyz" };
-    let answer = get(address, path).map_err(|error| NotReady::Silent(address.clone(), error))?;
-    match parse(&answer) {
+    let response = get(address, path).map_err(|error| NotReady::Unreachable(address.clone(), error))?;
+    match parse(&response) {
         Some((200, _)) => Ok(()),
-        Some((503, reason)) => Err(NotReady::Says(reason.to_owned())),
-        _ => Err(NotReady::NoNode(address.clone())),
+        Some((503, reason)) => Err(NotReady::Reported(reason.to_owned())),
+        _ => Err(NotReady::NotANode(address.clone())),
     }
 }
 
 fn get(address: &Address, path: &str) -> io::Result<String> {
-    // A node that listens on all addresses also listens on those of its own machine.
+    // A wildcard address includes the loopback address.
     let host = match address.host() {
         _ if !address.is_unspecified() => address.host(),
         host if host.contains(':') => "::1",
         _ => "127.0.0.1",
     };
-    let mut failed = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to an address");
     for to in (host, address.port()).to_socket_addrs()? {
-        match TcpStream::connect_timeout(&to, STEP_MAX) {
+        match TcpStream::connect_timeout(&to, IO_TIMEOUT) {
             Ok(stream) => return exchange(stream, path),
             Err(error) => failed = error,
         }
@@ -59,17 +61,17 @@ fn get(address: &Address, path: &str) -> io::Result<String> {
 }
 
 fn exchange(mut stream: TcpStream, path: &str) -> io::Result<String> {
-    stream.set_read_timeout(Some(STEP_MAX))?;
-    stream.set_write_timeout(Some(STEP_MAX))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut answer = String::new();
-    stream.take(ANSWER_BYTES_MAX).read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response)?;
+    Ok(response)
 }
 
-/// The status and the text of an answer.
-fn parse(answer: &str) -> Option<(u16, &str)> {
-    let (head, body) = answer.split_once("\r\n\r\n")?;
+/// Returns the status code and body of a response.
+fn parse(response: &str) -> Option<(u16, &str)> {
+    let (head, body) = response.split_once("\r\n\r\n")?;
     let status = head.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
     Some((status, body.trim()))
 }
@@ -79,9 +81,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_a_status_and_a_line() {
-        let refused = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n\r\nnot yet.\n";
-        assert_eq!(parse(refused), Some((503, "not yet.")));
+    fn a_response_has_a_status_and_a_body() {
+        let unavailable = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n\r\nnot yet.\n";
+        assert_eq!(parse(unavailable), Some((503, "not yet.")));
         assert_eq!(parse("HTTP/1.1 200 OK\r\n\r\n"), Some((200, "")));
         for other in ["", "SSH-2.0-OpenSSH_9.2\r\n", "HTTP/1.1 ok\r\n\r\n", "HTTP/1.1 20\r\n\r\n"] {
             assert_eq!(parse(other), None, "{other}");
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_the_port_cannot_be_asked() {
-        assert!(matches!(ask(None, false), Err(NotReady::Off)));
+    fn the_check_fails_if_http_is_off() {
+        assert!(matches!(check(None, false), Err(NotReady::Off)));
     }
 }

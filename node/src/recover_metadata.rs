@@ -1,4 +1,4 @@
-//! Unsafe recovery of the metadata, on a stopped node, after a majority of the metadata voters is gone for good.
+//! Unsafe recovery of the metadata on a stopped node, after a majority of the metadata voters are permanently lost.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,55 +23,54 @@ use crate::{
     store_format,
 };
 
-/// The metadata on a stopped node, and what a recovery from it would change.
+/// The state of the metadata on a stopped node, and the effect of recovering from it.
 #[derive(Clone, Debug)]
 pub struct MetadataRescue {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
-    /// The term and the log index of its last entry. The node with the greatest one holds most.
+    /// The term and log index of the node's last metadata entry. The node with the highest value is the most up to
+    /// date.
     pub last: Option<(u64, u64)>,
-    /// The metadata voters, as this node knows them.
+    /// The metadata voters, according to this node.
     pub voters: Vec<NodeId>,
-    /// The nodes that would take the metadata from this one.
+    /// The other surviving nodes, which would copy the metadata from this node.
     pub left: Vec<NodeId>,
-    /// How many topics it knows.
+    /// The number of topics in this node's metadata.
     pub topics: usize,
-    /// Whether the metadata were recovered from this node.
+    /// True if the metadata was recovered from this node.
     pub done: bool,
 }
 
-/// Why the metadata cannot be recovered from a node.
+/// An error that prevents recovering the metadata from a node.
 #[derive(Debug, thiserror::Error)]
 pub enum RescueError {
     /// The node's data cannot be used.
     #[error(transparent)]
     Node(Box<NodeError>),
     /// The data directory has no identity.
-    #[error("{}: not the data directory of a node of a cluster; name one that is", .0.display())]
+    #[error("{}: not the data directory of a cluster node; check --data-dir", .0.display())]
     NoIdentity(std::path::PathBuf),
-    /// The node was about to join, and has nothing.
-    #[error("node {0} never had the metadata: recover them from another one")]
+    /// The node had not finished joining, so it has no metadata.
+    #[error("node {0} never received the metadata: recover from another node")]
     NoMetadata(NodeId),
-    /// A node was named that is unknown.
-    #[error("node {0} is not in this cluster, which has the nodes {1}")]
+    /// A node listed as lost is not in the cluster.
+    #[error("node {0} is not in this cluster, whose nodes are {1}")]
     UnknownNode(NodeId, String),
-    /// The node itself was named.
-    #[error("node {0} is the one to recover from, it cannot be lost")]
+    /// This node is listed as lost.
+    #[error("node {0} is the node to recover from, so it cannot be listed in --lost")]
     Itself(NodeId),
-    /// The majority is not lost.
-    #[error(
-        "nodes {left} are a majority of the nodes that vote on the metadata ({voters}): start them, nothing needs to be lost"
-    )]
+    /// A majority of the voters have survived.
+    #[error("nodes {left} are a majority of the metadata voters ({voters}): start them instead, which loses no data")]
     Majority {
-        /// The voters that are not lost.
+        /// The surviving voters.
         left: String,
         /// All voters.
         voters: String,
     },
-    /// The task of the recovery panicked or was cancelled.
-    #[error("the work was broken off: {0}")]
+    /// The recovery task panicked or was canceled.
+    #[error("the recovery was interrupted: {0}")]
     BrokenOff(String),
 }
 
@@ -81,11 +80,11 @@ impl<E: Into<NodeError>> From<E> for RescueError {
     }
 }
 
-/// Reads the metadata of the stopped node of `config`. With `accept_data_loss`, recovers them from this node alone: the lost nodes
-/// count as dead, and the others take the metadata from it.
+/// Reads the metadata of the stopped node that `config` describes. With `accept_data_loss`, also recovers the metadata
+/// from this node alone: the lost nodes are treated as dead, and the others copy the metadata from this node.
 ///
 /// # Errors
-/// See [`RescueError`]. Nothing is changed then.
+/// See [`RescueError`]. Nothing is changed on error.
 pub async fn recover_metadata(
     config: NodeConfig,
     seams: Seams,
@@ -107,11 +106,12 @@ fn run(
     store_format::check(&store, Identity::is_saved(&store)?)?;
     let identity = Identity::load(&store)?;
     let identity = identity.ok_or_else(|| RescueError::NoIdentity(config.data_dir.clone()))?;
-    // Without a journal of its own: a look changes nothing that a stopped node cares about.
+    // Do not start a new journal, so that a dry run makes no significant change to the stopped node.
     let log = LogConfig { journal: false, ..config.log.clone() };
     let record = metadata_record(&store, &identity)?;
     let engine = journal::start_engine(&log, journal::options(seams, &data_dir, &record), &store)?;
-    let environment = environment(config, seams, &data_dir, &store, identity.cluster, engine, Arc::new(Alone));
+    let environment =
+        environment(config, seams, &data_dir, &store, identity.cluster, engine, Arc::new(OfflineTransport));
     if record.phase != ReplicaPhase::Created {
         return Err(RescueError::NoMetadata(identity.node));
     }
@@ -137,11 +137,11 @@ fn run(
     Ok(rescue)
 }
 
-/// A stopped node speaks to nobody.
+/// The transport of a stopped node: every peer is unreachable.
 #[derive(Debug)]
-struct Alone;
+struct OfflineTransport;
 
-impl PeerTransport for Alone {
+impl PeerTransport for OfflineTransport {
     fn open_session(&self, _: Route, _: Lane) -> BoxFuture<'_, Result<Session, PeerUnreachable>> {
         Box::pin(async { Err(PeerUnreachable("this node is stopped".to_owned())) })
     }
@@ -164,9 +164,9 @@ fn check(remains: &MetadataRemains, us: NodeId, lost: &BTreeSet<NodeId>) -> Resu
     }
     let voters: Vec<NodeId> = remains.voters.values().copied().collect();
     let left: Vec<NodeId> = voters.iter().copied().filter(|node| !lost.contains(node)).collect();
-    let is_there =
+    let has_majority =
         |quorum: &quorate_raft::Members| quorum.values().filter(|node| !lost.contains(node)).count() * 2 > quorum.len();
-    if remains.quorums.iter().all(is_there) {
+    if remains.quorums.iter().all(has_majority) {
         return Err(RescueError::Majority { left: list(&left), voters: list(&voters) });
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The seams between a node and the world. Tests run the same node and inject faults there.
+//! The node's replaceable dependencies. Tests run the real node and inject faults through them.
 
 use std::{
     fmt::{self, Debug},
@@ -13,14 +13,14 @@ use quorate_node_cluster::{
 };
 use quorate_raft::{KvError, KvStore, RocksStore, SystemClock, WallClock};
 
-/// Opens the keyed store in a directory.
+/// A function that opens the key-value store in a directory.
 #[derive(Clone)]
 pub struct OpenStore(Arc<OpenStoreFn>);
 
 type OpenStoreFn = dyn Fn(&Path) -> Result<Arc<dyn KvStore>, KvError> + Send + Sync;
 
 impl OpenStore {
-    /// Opens the store with this function.
+    /// Wraps a function that opens the store.
     pub fn new(open: impl Fn(&Path) -> Result<Arc<dyn KvStore>, KvError> + Send + Sync + 'static) -> Self {
         Self(Arc::new(open))
     }
@@ -36,28 +36,29 @@ impl Debug for OpenStore {
     }
 }
 
-/// Bytes of a region of the logs' journal. There are four of them for each writer thread.
+/// The size of a journal region. Each writer thread has four regions.
 const JOURNAL_REGION_BYTES: u64 = 16 << 20;
 
-/// The four seams between a node and the world.
+/// The node's replaceable dependencies: file system, key-value store, network and clock.
 #[derive(Clone, Debug)]
 pub struct Seams {
     /// The file system of the logs.
     pub vfs: Arc<dyn Vfs>,
-    /// The keyed store.
+    /// The key-value store.
     pub store: OpenStore,
     /// The network.
     pub net: Arc<dyn Net>,
-    /// The time of day.
+    /// The wall clock.
     pub clock: Arc<dyn WallClock>,
-    /// The versions that the node claims to understand. Only tests of upgrades change this.
+    /// The versions that the node reports as supported. Only upgrade tests change this.
     pub build: Build,
-    /// Bytes of a region of the journal that all logs share. Only tests change this: a small one is soon written again.
+    /// The size in bytes of a region of the shared journal. Only tests change this, because small regions are reused
+    /// sooner.
     pub journal_region_bytes: u64,
 }
 
 impl Default for Seams {
-    /// The real disk, store, network and clock.
+    /// Uses the real disk, store, network and clock.
     fn default() -> Self {
         Self {
             vfs: Arc::new(RealVfs),

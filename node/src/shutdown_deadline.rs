@@ -1,31 +1,33 @@
-//! Ends a process whose node does not stop.
+//! A watchdog that terminates the process if shutdown hangs.
 
 use std::{thread, time::Duration};
 
 use rustix::process::{Signal, getpid, kill_process};
 
-/// How long the exit itself may take: libraries then wait for their threads, which may wait for the disk.
-const EXIT_MAX: Duration = Duration::from_secs(1);
+/// The timeout for the exit itself. Libraries join their threads on exit, and those may be blocked on the disk.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Ends this process after `patience`, with exit code 1, if it still runs then.
+/// Terminates this process with exit code 1 if it is still running after `timeout`.
 ///
-/// While a disk hangs, nothing that waits for it can stop. Ending the process loses nothing that was acknowledged, since that is on
-/// stable storage of a majority. This runs on threads of its own, since all others, and the log as well, may be waiting.
-pub fn end_process_after(patience: Duration) {
-    let end = move || {
-        thread::sleep(patience);
+/// Tasks that wait for a hung disk cannot stop. Terminating the process loses no acknowledged data, because that data
+/// is on stable storage on a majority of the replicas. The watchdog uses dedicated threads, because all other threads,
+/// and logging, may be blocked.
+pub fn end_process_after(timeout: Duration) {
+    let watchdog = move || {
+        thread::sleep(timeout);
         thread::spawn(move || {
             tracing::error!(
-                "the node has not stopped within {patience:?}, as when its disk hangs: the process ends without it, which loses nothing that was acknowledged"
+                "the node has not stopped within {timeout:?}, possibly because its disk hangs; exiting anyway, which \
+                 loses no acknowledged data"
             );
             std::process::exit(1);
         });
-        thread::sleep(EXIT_MAX);
+        thread::sleep(EXIT_TIMEOUT);
         if let Err(error) = kill_process(getpid(), Signal::KILL) {
-            tracing::error!(%error, "the process cannot end itself");
+            tracing::error!(%error, "cannot kill the process");
         }
     };
-    if let Err(error) = thread::Builder::new().name("deadline".to_owned()).spawn(end) {
-        tracing::warn!(%error, "nothing ends the process if the node does not stop");
+    if let Err(error) = thread::Builder::new().name("deadline".to_owned()).spawn(watchdog) {
+        tracing::warn!(%error, "cannot start the shutdown watchdog; the process will not exit if shutdown hangs");
     }
 }

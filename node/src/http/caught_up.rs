@@ -1,12 +1,13 @@
-//! `/readyz?caught-up`: not ready before all replicas of this node have caught up with their leaders once since the start.
+//! `/readyz?caught-up`: fails until every replica on this node has caught up with its leader once since startup.
 //!
-//! Whoever restarts the nodes of a cluster one after the other waits for this before the next one. Otherwise two replicas of a partition
-//! could lag at once, and then no majority would have the newest records. Later on, a replica that lags is no reason to keep clients away.
-//! Nor is a partition that gets no leader: the next restart takes no majority away that is not there.
+//! A rolling restart waits for this probe before it restarts the next node. Otherwise two replicas of a partition could
+//! lag at the same time, and no majority would have the newest records. A replica that lags later does not fail the
+//! probe, because that is no reason to keep clients away. Neither does a partition that remains leaderless: it has no
+//! majority for the next restart to break.
 //!
-//! A node that has lost its disk comes back with a new id and without replicas, so none of them lags. It has caught up once the cluster
-//! has forgotten the node that was at its address: then that node's replicas are rebuilt. Neither the removal nor the rebuilding asks
-//! whether a node is ready.
+//! A node that has lost its disk returns with a new ID and no replicas, so nothing lags. It counts as caught up once
+//! the previous node at its address has been removed from the cluster, which means that the replicas of that node have
+//! been rebuilt. Neither the removal nor the rebuild depends on readiness.
 
 use std::{
     collections::BTreeMap,
@@ -23,23 +24,24 @@ use quorate_node_cluster::{
 use quorate_protocol::ReplicaRole;
 use quorate_raft::GroupMembers;
 
-/// How long after its start a node waits for the leaders of its partitions. After a power cut the other nodes come back meanwhile.
+/// The time after startup during which the node waits for its partitions to have leaders. It lets the other nodes
+/// return after a power failure.
 const LEADERS_WAIT: Duration = Duration::from_secs(120);
 
-/// Why the node is not ready for the next one to be restarted.
+/// Returns the reason that a rolling restart must still wait for this node, if any.
 pub(super) fn missing(member: &Member) -> Option<String> {
     if member.has_caught_up.load(Relaxed) {
         return None;
     }
     if !member.replicas.all_started() || !member.is_current.load(Relaxed) {
-        return Some("the node has not heard of its cluster since its start yet".to_owned());
+        return Some("the node has not synchronized with its cluster since it started".to_owned());
     }
     if let Some(why) = predecessor_remains(&member.metadata.state(), member.identity.node) {
         return Some(why);
     }
     let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
     if stays && lacks_a_vote(&member.metadata.raft().members(), member.identity.node) {
-        return Some("the voters of the metadata are still being changed".to_owned());
+        return Some("a change of the metadata voters is still in progress".to_owned());
     }
     let own = member.replicas.statuses();
     match lagging(&own, &member.peer_statuses.up(), member.began.elapsed() < LEADERS_WAIT) {
@@ -51,27 +53,27 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     }
 }
 
-/// What is still to happen to another node of the cluster that had the address of `node`, if there is one.
+/// Returns the remaining step for removing a previous node with the same address as `node`, if there is one.
 fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
     let address = &state.node(node)?.place.peer_address;
     let predecessor = state.nodes().find(|row| row.id != node && row.place.peer_address == *address)?;
     let old = predecessor.id;
     let next = if predecessor.leaving == Some(Leaving::Dead) {
-        "`quorate cluster tasks` shows how far that is".to_owned()
+        "`quorate cluster tasks` shows the progress".to_owned()
     } else {
         format!("run `quorate node remove {old} --dead`")
     };
-    Some(format!("node {old} had this address before, and its replicas are not rebuilt yet: {next}"))
+    Some(format!("node {old} previously had this address, and its replicas are not rebuilt yet: {next}"))
 }
 
-/// Whether the metadata would lose their majority with the next restart, only because `node` does not vote yet. A dead voter is
-/// removed before its successor is added.
+/// Returns true if the next restart would cost the metadata group its majority only because `node` is not a voter yet.
+/// A dead voter is removed before its replacement is added.
 fn lacks_a_vote(members: &GroupMembers, node: NodeId) -> bool {
     members.joint || (members.voters.len() == 2 && !members.voters.values().any(|voter| *voter == node))
 }
 
-/// Whether a query has `caught-up`, or `caught-up=true`.
-pub(super) fn is_asked(query: Option<&str>) -> bool {
+/// Returns true if the query string contains `caught-up` or `caught-up=true`.
+pub(super) fn is_requested(query: Option<&str>) -> bool {
     let asks = |parameter: &str| match parameter.split_once('=') {
         Some((name, value)) => name == "caught-up" && value != "false",
         None => parameter == "caught-up",
@@ -79,8 +81,8 @@ pub(super) fn is_asked(query: Option<&str>) -> bool {
     query.is_some_and(|query| query.split('&').any(asks))
 }
 
-/// How many replicas of a node lack what their leaders had committed a moment ago, or have no leader if they `need_leaders`. `others` are
-/// the statuses of the other nodes.
+/// Counts the replicas that are behind their leader's recent commit position. With `need_leaders`, replicas without a
+/// leader also count. `others` contains the statuses of the other nodes.
 fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], need_leaders: bool) -> usize {
     let mut leaders: BTreeMap<PartitionId, &ReplicaStatus> = BTreeMap::new();
     let all = own.iter().chain(others.iter().flat_map(|status| status.replicas.iter()));
@@ -92,7 +94,7 @@ fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], need_leaders: bool
     }
     let has_caught_up = |replica: &&ReplicaStatus| match replica.role {
         ReplicaRole::Failed | ReplicaRole::Unknown => false,
-        // On its way to this node: no majority counts on it yet.
+        // The replica is still being added, so no majority depends on it yet.
         ReplicaRole::Learner => true,
         ReplicaRole::Leader | ReplicaRole::Follower | ReplicaRole::Candidate => {
             let leader = leaders.get(&replica.partition);
@@ -162,9 +164,9 @@ mod tests {
     }
 
     #[test]
-    fn the_question_may_have_a_value() {
+    fn the_query_parameter_may_have_a_value() {
         let asked = ["caught-up", "a=b&caught-up=true", "caught-up="];
-        assert!(asked.iter().all(|query| is_asked(Some(query))));
-        assert!(!is_asked(None) && !is_asked(Some("caught-up=false")) && !is_asked(Some("caught-upon")));
+        assert!(asked.iter().all(|query| is_requested(Some(query))));
+        assert!(!is_requested(None) && !is_requested(Some("caught-up=false")) && !is_requested(Some("caught-upon")));
     }
 }

@@ -1,4 +1,5 @@
-//! What the HTTP interface knows of this node: its users, and clients in their names.
+//! The node's implementation of [`Host`]: authenticates users for `quorate-http`, and creates SDK clients on their
+//! behalf.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::native::forwarded::ForwardedClient;
 #[derive(Debug)]
 pub(super) struct NodeHost {
     pub(super) broker: Arc<Broker>,
-    /// The threads that serve clients.
+    /// The node's main runtime.
     pub(super) main: Handle,
     pub(super) stopping: watch::Receiver<bool>,
 }
@@ -35,12 +36,12 @@ impl Host for NodeHost {
             let member = member.ok_or_else(|| {
                 LoginRefused::NotReady("the node is starting and cannot check a login yet".to_owned())
             })?;
-            // As the mechanism PLAIN sends it, which is checked off the async threads.
+            // Encode as a SASL PLAIN message, which is verified off the async threads.
             let message = format!("\0{name}\0{secret}");
             let checked = self.broker.logins.check_plain(member, visitor.from.ip(), message.as_bytes()).await;
-            checked.map(|user| user.login).map_err(|refused| match refused {
+            checked.map(|user| user.login).map_err(|error| match error {
                 ScramError::TooManyTries(seconds) => LoginRefused::TooManyTries(seconds),
-                refused => LoginRefused::Wrong(refused.to_string()),
+                error => LoginRefused::Wrong(error.to_string()),
             })
         })
     }
@@ -49,7 +50,7 @@ impl Host for NodeHost {
         let client = ForwardedClient {
             who: match login {
                 None => Identity::Anonymous,
-                // A certificate that names a user has no name of its own, as a pinned one has.
+                // Unlike a pinned certificate, a certificate that names a user has no credential name.
                 Some(login) if login.credential.as_str() == PASSWORD && visitor.certified.as_ref() == Some(login) => {
                     Identity::Certified(login.user.clone())
                 }
@@ -61,7 +62,7 @@ impl Host for NodeHost {
             metadata_index: 0,
         };
         let dialer = Dialer { broker: self.broker.clone(), main: self.main.clone(), client };
-        // It learns the other nodes from this one.
+        // The client discovers the other nodes through this one.
         Client::dialed(vec![self.broker.cluster.config().advertised().clone()], Arc::new(dialer))
     }
 

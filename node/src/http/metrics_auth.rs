@@ -1,11 +1,11 @@
-//! Who may see the metrics: everybody in an open cluster. In a closed one, programs on the same machine, and users with the right
-//! `monitor`.
+//! Authorization for `/metrics`. Without authentication, anyone can read the metrics. In a cluster that requires
+//! authentication, only local processes and users with the `monitor` permission can.
 //!
-//! Prometheus logs in as it does elsewhere, and so does curl: by `basic_auth` with the name and the secret, or by `authorization` with both
-//! as `NAME:SECRET`. A certificate that the cluster knows is enough, too.
+//! Prometheus and curl log in as usual: with `basic_auth` (name and secret), or with `authorization` (both as
+//! `NAME:SECRET`). A client certificate that the cluster recognizes is also sufficient.
 //!
-//! A page in a browser on the same machine is no such program. It can give its own name the address of this node (DNS rebinding), and then
-//! only that name tells.
+//! A web page in a local browser does not count as a local process. It can point its own host name at this node's
+//! address (DNS rebinding), and then only the `Host` header reveals it.
 
 use std::sync::Arc;
 
@@ -29,34 +29,34 @@ use quorate_protocol::{ApiError, scram::ScramError};
 use super::probes;
 use crate::metrics::requests::answered_http;
 
-/// Why somebody may not see the metrics.
+/// The reason that access to the metrics is denied.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refused {
-    /// A login is missing, or is not accepted.
+pub(super) enum AuthError {
+    /// The credentials are missing or invalid.
     #[error("{0}")]
-    NoLogin(String),
-    /// After several wrong secrets, the next one counts in so many seconds.
+    Unauthenticated(String),
+    /// There were too many failed logins. The next attempt is allowed after this many seconds.
     #[error("{}", ScramError::TooManyTries(*.0))]
     TooManyTries(u64),
-    /// Another login, or none, would not help.
+    /// The request is forbidden, and asking the client to log in would not help.
     #[error("{0}")]
     Forbidden(String),
 }
 
-impl From<ScramError> for Refused {
+impl From<ScramError> for AuthError {
     fn from(error: ScramError) -> Self {
         match error {
             ScramError::TooManyTries(seconds) => Self::TooManyTries(seconds),
-            other => Self::NoLogin(other.to_string()),
+            other => Self::Unauthenticated(other.to_string()),
         }
     }
 }
 
-/// Answers a probe, unless it asks for the metrics too early or by the name of somebody else.
-pub(super) async fn answer(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
-    let is_free = matches!(request.uri.path(), "/livez" | "/readyz");
-    let admitted = if is_free { Ok(()) } else { admit(&broker, caller, request).await };
-    let Err((status, why)) = admitted else { return probes::answer(broker, caller, request).await };
+/// Responds to a probe. Rejects a metrics request that arrives too early in startup or has an unknown `Host`.
+pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
+    let is_public = matches!(request.uri.path(), "/livez" | "/readyz");
+    let admitted = if is_public { Ok(()) } else { admit(&broker, caller, request).await };
+    let Err((status, why)) = admitted else { return probes::respond(broker, caller, request).await };
     answered_http(status.as_u16());
     let mut response = Response::new(Full::new(Bytes::from(format!("{why}\n"))));
     *response.status_mut() = status;
@@ -64,63 +64,64 @@ pub(super) async fn answer(broker: Arc<Broker>, caller: &Caller, request: &Parts
     response
 }
 
-/// Checks what [`check`] relies on: that the node knows its users, and that a client on the same machine is no page of others.
+/// Checks the preconditions of [`check`]: the node has loaded its users, and a local client is not a third-party web
+/// page.
 async fn admit(broker: &Broker, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
     let member = caller.member(&broker.cluster);
     if !caller.is_local() {
-        // Until then, the metadata of a closed cluster may be those of an open one.
-        let why = "the node is starting and does not know yet who may see the metrics; try again";
+        // Until then, the local metadata may not show yet that the cluster requires authentication.
+        let why = "the node is starting and cannot authorize access to the metrics yet; try again";
         return member.map(|_| ()).ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
     }
-    // Browsers always name a host.
+    // Browsers always send a `Host` header.
     let Some(host) = request.headers.get(HOST) else { return Ok(()) };
     let names = names(broker.cluster.config());
     let Err(unknown) = quorate_http::check_host(&names, host.to_str().unwrap_or_default()) else { return Ok(()) };
-    // A page can make up a login, so only a right one counts.
-    let has_right = match member {
-        Some(member) => check_right(broker, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
+    // A page can send arbitrary credentials, so they must be verified.
+    let has_permission = match member {
+        Some(member) => check_permission(broker, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
         None => false,
     };
-    if has_right { Ok(()) } else { Err((StatusCode::FORBIDDEN, unknown)) }
+    if has_permission { Ok(()) } else { Err((StatusCode::FORBIDDEN, unknown)) }
 }
 
-/// Checks whether a client may see the metrics, by its address or by what the header `Authorization` says.
+/// Checks that a client may read the metrics, based on its address or its `Authorization` header.
 pub(super) async fn check(
     broker: &Broker,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
-) -> Result<(), Refused> {
-    // Before a node is a member of a cluster, it has no metrics.
+) -> Result<(), AuthError> {
+    // A node has no metrics until it has joined a cluster.
     let Some(member) = broker.cluster.member().filter(|_| !caller.is_local()) else { return Ok(()) };
-    check_right(broker, member, caller, authorization).await
+    check_permission(broker, member, caller, authorization).await
 }
 
-/// Checks whether a client may see the metrics wherever it is.
-async fn check_right(
+/// Checks that a client may read the metrics, without the exemption for local clients.
+async fn check_permission(
     broker: &Broker,
     member: &Member,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
-) -> Result<(), Refused> {
+) -> Result<(), AuthError> {
     let from = caller.from.ip().to_canonical();
-    let may_look = |who: &Identity| -> Result<(), ApiError> {
+    let authorize = |who: &Identity| -> Result<(), ApiError> {
         let access = Access::default();
         access.follow(who);
         access.check(&member.metadata.state(), Requirement::Cluster(ClusterRight::Monitor))
     };
-    let Err(needs_login) = may_look(&Identity::Anonymous) else { return Ok(()) };
+    let Err(needs_login) = authorize(&Identity::Anonymous) else { return Ok(()) };
     if !caller.may_log_in() {
-        let message = "the metrics need a login, and everybody on the way could read it: ask by https://";
-        return Err(Refused::Forbidden(message.to_owned()));
+        let message = "the metrics require authentication, and plain HTTP would expose the credentials: use https://";
+        return Err(AuthError::Forbidden(message.to_owned()));
     }
     let Some((name, secret)) = authorization.and_then(quorate_http::credentials) else {
         return match &caller.who {
-            Identity::Anonymous => Err(Refused::NoLogin(needs_login.message)),
-            by_certificate => may_look(by_certificate).map_err(|refused| Refused::Forbidden(refused.message)),
+            Identity::Anonymous => Err(AuthError::Unauthenticated(needs_login.message)),
+            by_certificate => authorize(by_certificate).map_err(|error| AuthError::Forbidden(error.message)),
         };
     };
-    // As the mechanism PLAIN sends it, which is checked off the async threads.
+    // Encode as a SASL PLAIN message, which is verified off the async threads.
     let login = format!("\0{name}\0{secret}");
     let user = broker.logins.check_plain(member, from, login.as_bytes()).await?;
-    may_look(&Identity::User(user.login)).map_err(|refused| Refused::Forbidden(refused.message))
+    authorize(&Identity::User(user.login)).map_err(|error| AuthError::Forbidden(error.message))
 }

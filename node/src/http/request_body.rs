@@ -1,4 +1,4 @@
-//! A body that a client sends.
+//! A request body with a minimum transfer rate.
 
 use std::{
     io,
@@ -11,33 +11,33 @@ use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
 use quorate_cluster_config::limits::{CLIENT_BYTES_PER_SECOND_MIN, CLIENT_STALLED_MAX};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// Ends with an error if the client sends too slowly: what has arrived holds memory that others need. Only the time counts in which it is
-/// waited for the client.
+/// A body that fails if the client sends too slowly, because the part already received holds memory that other clients
+/// need. Only time spent waiting for the client counts.
 #[derive(Debug)]
-pub(super) struct Arriving<B = Incoming> {
+pub(super) struct TimedBody<B = Incoming> {
     body: B,
-    /// How long it is still waited, and how long at most without a byte.
-    patience: Duration,
-    patience_max: Duration,
-    waits: Option<(Instant, Pin<Box<Sleep>>)>,
+    /// The remaining time allowance. Received bytes replenish it, up to `allowance_max`.
+    allowance: Duration,
+    allowance_max: Duration,
+    waiting: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
-impl<B> Arriving<B> {
+impl<B> TimedBody<B> {
     pub(super) fn new(body: B) -> Self {
-        Self { body, patience: CLIENT_STALLED_MAX, patience_max: CLIENT_STALLED_MAX, waits: None }
+        Self { body, allowance: CLIENT_STALLED_MAX, allowance_max: CLIENT_STALLED_MAX, waiting: None }
     }
 
-    /// So many bytes have come.
-    fn came(&mut self, bytes: usize) {
-        if let Some((since, _)) = self.waits.take() {
-            self.patience = self.patience.saturating_sub(since.elapsed());
+    /// Updates the allowance after `bytes` bytes were received.
+    fn received(&mut self, bytes: usize) {
+        if let Some((since, _)) = self.waiting.take() {
+            self.allowance = self.allowance.saturating_sub(since.elapsed());
         }
         let earned = Duration::from_secs_f64(bytes as f64 / f64::from(CLIENT_BYTES_PER_SECOND_MIN));
-        self.patience = self.patience_max.min(self.patience + earned);
+        self.allowance = self.allowance_max.min(self.allowance + earned);
     }
 }
 
-impl<B> Body for Arriving<B>
+impl<B> Body for TimedBody<B>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -52,18 +52,21 @@ where
         match Pin::new(&mut self.body).poll_frame(context) {
             Poll::Ready(frame) => {
                 if let Some(Ok(frame)) = &frame {
-                    self.came(frame.data_ref().map_or(0, Bytes::len));
+                    self.received(frame.data_ref().map_or(0, Bytes::len));
                 }
                 Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)))
             }
             Poll::Pending => {
-                let patience = self.patience;
-                let (_, sleep) = self.waits.get_or_insert_with(|| {
+                let allowance = self.allowance;
+                let (_, sleep) = self.waiting.get_or_insert_with(|| {
                     let now = Instant::now();
-                    (now, Box::pin(sleep_until(now + patience)))
+                    (now, Box::pin(sleep_until(now + allowance)))
                 });
                 ready!(sleep.as_mut().poll(context));
-                Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, "the request comes too slowly"))))
+                Poll::Ready(Some(Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "the request body is arriving too slowly",
+                ))))
             }
         }
     }
@@ -88,35 +91,35 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(200);
+    const TIMEOUT: Duration = Duration::from_millis(200);
 
-    /// A body of so many parts, each after a pause. It is waited for as long as that.
+    /// Returns a body of `parts` chunks, each preceded by a pause, with an allowance of `TIMEOUT`.
     fn body(
         parts: usize,
         bytes: usize,
         pause: Duration,
-    ) -> Arriving<impl Body<Data = Bytes, Error = Infallible> + Unpin> {
+    ) -> TimedBody<impl Body<Data = Bytes, Error = Infallible> + Unpin> {
         let parts = stream::iter(0..parts).then(move |_| async move {
             sleep(pause).await;
             Ok(Frame::data(Bytes::from(vec![0; bytes])))
         });
-        Arriving { patience: PATIENCE, patience_max: PATIENCE, ..Arriving::new(StreamBody::new(Box::pin(parts))) }
+        TimedBody { allowance: TIMEOUT, allowance_max: TIMEOUT, ..TimedBody::new(StreamBody::new(Box::pin(parts))) }
     }
 
     #[tokio::test]
-    async fn a_body_may_come_slowly_but_not_for_ever() {
+    async fn a_body_must_arrive_at_the_minimum_rate() {
         let second = CLIENT_BYTES_PER_SECOND_MIN as usize;
-        assert_eq!(body(20, second, PATIENCE / 10).collect().await.unwrap().to_bytes().len(), 20 * second);
-        for too_slow in [body(2, second, 10 * PATIENCE), body(1_000, 1, PATIENCE / 10)] {
+        assert_eq!(body(20, second, TIMEOUT / 10).collect().await.unwrap().to_bytes().len(), 20 * second);
+        for too_slow in [body(2, second, 10 * TIMEOUT), body(1_000, 1, TIMEOUT / 10)] {
             assert_eq!(too_slow.collect().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         }
     }
 
     #[tokio::test]
     async fn the_time_of_the_reader_does_not_count() {
-        let mut body = body(3, 1, PATIENCE / 20);
+        let mut body = body(3, 1, TIMEOUT / 20);
         for _ in 0..3 {
-            sleep(2 * PATIENCE).await;
+            sleep(2 * TIMEOUT).await;
             assert!(body.frame().await.unwrap().is_ok());
         }
         assert!(body.frame().await.is_none());

@@ -1,4 +1,4 @@
-//! A stream that ends together with the login of its client.
+//! A stream that closes when its client's login is revoked.
 
 use std::{
     io::{self, IoSlice},
@@ -10,36 +10,36 @@ use futures::future::BoxFuture;
 use quorate_node_cluster::net::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Fails all reads and writes once a future has completed. For connections that no one task serves to their end: a WebSocket goes on with
-/// the same stream when its connection has left the HTTP server.
-pub(crate) struct Ending {
+/// A stream that fails all reads and writes once a future has completed. It is for connections that are not owned by a
+/// single task: a WebSocket keeps using the stream after the HTTP server has handed the connection over.
+pub(crate) struct RevocableStream {
     stream: Stream,
     /// `None` once it has completed.
-    end: Option<BoxFuture<'static, ()>>,
+    revoked: Option<BoxFuture<'static, ()>>,
 }
 
-impl Ending {
-    pub(crate) fn new(stream: Stream, end: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self { stream, end: Some(Box::pin(end)) }
+impl RevocableStream {
+    pub(crate) fn new(stream: Stream, revoked: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { stream, revoked: Some(Box::pin(revoked)) }
     }
 
-    /// The stream, unless it has ended. The end wakes whoever has asked last.
+    /// Returns the stream unless it has been revoked. Revocation wakes the task that polled last.
     fn open(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut Stream>> {
-        if self.end.as_mut().is_some_and(|end| end.as_mut().poll(context).is_pending()) {
+        if self.revoked.as_mut().is_some_and(|revoked| revoked.as_mut().poll(context).is_pending()) {
             return Ok(Pin::new(&mut self.stream));
         }
-        self.end = None;
-        Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the login of the client has ended"))
+        self.revoked = None;
+        Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the client's login is no longer valid"))
     }
 }
 
-impl AsyncRead for Ending {
+impl AsyncRead for RevocableStream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.get_mut().open(context)?.poll_read(context, to)
     }
 }
 
-impl AsyncWrite for Ending {
+impl AsyncWrite for RevocableStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.get_mut().open(context)?.poll_write(context, bytes)
     }

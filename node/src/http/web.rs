@@ -1,4 +1,4 @@
-//! Serves the HTTP interface, on threads of its own: encoding and decoding of records must not hold up the node.
+//! Serves the HTTP API and console on a dedicated runtime, so that encoding and decoding records cannot stall the node.
 
 use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
 
@@ -27,35 +27,35 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use super::{host::NodeHost, metrics_auth, probes, request_body::Arriving, write_timeout::Paced};
+use super::{host::NodeHost, metrics_auth, probes, request_body::TimedBody, write_timeout::WriteTimeout};
 use crate::metrics::requests::answered_http;
 
 const THREADS: usize = 2;
-/// How long a connection may be idle, and how long the header of a request may take.
-const IDLE_MAX: Duration = Duration::from_secs(30);
-/// The longest header of a request. No budget counts it, and each of thousands of connections may have one.
+/// The timeout for an idle connection, and for reading a request header.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum size of a request header. No memory budget covers it, and thousands of connections may each have one.
 const BUFFER_BYTES: usize = 64 << 10;
-/// How long a connection waits for its place.
-const PLACE_WAIT_MAX: Duration = Duration::from_secs(1);
-/// How long followers may take to go when the node stops, and how often it is looked for them.
-const FAREWELL_MAX: Duration = Duration::from_millis(500);
-const FAREWELL_POLL: Duration = Duration::from_millis(5);
+/// The time that a connection waits for a free slot.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that subscribers get to disconnect during shutdown, and the interval at which that is checked.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+const DRAIN_POLL: Duration = Duration::from_millis(5);
 
-/// The interface of this node. It ends when this is dropped.
+/// A guard that stops the HTTP server when it is dropped.
 #[derive(Debug)]
 pub(crate) struct WebGuard(pub(crate) Arc<Web>);
 
 #[derive(Debug)]
 pub(crate) struct Web {
     broker: Arc<Broker>,
-    /// The threads of the node.
+    /// The node's main runtime.
     main: Handle,
-    /// What the console wants to know of the time before somebody opens it.
+    /// The history that the console shows, collected even before a user opens it.
     watch: Arc<Watch>,
-    /// It takes some megabytes, so it is there only from the first request on.
+    /// Created on the first request, because it uses several megabytes.
     server: OnceCell<Server>,
-    places: Arc<Budget>,
-    places_count: usize,
+    slots: Arc<Budget>,
+    slot_count: usize,
     stopping: watch::Sender<bool>,
 }
 
@@ -66,13 +66,13 @@ struct Server {
     threads: Threads,
 }
 
-/// The threads of the interface, until they end.
+/// The HTTP runtime, until it is shut down.
 #[derive(Debug)]
 struct Threads(Mutex<Option<Runtime>>);
 
 impl Threads {
-    /// Asynchronous code calls this, and must not wait for the threads.
-    fn end(&self) {
+    /// Shuts down without joining the threads, because async code calls this.
+    fn shut_down(&self) {
         if let Some(runtime) = self.0.lock().take() {
             runtime.shutdown_background();
         }
@@ -81,32 +81,32 @@ impl Threads {
 
 impl Drop for Threads {
     fn drop(&mut self) {
-        self.end();
+        self.shut_down();
     }
 }
 
 impl Drop for WebGuard {
     fn drop(&mut self) {
-        // What runs there knows the interface, which would never be dropped.
+        // The runtime's tasks hold references to `Web`, which would otherwise never be dropped.
         if let Some(server) = self.0.server.get() {
-            server.threads.end();
+            server.threads.shut_down();
         }
     }
 }
 
 impl Web {
-    /// Called on the threads of the node.
+    /// Creates the server state. Must be called on the node's main runtime.
     pub(crate) fn prepare(broker: &Arc<Broker>) -> WebGuard {
         let (main, (stopping, is_stopping)) = (Handle::current(), watch::channel(false));
         let host = NodeHost { broker: broker.clone(), main: main.clone(), stopping: is_stopping };
-        let places = broker.cluster.config().limits.http_connections;
+        let slots = broker.cluster.config().limits.http_connections;
         WebGuard(Arc::new(Self {
             broker: broker.clone(),
             main,
             watch: Watch::new(Arc::new(host)),
             server: OnceCell::new(),
-            places: Budget::new(places.into()),
-            places_count: places as usize,
+            slots: Budget::new(slots.into()),
+            slot_count: slots as usize,
             stopping,
         }))
     }
@@ -122,61 +122,63 @@ impl Web {
         };
         let (watch, handle) = (self.watch.clone(), runtime.handle().clone());
         let threads = Threads(Mutex::new(Some(runtime)));
-        // What the interface does by itself belongs to its threads.
+        // Build the router on the HTTP runtime, so that its background tasks run there.
         let router = handle.spawn(async move { quorate_http::router_with(watch, settings) }).await?;
         Ok(Server { router, handle, threads })
     }
 
-    /// Tells those who are connected that the node stops. What they have asked for is still answered.
-    pub(crate) fn say_farewell(&self) {
+    /// Notifies connected clients that the node is stopping. Requests in progress are still completed.
+    pub(crate) fn begin_shutdown(&self) {
         self.stopping.send_replace(true);
     }
 
-    /// Waits until they have gone, but not for long.
-    pub(crate) async fn until_empty(&self) {
-        let emptied = async {
-            while self.places.free() < self.places_count {
-                sleep(FAREWELL_POLL).await;
+    /// Waits for all connections to close, for at most [`DRAIN_TIMEOUT`].
+    pub(crate) async fn until_drained(&self) {
+        let drained = async {
+            while self.slots.free() < self.slot_count {
+                sleep(DRAIN_POLL).await;
             }
         };
-        drop(timeout(FAREWELL_MAX, emptied).await);
+        drop(timeout(DRAIN_TIMEOUT, drained).await);
     }
 
-    /// Serves a connection. It gives up its place at the `entrance` once it has one here.
-    pub(super) async fn receive(self: Arc<Self>, stream: Stream, caller: Caller, entrance: Claim) {
+    /// Serves a connection. The `pending` slot is released once the connection has a regular slot.
+    pub(super) async fn receive(self: Arc<Self>, stream: Stream, caller: Caller, pending: Claim) {
         let threads = match self.server.get_or_try_init(|| self.start()).await {
             Ok(server) => server.handle.clone(),
-            Err(error) => return log_limit::CANNOT_ACCEPT.count(format_args!("no threads for HTTP: {error}")),
+            Err(error) => {
+                return log_limit::CANNOT_ACCEPT.count(format_args!("cannot start the HTTP threads: {error}"));
+            }
         };
-        match timeout(PLACE_WAIT_MAX, self.places.of(caller.from.into()).claim(1)).await {
-            Ok(place) => drop(threads.spawn(self.serve(stream, caller, place, false))),
-            Err(_) => drop(threads.spawn(self.serve(stream, caller, entrance, true))),
+        match timeout(SLOT_TIMEOUT, self.slots.of(caller.from.into()).claim(1)).await {
+            Ok(slot) => drop(threads.spawn(self.serve(stream, caller, slot, false))),
+            Err(_) => drop(threads.spawn(self.serve(stream, caller, pending, true))),
         }
     }
 
-    /// Answers all requests of a connection; only the first one, with a refusal, if the node `is_full`.
-    async fn serve(self: Arc<Self>, stream: Stream, caller: Caller, place: Claim, is_full: bool) {
+    /// Serves all requests on a connection. If the node `is_full`, rejects the first request and closes the connection.
+    async fn serve(self: Arc<Self>, stream: Stream, caller: Caller, slot: Claim, is_full: bool) {
         let (web, stopping) = (self.clone(), stopped(self.stopping.subscribe()));
-        let shown = self.mark(&caller.who);
+        let initial_mark = self.mark(&caller.who);
         let service = service_fn(move |request| {
             let (web, mut caller) = (web.clone(), caller.clone());
             async move {
                 if is_full {
-                    return Ok::<_, Infallible>(web.refuse());
+                    return Ok::<_, Infallible>(web.reject());
                 }
-                // The certificate may be revoked by now, and another one may have its name.
-                if web.mark(&caller.who) != shown {
+                // The certificate may have been revoked since, and another one may have taken its name.
+                if web.mark(&caller.who) != initial_mark {
                     caller.who = Identity::Anonymous;
                 }
-                Ok(web.answer(caller, request).await)
+                Ok(web.respond(caller, request).await)
             }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(IDLE_MAX)
+            .header_read_timeout(IDLE_TIMEOUT)
             .max_buf_size(BUFFER_BYTES)
             .keep_alive(!is_full)
-            .serve_connection(TokioIo::new(Paced::new(stream, place)), service)
+            .serve_connection(TokioIo::new(WriteTimeout::new(stream, slot)), service)
             .with_upgrades();
         let mut connection = pin!(connection);
         // The client may disconnect at any time.
@@ -189,7 +191,7 @@ impl Web {
         }
     }
 
-    /// Tells whom a certificate stands for from a later login of the same name.
+    /// Returns a fingerprint that distinguishes a certificate's login from a later login with the same name.
     fn mark(&self, who: &Identity) -> Option<[u8; 32]> {
         match who {
             Identity::User(login) => login_mark(self.broker.cluster.member()?, login),
@@ -197,16 +199,16 @@ impl Web {
         }
     }
 
-    async fn answer(&self, caller: Caller, request: Request<Incoming>) -> Response<Body> {
+    async fn respond(&self, caller: Caller, request: Request<Incoming>) -> Response<Body> {
         if probes::has(request.uri().path()) {
-            // A browser asks for everything by the same connection.
+            // A browser sends all its requests over the same connection.
             let (broker, (head, _)) = (self.broker.clone(), request.into_parts());
-            let answered = self.main.spawn(async move { metrics_auth::answer(broker, &caller, &head).await });
-            return answered
+            let handled = self.main.spawn(async move { metrics_auth::respond(broker, &caller, &head).await });
+            return handled
                 .await
-                .map_or_else(|_| status(StatusCode::SERVICE_UNAVAILABLE), |answer| answer.map(Body::new));
+                .map_or_else(|_| status(StatusCode::SERVICE_UNAVAILABLE), |response| response.map(Body::new));
         }
-        let mut request = request.map(|body| Body::new(Arriving::new(body)));
+        let mut request = request.map(|body| Body::new(TimedBody::new(body)));
         let is_encrypted = caller.channel != Channel::Plain;
         let certified = match caller.who {
             Identity::User(login) => Some(login),
@@ -220,16 +222,16 @@ impl Web {
         response
     }
 
-    fn refuse(&self) -> Response<Body> {
+    fn reject(&self) -> Response<Body> {
         quorate_http::overloaded(&format!(
-            "all {} connections that the node takes by HTTP are in use, or one address has three quarters of them: close some or \
-             raise limits.http_connections",
-            self.places_count
+            "all {} HTTP connections of the node are in use, or one address is using three quarters of them: close \
+             some or raise limits.http_connections",
+            self.slot_count
         ))
     }
 }
 
-/// Returns once the node begins to stop.
+/// Waits until the node begins to stop.
 pub(super) async fn stopped(mut stopping: watch::Receiver<bool>) {
     drop(stopping.wait_for(|stops| *stops).await);
 }

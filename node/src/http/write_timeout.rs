@@ -1,4 +1,4 @@
-//! A connection that ends once its client takes nothing of what is sent to it.
+//! A write timeout for HTTP connections.
 
 use std::{
     io::{self, IoSlice},
@@ -10,32 +10,34 @@ use quorate_node_cluster::{budget::Claim, net::Stream};
 use quorate_protocol::{Pace, Timer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What waits for a slow client holds memory that others need. So it must take its answers at the pace of all clients
-/// ([`Pace::of_clients`]). While nothing is to be sent, it may be silent for ever.
+/// A stream that fails if the client reads too slowly. Unsent data holds memory that other clients need, so the client
+/// must read at the minimum rate that applies to all clients ([`Pace::of_clients`]). While there is nothing to send, it
+/// may stay idle indefinitely.
 ///
-/// A WebSocket goes on with the same stream when its connection has left the HTTP server, so the place of the connection is kept here.
+/// A WebSocket keeps using the stream after the HTTP server has handed the connection over, so the stream owns the
+/// connection slot.
 #[derive(Debug)]
-pub(super) struct Paced<S = Stream> {
+pub(super) struct WriteTimeout<S = Stream> {
     stream: S,
-    taking: Timer,
-    _place: Claim,
+    timer: Timer,
+    _slot: Claim,
 }
 
-impl<S> Paced<S> {
-    pub(super) fn new(stream: S, place: Claim) -> Self {
-        Self { stream, taking: Timer::new(Pace::of_clients()), _place: place }
+impl<S> WriteTimeout<S> {
+    pub(super) fn new(stream: S, slot: Claim) -> Self {
+        Self { stream, timer: Timer::new(Pace::of_clients()), _slot: slot }
     }
 
-    /// Waits for the client, unless it has had enough time.
+    /// Waits for the client, and fails once its time is up.
     fn wait<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
-        ready!(self.taking.poll(context));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client takes its answer too slowly")))
+        ready!(self.timer.poll(context));
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client is reading the response too slowly")))
     }
 
     fn wrote(&mut self, written: Poll<io::Result<usize>>, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         match written {
             Poll::Ready(Ok(bytes)) => {
-                self.taking.moved(bytes);
+                self.timer.moved(bytes);
                 Poll::Ready(Ok(bytes))
             }
             Poll::Ready(failed) => Poll::Ready(failed),
@@ -44,13 +46,13 @@ impl<S> Paced<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Paced<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(context, to)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Paced<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.wrote(written, context)
@@ -73,7 +75,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Paced<S> {
         match Pin::new(&mut self.stream).poll_flush(context) {
             Poll::Pending => self.wait(context),
             Poll::Ready(flushed) => {
-                self.taking.rest();
+                self.timer.rest();
                 Poll::Ready(flushed)
             }
         }
@@ -100,23 +102,23 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(50);
+    const TIMEOUT: Duration = Duration::from_millis(50);
 
     #[tokio::test]
-    async fn who_takes_nothing_is_given_up_and_who_has_nothing_to_take_is_not() {
-        let places = Budget::new(4);
-        let place = places.of(std::net::IpAddr::from([10, 0, 0, 1]).into()).try_claim(1).unwrap();
+    async fn a_stalled_reader_times_out_and_an_idle_connection_does_not() {
+        let slots = Budget::new(4);
+        let slot = slots.of(std::net::IpAddr::from([10, 0, 0, 1]).into()).try_claim(1).unwrap();
         let (stream, mut client) = tokio::io::duplex(1 << 10);
-        let mut stream = Paced { taking: Timer::new(Pace::any(PATIENCE)), ..Paced::new(stream, place) };
+        let mut stream = WriteTimeout { timer: Timer::new(Pace::any(TIMEOUT)), ..WriteTimeout::new(stream, slot) };
         stream.write_all(b"hello").await.unwrap();
         stream.flush().await.unwrap();
-        sleep(3 * PATIENCE).await;
+        sleep(3 * TIMEOUT).await;
         client.read_exact(&mut [0; 5]).await.unwrap();
 
         let stalled = stream.write_all(&[0; 4 << 10]).await.unwrap_err();
         assert_eq!(stalled.kind(), io::ErrorKind::TimedOut);
-        assert_eq!(places.free(), 3);
+        assert_eq!(slots.free(), 3);
         drop(stream);
-        assert_eq!(places.free(), 4);
+        assert_eq!(slots.free(), 4);
     }
 }

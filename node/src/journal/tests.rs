@@ -10,7 +10,7 @@ use quorate_raft::{MemoryStore, ReplicaPhase};
 
 use super::*;
 
-/// The disk, the keyed store and the data directory of a node. Only the path of the directory is used.
+/// The disk, key-value store and data directory of a node. Only the path of the directory is used.
 struct Fixture {
     disk: Disk,
     store: Arc<MemoryStore>,
@@ -18,7 +18,7 @@ struct Fixture {
     _directory: tempfile::TempDir,
 }
 
-/// A process with the log of its metadata replica.
+/// A simulated process that has opened its metadata log.
 struct Process {
     engine: Arc<LogEngine>,
     store: Arc<dyn KvStore>,
@@ -82,13 +82,13 @@ impl Fixture {
         Process { engine, store, log }
     }
 
-    /// The power fails while only the journal has the first entry.
+    /// Simulates a power failure while the first entry exists only in the journal.
     fn killed() -> Self {
-        let place = Self::new();
-        let process = place.open(true, false);
+        let fixture = Self::new();
+        let process = fixture.open(true, false);
         process.append();
-        place.fail();
-        place
+        fixture.fail();
+        fixture
     }
 
     fn fail(&self) {
@@ -96,7 +96,7 @@ impl Fixture {
         self.store.crash();
     }
 
-    /// Whether 8424bcc and other builds without journals take the store.
+    /// Returns true if builds without journal support accept the store.
     fn is_for_all_builds(&self) -> bool {
         !store_format::has_journal(&self.store.mount()).unwrap()
     }
@@ -126,58 +126,58 @@ impl Process {
 }
 
 #[test]
-fn a_build_without_journals_takes_the_data_of_a_stopped_node_and_not_of_a_killed_one() {
-    let place = Fixture::killed();
-    assert!(!place.is_for_all_builds(), "it would open a log without its end");
-    let process = place.open(true, true);
+fn a_build_without_journal_support_accepts_the_data_only_after_a_clean_shutdown() {
+    let fixture = Fixture::killed();
+    assert!(!fixture.is_for_all_builds(), "it would open a log without its end");
+    let process = fixture.open(true, true);
     assert_eq!(process.log.next_index(), 1);
     process.stop();
-    assert!(place.is_for_all_builds());
+    assert!(fixture.is_for_all_builds());
 }
 
 #[test]
-fn a_killed_node_that_goes_on_without_a_journal_has_what_only_the_journal_had() {
+fn a_killed_node_replays_its_journal_even_if_the_journal_is_now_disabled() {
     for is_known in [true, false] {
-        let place = Fixture::killed();
+        let fixture = Fixture::killed();
         if !is_known {
-            // A damaged flush takes the store back to what came before.
-            store_format::set_journal(&place.store.mount(), false).unwrap();
+            // A damaged flush reverts the store to an earlier state.
+            store_format::set_journal(&fixture.store.mount(), false).unwrap();
         }
-        let process = place.open(false, true);
+        let process = fixture.open(false, true);
         assert_eq!(process.log.next_index(), 1);
-        assert!(place.is_for_all_builds());
+        assert!(fixture.is_for_all_builds());
         process.append();
-        place.fail();
-        assert_eq!(place.open(true, true).log.next_index(), 2, "old bytes do not come back");
+        fixture.fail();
+        assert_eq!(fixture.open(true, true).log.next_index(), 2, "old bytes do not come back");
     }
 }
 
 #[test]
 fn a_start_without_the_disk_of_the_logs_changes_nothing() {
-    let mut place = Fixture::killed();
-    let contents = place.disk.contents();
-    let (logs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(path, _)| path.starts_with(place.log()));
-    place.disk = Disk::of(&others);
+    let mut fixture = Fixture::killed();
+    let contents = fixture.disk.contents();
+    let (logs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(path, _)| path.starts_with(fixture.log()));
+    fixture.disk = Disk::of(&others);
     for journal in [true, false] {
-        let error = place.start(journal).err().unwrap().to_string();
+        let error = fixture.start(journal).err().unwrap().to_string();
         assert!(error.contains("is its disk mounted?"), "{error}");
     }
-    place.disk = Disk::of(&[others, logs].concat());
-    assert_eq!(place.open(true, true).log.next_index(), 1);
+    fixture.disk = Disk::of(&[others, logs].concat());
+    assert_eq!(fixture.open(true, true).log.next_index(), 1);
 }
 
 #[test]
 fn builds_without_journals_are_kept_away_while_a_log_lacks_its_last_entries() {
-    let place = Fixture::killed();
-    place.disk.inject(Filter::on(OperationKind::Write).suffix("0.log"), Fault::Broken);
+    let fixture = Fixture::killed();
+    fixture.disk.inject(Filter::on(OperationKind::Write).suffix("0.log"), Fault::Broken);
     for journal in [true, false] {
-        let (engine, store, _) = place.start(journal).unwrap();
+        let (engine, store, _) = fixture.start(journal).unwrap();
         close(&engine, &store);
-        assert!(!place.is_for_all_builds());
+        assert!(!fixture.is_for_all_builds());
     }
-    place.disk.heal_all();
-    let process = place.open(false, true);
+    fixture.disk.heal_all();
+    let process = fixture.open(false, true);
     assert_eq!(process.log.next_index(), 1);
     process.stop();
-    assert!(place.is_for_all_builds());
+    assert!(fixture.is_for_all_builds());
 }

@@ -41,8 +41,8 @@ pub(super) async fn fetch(
         if bytes >= bytes_min || batches.is_cut && bytes > 0 || is_late {
             reader.finish(bytes == 0)?;
             // The permission may have been revoked during the wait.
-            let need = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
-            session.access.check(&member.metadata.state(), need)?;
+            let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
+            session.access.check(&member.metadata.state(), requirement)?;
             session.count_fetched(bytes);
             let log_start_offset = reader.log_start_offset();
             return Ok(FetchResponse {

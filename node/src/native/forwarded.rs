@@ -1,8 +1,9 @@
-//! Clients whom a node of the cluster has let in: people and programs that speak HTTP to it.
+//! Forwarded clients: HTTP clients on whose behalf a node of the cluster sends requests.
 //!
-//! That node asks in their names, by a connection for each of them: in memory for its own partitions, and by the peer port for those of
-//! other nodes. The connection begins with an [`ForwardedClient`], and then speaks the protocol of the client port. So rights, quotas, the
-//! audit and the end of a login are those of all clients. Nodes believe each other who the client is, as they do with commands.
+//! The forwarding node opens connections per client: in memory for its own partitions, and through the peer port for
+//! those of other nodes. A connection starts with a [`ForwardedClient`] header and then uses the native client
+//! protocol. Permissions, quotas, auditing and revocation therefore work as for any other client. Nodes trust each
+//! other about the client's identity, as they do for commands.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,20 +25,22 @@ use tokio::{
 
 use super::{listener, log};
 
-/// How long an introduction may take to arrive.
-const ARRIVAL_MAX: Duration = Duration::from_secs(5);
+/// The timeout for receiving the header, and for the handshake that rejects a client.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who a client is. On the wire it is encoded with bincode, after its size as u16, big-endian.
+/// The header that identifies a forwarded client. It is encoded with bincode and prefixed with its size as a big-endian
+/// u16.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ForwardedClient {
     pub(crate) who: Identity,
-    /// The [`login_mark`] when the login was checked: there may be another one of the same name by now.
+    /// The [`login_mark`] at the time of authentication. The login may since have been replaced by one with the same
+    /// name.
     pub(crate) key: Option<[u8; 32]>,
-    /// Where the client is.
+    /// The client's address.
     pub(crate) from: SocketAddr,
-    /// Whether what it says is encrypted on its way to the node that has let it in.
+    /// True if the connection between the client and the forwarding node is encrypted.
     pub(crate) is_encrypted: bool,
-    /// What that node knew of the metadata. This one may not know the user yet.
+    /// The metadata index that the forwarding node had applied. The receiving node may not have the user yet.
     pub(crate) metadata_index: u64,
 }
 
@@ -55,10 +58,10 @@ impl ForwardedClient {
         bincode::deserialize(&message).map_err(io::Error::other)
     }
 
-    /// Whether this node serves the client, too.
-    async fn counts(&self, member: &Member) -> bool {
+    /// Returns true if this node also accepts the client.
+    async fn is_accepted(&self, member: &Member) -> bool {
         match &self.who {
-            // He has the socket in his data directory.
+            // The owner connects only through the admin socket in the data directory.
             Identity::Owner => false,
             Identity::User(login) => {
                 member.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
@@ -68,7 +71,7 @@ impl ForwardedClient {
                 member.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
                 member.metadata.state().rights(&self.who).is_some()
             }
-            // Whoever opened the HTTP port to other machines, for its metrics say, did not open the client port.
+            // Exposing the HTTP port to other machines, for example for metrics, must not expose the client port.
             Identity::Anonymous => {
                 self.from.ip().to_canonical().is_loopback() || member.config.exposed_to_clients().is_some()
             }
@@ -76,12 +79,14 @@ impl ForwardedClient {
     }
 }
 
-/// Serves a client that another node has let in.
+/// Serves a client forwarded by another node.
 pub(crate) async fn serve_forwarded(broker: Arc<Broker>, mut stream: Stream) {
-    match timeout(ARRIVAL_MAX, ForwardedClient::receive(&mut stream)).await {
-        Ok(Ok(introduction)) => introduction.serve(broker, stream).await,
-        Ok(Err(error)) => log_limit::CLOSED_PEER.count(format_args!("it introduced nobody: {error}")),
-        Err(_) => log_limit::CLOSED_PEER.count("it has introduced nobody"),
+    match timeout(HEADER_TIMEOUT, ForwardedClient::receive(&mut stream)).await {
+        Ok(Ok(client)) => client.serve(broker, stream).await,
+        Ok(Err(error)) => {
+            log_limit::CLOSED_PEER.count(format_args!("cannot read the header of a forwarded client: {error}"))
+        }
+        Err(_) => log_limit::CLOSED_PEER.count("timed out waiting for the header of a forwarded client"),
     }
 }
 
@@ -89,33 +94,33 @@ impl ForwardedClient {
     /// Serves the client at the other end of a stream.
     pub(crate) async fn serve(self, broker: Arc<Broker>, mut stream: Stream) {
         let Some(member) = broker.cluster.member() else { return };
-        if !self.counts(member).await {
-            // Its login has ended, or was none here.
+        if !self.is_accepted(member).await {
+            // The login is no longer valid, or was never valid on this node.
             broker.audit.count_unauthenticated("connect", self.from.ip());
-            if let Err(error) = refuse(&mut stream).await {
-                log::refused_client(&error);
+            if let Err(error) = reject(&mut stream).await {
+                log::rejected_client(&error);
             }
             return;
         }
         let (from, is_encrypted) = (self.from, self.is_encrypted);
-        // No login follows that could be bound to the connection.
+        // No login follows, so the channel binding is unused.
         let channel = if is_encrypted { Channel::Tls { binding: [0; 32] } } else { Channel::Plain };
         let connections = broker.forwarded_connections.clone();
-        let place = match connections.try_reserve(from.into()) {
-            Some(place) => Some(place),
+        let slot = match connections.try_reserve(from.into()) {
+            Some(slot) => Some(slot),
             None => connections.evict_idle(from.into()).await,
         };
         let session = ClientSession::new(broker, ClientListener::First, Caller { from, channel, who: self.who });
-        listener::receive(session, stream, connections, place).await;
+        listener::receive(session, stream, connections, slot).await;
     }
 }
 
-async fn refuse(stream: &mut Stream) -> Result<(), HandshakeError> {
-    let refusing = async {
+async fn reject(stream: &mut Stream) -> Result<(), HandshakeError> {
+    let rejecting = async {
         let hello = hear_hello(stream).await?;
         answer_hello(stream, hello, Verdict::LoginNeeded).await
     };
-    timeout(ARRIVAL_MAX, refusing).await.map_err(|_| HandshakeError::Timeout(ARRIVAL_MAX))?.map(drop)
+    timeout(HEADER_TIMEOUT, rejecting).await.map_err(|_| HandshakeError::Timeout(HEADER_TIMEOUT))?.map(drop)
 }
 
 #[cfg(test)]
@@ -126,8 +131,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_introduction_arrives_as_it_was_sent_and_nothing_of_what_follows_is_lost() {
-        let introduction = ForwardedClient {
+    async fn the_header_round_trips_without_consuming_later_bytes() {
+        let client = ForwardedClient {
             who: Identity::User(LoginName::parse("anna/ci").unwrap()),
             key: Some([7; 32]),
             from: "[2001:db8::1]:50000".parse().unwrap(),
@@ -136,9 +141,9 @@ mod tests {
         };
         let (near, far) = tokio::io::duplex(1 << 10);
         let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
-        introduction.send(&mut near).await.unwrap();
+        client.send(&mut near).await.unwrap();
         near.write_all(b"QRTC").await.unwrap();
-        assert_eq!(ForwardedClient::receive(&mut far).await.unwrap(), introduction);
+        assert_eq!(ForwardedClient::receive(&mut far).await.unwrap(), client);
         let mut next = [0; 4];
         far.read_exact(&mut next).await.unwrap();
         assert_eq!(&next, b"QRTC");

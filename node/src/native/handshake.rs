@@ -1,4 +1,4 @@
-//! Shakes hands with a client of our own protocol, and lets it log in.
+//! The server side of the native protocol's handshake and login.
 
 use quorate_metadata::Identity;
 use quorate_node_broker::{
@@ -11,8 +11,8 @@ use quorate_protocol::{
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Finds out who a client is, and which version of the protocol it speaks, and lets it in. The caller sets the deadline.
-pub(super) async fn greet<S>(
+/// Negotiates the protocol version, then authenticates and admits the client. The caller applies the timeout.
+pub(super) async fn handshake<S>(
     session: &mut ClientSession,
     stream: &mut S,
 ) -> Result<(Option<AdmissionGuard>, u16), HandshakeError>
@@ -20,11 +20,11 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let hello = hear_hello(stream).await?;
-    let (mut verdict, mut stay) = (judge(session, hello.wants_login), None);
+    let (mut verdict, mut admission) = (judge(session, hello.wants_login), None);
     if verdict == Verdict::Accepted && !hello.wants_login {
         match session.admit_as(session.caller.who.clone()) {
-            Ok(admit_as) => stay = Some(admit_as),
-            Err(no_place) => verdict = no_place.into(),
+            Ok(guard) => admission = Some(guard),
+            Err(error) => verdict = error.into(),
         }
     }
     if matches!(verdict, Verdict::LoginNeeded | Verdict::TlsNeeded) {
@@ -32,12 +32,12 @@ where
     }
     let version = answer_hello(stream, hello, verdict).await?;
     if !hello.wants_login {
-        return Ok((stay, version));
+        return Ok((admission, version));
     }
     match log_in(session, stream).await {
-        Err(HandshakeError::Login(refused)) => {
-            send_login_message(stream, &refused.refusal()).await?;
-            Err(refused.into())
+        Err(HandshakeError::Login(error)) => {
+            send_login_message(stream, &error.refusal()).await?;
+            Err(error.into())
         }
         other => Ok((Some(other?), version)),
     }
@@ -48,7 +48,7 @@ fn judge(session: &ClientSession, wants_login: bool) -> Verdict {
         true if !session.caller.may_log_in() => Verdict::TlsNeeded,
         true if session.member().is_err() => Verdict::NotReady,
         false if session.needs_login() => Verdict::LoginNeeded,
-        // A node that is not ready serves nothing yet, and checks every request once it is.
+        // A node that is not ready serves no requests yet. Once it is ready, it authorizes each request.
         _ => Verdict::Accepted,
     }
 }
@@ -68,7 +68,7 @@ where
     send_login_message(stream, &challenge).await?;
     let proof = receive_login_message(stream).await?;
     let (last, user) = logins.finish(member, pending, &proof)?;
-    let stay = session.admit_as(Identity::User(user.login)).map_err(ScramError::from)?;
+    let admission = session.admit_as(Identity::User(user.login)).map_err(ScramError::from)?;
     send_login_message(stream, &last).await?;
-    Ok(stay)
+    Ok(admission)
 }

@@ -1,4 +1,4 @@
-//! The client listeners: accept connections, terminate TLS, and hand each connection to the native or the Kafka protocol.
+//! The client listeners: accept connections, terminate TLS, and dispatch to the native or the Kafka protocol.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,21 +25,22 @@ use tokio::{
 };
 
 use super::{
-    handshake::greet,
+    handshake::handshake,
     log,
-    server::{self, LAST_ANSWERS_MAX},
+    server::{self, REVOCATION_GRACE},
 };
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connections beyond the limit that get a refusal at the same time. Further ones are just closed.
-const REFUSALS_MAX: usize = 64;
-/// After an error of `accept` (out of file descriptors, say).
+/// The maximum number of connections over the limit that are sent an error concurrently. Any others are closed without
+/// a response.
+const REJECTIONS_MAX: usize = 64;
+/// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves all clients that come by a listener.
-pub(crate) async fn run(broker: Arc<Broker>, by: ClientListener, mut listener: Box<dyn Listener>) {
-    let connections = by.connections(&broker);
-    let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+/// Accepts and serves the connections of one listener.
+pub(crate) async fn run(broker: Arc<Broker>, kind: ClientListener, mut listener: Box<dyn Listener>) {
+    let connections = kind.connections(&broker);
+    let rejections = Arc::new(Semaphore::new(REJECTIONS_MAX));
     loop {
         let (stream, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -49,86 +50,88 @@ pub(crate) async fn run(broker: Arc<Broker>, by: ClientListener, mut listener: B
                 continue;
             }
         };
-        let place = connections.try_reserve(from.into());
-        let refusal = match &place {
+        let slot = connections.try_reserve(from.into());
+        let permit = match &slot {
             Some(_) => None,
-            None => match refusals.clone().try_acquire_owned() {
-                Ok(refusal) => Some(refusal),
+            None => match rejections.clone().try_acquire_owned() {
+                Ok(permit) => Some(permit),
                 Err(_) => continue,
             },
         };
-        let session = ClientSession::new(broker.clone(), by.clone(), by.caller(from));
+        let session = ClientSession::new(broker.clone(), kind.clone(), kind.caller(from));
         let connections = connections.clone();
         tokio::spawn(async move {
-            let place = match place {
-                Some(place) => Some(place),
+            let slot = match slot {
+                Some(slot) => Some(slot),
                 None => connections.evict_idle(from.into()).await,
             };
-            // Those with a place are not refused.
-            let _refusal = refusal.filter(|_| place.is_none());
-            receive(session, stream, connections, place).await;
+            // A connection that obtained a slot is not rejected, so it releases the permit.
+            let _permit = permit.filter(|_| slot.is_none());
+            receive(session, stream, connections, slot).await;
         });
     }
 }
 
-/// Serves a connection, unless it has to make room for another.
+/// Serves a connection until it closes or is evicted to free its slot.
 pub(super) async fn receive(
     mut session: ClientSession,
     stream: Stream,
     connections: Arc<ConnectionTable>,
-    place: Option<Claim>,
+    slot: Option<Claim>,
 ) {
-    let Some(place) = place else {
-        // Administrators may still get in.
+    let Some(slot) = slot else {
+        // Administrators may still be admitted.
         session.has_slot = false;
-        return answer(session, stream).await;
+        return serve_and_log(session, stream).await;
     };
-    let Some(visit) = connections.admit(session.caller.from.into(), place).await else { return };
-    session.activity = visit.activity.clone();
+    let Some(registration) = connections.admit(session.caller.from.into(), slot).await else { return };
+    session.activity = registration.activity.clone();
     tokio::select! {
-        () = answer(session, stream) => {}
-        () = visit.activity.evicted() => tracing::debug!("an idle client connection has made room for another"),
+        () = serve_and_log(session, stream) => {}
+        () = registration.activity.evicted() => tracing::debug!("evicted an idle client connection to admit a new one"),
     }
 }
 
-async fn answer(session: ClientSession, stream: Stream) {
+async fn serve_and_log(session: ClientSession, stream: Stream) {
     if let Err(error) = connection(session, stream).await {
-        log::refused_client(&error);
+        log::rejected_client(&error);
     }
 }
 
-/// Serves a connection. Its first four bytes tell the protocols apart: ours begins with a word, Kafka's with the size of a
-/// message, and the word would be the size of a message of more than a GiB. TLS begins with a byte that neither has, and inside
-/// of it are the same protocols.
+/// Serves a connection, detecting the protocol from its first four bytes. The native protocol starts with a magic
+/// number and Kafka's with a message size; as a size, the magic number would exceed 1 GiB. TLS starts with a byte that
+/// neither uses, and carries the same two protocols.
 async fn connection(mut session: ClientSession, mut stream: Stream) -> Result<(), HandshakeError> {
     let until = Instant::now() + HANDSHAKE_TIMEOUT;
     let first = first_bytes(&mut stream, until).await?;
     let mut is_certified = false;
     if is_tls(first[0]) {
         let accepting = session.broker.cluster.certificates().client_port.accept(Prefixed::new(first, stream));
-        let (secured, binding) = timeout_at(until, accepting).await.map_err(late)??;
+        let (secured, binding) = timeout_at(until, accepting).await.map_err(timed_out)??;
         session.caller.channel = Protection::Tls { binding };
-        if let Some(shown) = ClientCertificate::of(&secured) {
-            identify_certificate(&mut session, &shown)?;
+        if let Some(certificate) = ClientCertificate::of(&secured) {
+            identify_certificate(&mut session, &certificate)?;
             is_certified = session.caller.who != Identity::Anonymous;
         }
         stream = Box::new(secured);
     }
-    // A certificate is watched from here on. Its client may put off the first request until another one has got the same name.
+    // Watch for revocation of the certificate from now on. The client could otherwise delay its first request until
+    // another certificate has taken the same name.
     let (cluster, access) = (session.broker.cluster.clone(), session.access.clone());
     let revoked = async {
         let why = access::until_revoked(&cluster, &access).await;
-        tokio::time::sleep(LAST_ANSWERS_MAX).await;
+        tokio::time::sleep(REVOCATION_GRACE).await;
         log::CLOSED_CLIENT.count(why);
     };
     tokio::select! {
-        ended = speak(session, stream, first, until) => ended,
+        ended = dispatch(session, stream, first, until) => ended,
         () = revoked, if is_certified => Ok(()),
     }
 }
 
-/// Speaks the protocol that the client begins with, inside of TLS if `first` was the beginning of that.
-async fn speak(
+/// Detects and serves the client's protocol. If `first` started a TLS handshake, detection uses the first decrypted
+/// bytes.
+async fn dispatch(
     mut session: ClientSession,
     mut stream: Stream,
     first: [u8; 4],
@@ -144,20 +147,20 @@ async fn speak(
     }
     let (reader, writer) = split(stream);
     let mut whole = join(first.as_slice().chain(reader), writer);
-    let greeted = timeout_at(until, greet(&mut session, &mut whole)).await;
-    let (_stay, version) = greeted.map_err(late)??;
+    let negotiated = timeout_at(until, handshake(&mut session, &mut whole)).await;
+    let (_admission, version) = negotiated.map_err(timed_out)??;
     let (reader, writer) = whole.into_inner();
     server::serve(session, version, reader.into_inner().1.unsplit(writer)).await;
     Ok(())
 }
 
-/// Notes who the client is by its certificate. A login may follow, and counts instead.
-fn identify_certificate(session: &mut ClientSession, shown: &ClientCertificate) -> Result<(), HandshakeError> {
+/// Identifies the client by its certificate. A later login overrides this identity.
+fn identify_certificate(session: &mut ClientSession, certificate: &ClientCertificate) -> Result<(), HandshakeError> {
     if session.caller.who == Identity::Anonymous {
-        // Without users nobody is known, and the client would stay a stranger.
+        // Until the users are loaded, the certificate cannot be recognized and the client would remain unauthenticated.
         let member = session.member().map_err(|_| HandshakeError::NotReady)?;
-        session.caller.who = session.broker.logins.identify_certificate(member, session.caller.from.ip(), shown);
-        session.access.show(shown.key());
+        session.caller.who = session.broker.logins.identify_certificate(member, session.caller.from.ip(), certificate);
+        session.access.show(certificate.key());
         session.access.follow(&session.caller.who);
     }
     Ok(())
@@ -165,10 +168,10 @@ fn identify_certificate(session: &mut ClientSession, shown: &ClientCertificate) 
 
 async fn first_bytes(stream: &mut Stream, until: Instant) -> Result<[u8; 4], HandshakeError> {
     let mut first = [0; 4];
-    timeout_at(until, stream.read_exact(&mut first)).await.map_err(late)??;
+    timeout_at(until, stream.read_exact(&mut first)).await.map_err(timed_out)??;
     Ok(first)
 }
 
-fn late(_: Elapsed) -> HandshakeError {
+fn timed_out(_: Elapsed) -> HandshakeError {
     HandshakeError::Timeout(HANDSHAKE_TIMEOUT)
 }

@@ -3,20 +3,21 @@
 use quorate_node_cluster::log_limit::Kind;
 use quorate_protocol::HandshakeError;
 
-/// A connection to the client port that was refused.
-static REFUSED_CLIENT: Kind = Kind::new(|times, error| tracing::info!(%error, times, "refused a client connection"));
-/// A connection to the client port that was refused because there are too many.
+/// A rejected client connection.
+static REJECTED_CLIENT: Kind = Kind::new(|times, error| tracing::info!(%error, times, "rejected a client connection"));
+/// A client connection that was rejected because of the connection limit.
 pub(crate) static CLIENT_BEYOND_LIMIT: Kind =
-    Kind::new(|times, error| tracing::warn!(%error, times, "refused a client connection beyond the limit"));
-/// A connection whose client may not stay: all of those without a login end together.
+    Kind::new(|times, error| tracing::warn!(%error, times, "rejected a client connection: too many connections"));
+/// A connection that was closed because its client lost access. All unauthenticated clients lose access at the same
+/// time.
 pub(crate) static CLOSED_CLIENT: Kind =
-    Kind::new(|times, reason| tracing::info!(%reason, times, "closed the connection of a client"));
+    Kind::new(|times, reason| tracing::info!(%reason, times, "closed a client connection"));
 
-/// Counts a connection to the client port that was refused. Those beyond the limit are a kind of their own, as the node's operator
-/// can do something about them.
-pub(crate) fn refused_client(error: &HandshakeError) {
+/// Counts a rejected client connection. Rejections caused by the connection limit are logged separately, because the
+/// operator can act on them.
+pub(crate) fn rejected_client(error: &HandshakeError) {
     match error {
         HandshakeError::TooManyConnections => CLIENT_BEYOND_LIMIT.count(error),
-        _ => REFUSED_CLIENT.count(error),
+        _ => REJECTED_CLIENT.count(error),
     }
 }

@@ -1,8 +1,8 @@
-//! Fetches that wait for records without a request of their own: one waiting request serves all partitions that a client
-//! follows.
+//! Parked fetches, which wait for records without a request each: one long poll covers all partitions that a client
+//! consumes.
 //!
-//! A partition that changes wakes only the fetches that are parked for it. An answer holds records that are still in
-//! memory, as new ones are. For anything else it only names the partition, and the client fetches from it alone.
+//! A change to a partition wakes only the fetches parked on it. The response includes records that are still in memory,
+//! as new records are. Otherwise it only names the partition, and the client sends a separate fetch for it.
 
 use std::iter::zip;
 
@@ -21,14 +21,14 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// The most parked fetches that one answer ends.
-const ENDED_MAX: usize = 256;
-/// The most bytes of batches in one answer.
-const ANSWER_BYTES_MAX: usize = limits::FETCH_BYTES_DEFAULT;
+/// The maximum number of parked fetches that one response completes.
+const COMPLETED_MAX: usize = 256;
+/// The maximum total size of the batches in one response.
+const RESPONSE_BYTES_MAX: usize = limits::FETCH_BYTES_DEFAULT;
 
-/// A parked fetch. Ends when the partition has changed.
+/// A parked fetch. Completes when the partition changes.
 type Waiting = BoxFuture<'static, ParkedFetch>;
-/// A new fetch: parked, or ended at once.
+/// A new fetch: either parked, or completed immediately.
 type New = Result<Waiting, ParkedFetch>;
 
 /// The parked fetches of one connection. They do not keep replicas open.
@@ -40,8 +40,9 @@ pub(super) struct Parked {
 }
 
 impl Parked {
-    /// Parks `new` fetches and returns those that have ended, of all that are parked. Those that end at once are all among them:
-    /// nothing is kept for them. Empty if none has ended until then, or if a later request waits. `None` if there are too many.
+    /// Parks the `new` fetches, and returns parked fetches, old or new, that have completed. The result includes every
+    /// fetch that completes immediately, because no state is kept for those. It is empty if none completes before
+    /// `until`, or if a later request takes over the wait. Returns `None` if there are too many fetches.
     async fn wait(
         &self,
         restart: bool,
@@ -61,27 +62,27 @@ impl Parked {
         if waiting.len() + new.len() > PARKED_FETCHES_MAX {
             return None;
         }
-        let mut ended = Vec::new();
+        let mut completed = Vec::new();
         for new in new {
             match new {
                 Ok(new) => waiting.push(new),
-                Err(new) => ended.push(new),
+                Err(new) => completed.push(new),
             }
         }
-        if ended.is_empty() {
+        if completed.is_empty() {
             tokio::select! {
                 biased;
-                Some(first) = waiting.next() => ended.push(first),
+                Some(first) = waiting.next() => completed.push(first),
                 () = async { drop(latest.wait_for(|latest| *latest > number).await) } => {}
                 () = sleep_until(until) => {}
             }
         }
-        while (1..ENDED_MAX).contains(&ended.len())
+        while (1..COMPLETED_MAX).contains(&completed.len())
             && let Some(Some(next)) = waiting.next().now_or_never()
         {
-            ended.push(next);
+            completed.push(next);
         }
-        Some(ended)
+        Some(completed)
     }
 }
 
@@ -92,56 +93,57 @@ pub(super) async fn fetch_any(
     deadline: Instant,
 ) -> Result<FetchAnyResponse, ApiError> {
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
-    let (member, access, places) = (session.member()?, &session.access, session.parking_budget());
-    let new = request.fetches.into_iter().map(|fetch| park(member, &places, access, fetch));
+    let (member, access, slots) = (session.member()?, &session.access, session.parking_budget());
+    let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, fetch));
     match parked.wait(request.restart, new, until).await {
-        Some(ended) => Ok(answer(member, session, &ended)),
+        Some(completed) => Ok(respond(member, session, &completed)),
         None => {
-            let message = format!("a connection can have {PARKED_FETCHES_MAX} parked fetches at most");
+            let message = format!("a connection can have at most {PARKED_FETCHES_MAX} parked fetches");
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
         }
     }
 }
 
-/// The replica for a fetch, if the client may read there. Rights may have changed since the fetch was parked.
+/// Opens a reader for a fetch if the client may read the topic. Permissions may have changed since the fetch was
+/// parked.
 fn reader(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
-    let need = Requirement::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
-    access.check(&member.metadata.state(), need)?;
+    let requirement = Requirement::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
+    access.check(&member.metadata.state(), requirement)?;
     let id = PartitionId { topic: fetch.topic, index: fetch.partition };
     PartitionReader::open(member, id, fetch.offset, fetch.serve_from)
 }
 
-/// Parks a fetch until its partition has records, or this node cannot answer for it any more.
-fn park(member: &Member, places: &ClientBudget, access: &Access, fetch: ParkedFetch) -> New {
+/// Parks a fetch until its partition has records, or this node can no longer serve it.
+fn park(member: &Member, slots: &ClientBudget, access: &Access, fetch: ParkedFetch) -> New {
     let reader = reader(member, access, &fetch).and_then(|reader| reader.finish(true).map(|()| reader));
-    // Without a place, the client waits with a request for this partition alone.
-    let (Ok(reader), Some(place)) = (reader, places.try_claim(1)) else { return Err(fetch) };
+    // If no slot is free, the client falls back to a separate fetch for this partition.
+    let (Ok(reader), Some(slot)) = (reader, slots.try_claim(1)) else { return Err(fetch) };
     let changed = reader.changed(fetch.offset);
     Ok(async move {
-        let _place = place;
+        let _slot = slot;
         changed.await;
         fetch
     }
     .boxed())
 }
 
-/// Answers fetches that have ended, with as many batches as there is room for.
-fn answer(member: &Member, session: &ClientSession, ended: &[ParkedFetch]) -> FetchAnyResponse {
-    let mut response = FetchAnyResponse::without_batches(ended.iter().copied());
-    let Some(claim) = session.fetch_budget().try_claim(ANSWER_BYTES_MAX) else {
+/// Builds the response for completed fetches, with as many batches as fit.
+fn respond(member: &Member, session: &ClientSession, completed: &[ParkedFetch]) -> FetchAnyResponse {
+    let mut response = FetchAnyResponse::without_batches(completed.iter().copied());
+    let Some(claim) = session.fetch_budget().try_claim(RESPONSE_BYTES_MAX) else {
         // The client's next fetches wait for memory.
         return response;
     };
-    let (mut batches, mut room) = (SharedBatches::default(), ANSWER_BYTES_MAX);
-    for (fetch, answer) in zip(ended, &mut response.answers) {
+    let (mut batches, mut remaining) = (SharedBatches::default(), RESPONSE_BYTES_MAX);
+    for (fetch, entry) in zip(completed, &mut response.answers) {
         let Ok(reader) = reader(member, &session.access, fetch) else { continue };
         let high_watermark = reader.visible_end();
-        if let Some(size) = reader.read_cached(fetch.max_bytes as usize, room, &mut batches) {
-            room -= size;
-            (answer.size, answer.high_watermark) = (size as u32, high_watermark);
+        if let Some(size) = reader.read_cached(fetch.max_bytes as usize, remaining, &mut batches) {
+            remaining -= size;
+            (entry.size, entry.high_watermark) = (size as u32, high_watermark);
         }
     }
-    session.count_fetched(ANSWER_BYTES_MAX - room);
+    session.count_fetched(RESPONSE_BYTES_MAX - remaining);
     response.batches = attach_claim(batches.into_parts(), claim).into();
     response
 }
@@ -165,12 +167,12 @@ mod tests {
         ParkedFetch { number, topic: TopicId(1), partition: number as u32, offset: 0, max_bytes: 1, serve_from }
     }
 
-    /// Fetches that never end.
+    /// Returns fetches that never complete.
     fn idle(count: usize) -> impl ExactSizeIterator<Item = New> {
         (0..count).map(|_| Ok(std::future::pending().boxed()))
     }
 
-    /// Fetches that end when the senders say so.
+    /// Returns fetches that complete when their senders fire.
     fn changing(numbers: std::ops::Range<u64>) -> (Vec<oneshot::Sender<()>>, std::vec::IntoIter<New>) {
         let (senders, waiting): (Vec<_>, Vec<_>) = numbers
             .map(|number| {
@@ -222,22 +224,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_ends_a_bounded_number_of_fetches_and_the_next_one_the_others() {
+    async fn a_response_completes_a_bounded_number_of_fetches() {
         let (parked, until) = (Parked::default(), Instant::now() + LONG);
-        let count = 3 * ENDED_MAX;
+        let count = 3 * COMPLETED_MAX;
         let ready = (0..count as u64).map(|number| Ok(std::future::ready(fetch(number)).boxed()));
-        let mut ended = parked.wait(false, ready.collect::<Vec<_>>().into_iter(), until).await.unwrap();
-        while ended.len() < count {
+        let mut completed = parked.wait(false, ready.collect::<Vec<_>>().into_iter(), until).await.unwrap();
+        while completed.len() < count {
             let more = parked.wait(false, idle(0), until).await.unwrap();
-            assert!((1..=ENDED_MAX).contains(&more.len()));
-            ended.extend(more);
+            assert!((1..=COMPLETED_MAX).contains(&more.len()));
+            completed.extend(more);
         }
     }
 
     #[tokio::test]
-    async fn nothing_is_kept_for_fetches_that_end_at_once() {
+    async fn nothing_is_kept_for_fetches_that_complete_immediately() {
         let (parked, until) = (Parked::default(), Instant::now() + LONG);
-        let count = 3 * ENDED_MAX;
+        let count = 3 * COMPLETED_MAX;
         let new = idle(1).chain((0..count as u64).map(|number| Err(fetch(number)))).collect::<Vec<_>>();
         assert_eq!(parked.wait(false, new.into_iter(), until).await.unwrap().len(), count);
         assert_eq!(parked.waiting.lock().await.len(), 1, "the one that waits");

@@ -1,4 +1,4 @@
-//! What each call of the client protocol needs.
+//! The permissions required by each request of the native protocol.
 
 #[cfg(test)]
 mod tests;
@@ -10,10 +10,10 @@ use quorate_protocol::{
     ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest,
 };
 
-/// Checks all that a call needs, one after the other.
+/// Calls `require` for each requirement of a request, in order.
 ///
 /// # Errors
-/// The first one that `require` returns.
+/// Returns the first error from `require`.
 pub(crate) fn check<E>(
     call: &QuorateApiRequest,
     mut require: impl FnMut(Requirement<'_>) -> Result<(), E>,
@@ -35,7 +35,7 @@ pub(crate) fn check<E>(
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
         Call::CreateTopic { request } => require(Requirement::TopicNamed(&request.name, TopicAccess::Manage)),
-        // Each of its fetches is checked when it is parked, and again when it ends.
+        // Each fetch of `FetchAny` is checked when it is parked, and again when it completes.
         Call::FetchAny { .. }
         | Call::ClusterInfo {}
         | Call::Topics { .. }
@@ -55,7 +55,7 @@ pub(crate) fn check<E>(
         | Call::ChangeAuthority { .. }
         | Call::RecoverPartition { .. } => require(Requirement::Cluster(ClusterRight::Admin)),
         Call::Security { request } => match request {
-            // Whoever has logged in may change his own password.
+            // Any authenticated user may change their own password.
             SecurityRequest::Status
             | SecurityRequest::Peers
             | SecurityRequest::OwnRights
@@ -86,7 +86,7 @@ fn check_group<E>(request: &GroupRequest, mut require: impl FnMut(Requirement<'_
     match request {
         GroupRequest::Heartbeat(Heartbeat { group, join, .. }) => {
             require(Requirement::Group(group, GroupAccess::Read))?;
-            // The assignment tells which of them exist.
+            // The assignment reveals which of the topics exist.
             let topics = join.iter().flat_map(|settings| &settings.topics);
             topics.into_iter().try_for_each(|topic| require(Requirement::TopicNamed(topic, TopicAccess::Read)))
         }
@@ -110,7 +110,7 @@ fn check_group<E>(request: &GroupRequest, mut require: impl FnMut(Requirement<'_
     }
 }
 
-/// Calls a macro with some arguments and the names of all calls.
+/// Invokes a macro with the given arguments followed by the names of all requests.
 macro_rules! with_all_calls {
     ($macro:ident, $($argument:ident)*) => {
         $macro!($($argument)*,
@@ -120,24 +120,24 @@ macro_rules! with_all_calls {
     };
 }
 
-macro_rules! refused {
+macro_rules! error_response {
     ($call:ident $error:ident, $($name:ident)*) => {
         match $call { $(QuorateApiRequest::$name { .. } => QuorateApiResponse::$name(Err($error)),)* }
     };
 }
 
-macro_rules! why_refused {
-    ($answer:ident, $($name:ident)*) => {
-        match $answer { $(QuorateApiResponse::$name(answer) => answer.as_ref().err(),)* }
+macro_rules! error_of {
+    ($response:ident, $($name:ident)*) => {
+        match $response { $(QuorateApiResponse::$name(response) => response.as_ref().err(),)* }
     };
 }
 
-/// The answer to a call that is refused.
-pub(crate) fn refused(call: &QuorateApiRequest, error: ApiError) -> QuorateApiResponse {
-    with_all_calls!(refused, call error)
+/// Builds the error response that matches a request.
+pub(crate) fn error_response(call: &QuorateApiRequest, error: ApiError) -> QuorateApiResponse {
+    with_all_calls!(error_response, call error)
 }
 
-/// Why a call was refused; `None` if it was not.
-pub(crate) fn why_refused(answer: &QuorateApiResponse) -> Option<&ApiError> {
-    with_all_calls!(why_refused, answer)
+/// Returns the error in a response, if any.
+pub(crate) fn error_of(response: &QuorateApiResponse) -> Option<&ApiError> {
+    with_all_calls!(error_of, response)
 }

@@ -36,11 +36,11 @@ use super::{
     fetch, log,
     parked_fetches::{self, Parked},
     permissions,
-    transport::{Watched, count_refusal},
+    transport::{ObservedTransport, count_error},
 };
 
-/// How long a client whose login is gone still gets the answers to what it has asked before.
-pub(super) const LAST_ANSWERS_MAX: Duration = Duration::from_millis(500);
+/// The time for which a client whose login was revoked still receives responses to its earlier requests.
+pub(super) const REVOCATION_GRACE: Duration = Duration::from_millis(500);
 
 /// The state of one connection. It is cloned for each request.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ struct Server {
     session: Arc<ClientSession>,
     /// The negotiated protocol version.
     version: u16,
-    /// Tells coordinators whether the connection is still open.
+    /// Lets coordinators check whether the connection is still open.
     connection: Connection,
     parked: Arc<Parked>,
 }
@@ -58,33 +58,33 @@ pub(super) async fn serve(session: ClientSession, version: u16, stream: Stream) 
     let _seen = session.begin(ClientProtocol::Quorate(version));
     let session = Arc::new(session);
     let server = Server { session: session.clone(), version, connection: Connection::new(), parked: Arc::default() };
-    let mut answering = pin!(server.answer_all(stream));
+    let mut serving = pin!(server.serve_requests(stream));
     tokio::select! {
-        () = &mut answering => {}
+        () = &mut serving => {}
         why = access::until_revoked(&session.broker.cluster, &session.access) => {
             log::CLOSED_CLIENT.count(why);
             // An administrator who replaces their own password must still receive the new one.
-            drop(timeout(LAST_ANSWERS_MAX, answering).await);
+            drop(timeout(REVOCATION_GRACE, serving).await);
         }
     }
 }
 
 impl Server {
-    async fn answer_all(mut self, stream: Stream) {
+    async fn serve_requests(mut self, stream: Stream) {
         let alive = Arc::new(());
         self.connection = Arc::downgrade(&alive);
         let transport = quorate_protocol::MessageTransport::new(stream, limits::CLIENT_FRAME_BYTES_MAX);
         let transport = transport.for_clients(Arc::new(self.session.memory()));
-        let transport = Watched {
+        let transport = ObservedTransport {
             transport,
             gate: Gate::new(self.session.account.clone()),
             alive: Some(alive),
-            look: count_refusal,
+            on_response: count_error,
         };
         let channel = BaseChannel::with_defaults(transport)
             .max_concurrent_requests(limits::REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX);
         let mut requests = pin!(channel.requests());
-        let mut places = AppendQueue::default();
+        let mut appends = AppendQueue::default();
         while let Some(request) = requests.next().await {
             let request = match request {
                 Ok(request) => request,
@@ -93,48 +93,49 @@ impl Server {
                     return;
                 }
             };
-            if let Err(refused) = self.allow(&request.get().message) {
-                let answer = permissions::refused(&request.get().message, refused);
-                tokio::spawn(request.execute(serve_with(move |_, _| async move { Ok(answer) })));
+            if let Err(error) = self.authorize(&request.get().message) {
+                let response = permissions::error_response(&request.get().message, error);
+                tokio::spawn(request.execute(serve_with(move |_, _| async move { Ok(response) })));
                 continue;
             }
             let busy = self.session.activity.begin();
-            // Appends get their places here, in arrival order; everything may complete in any order.
+            // Appends are queued here, in arrival order. Requests may complete in any order.
             if let QuorateApiRequest::Produce { request: append } = &request.get().message {
-                let place = match self.check(append.clone()) {
-                    Ok(checked) => places.take(checked.partition, checked.append()).await,
-                    Err(refused) => QueuedAppend::Taken(Err(refused)),
+                let queued = match self.check(append.clone()) {
+                    Ok(checked) => appends.take(checked.partition, checked.append()).await,
+                    Err(error) => QueuedAppend::Taken(Err(error)),
                 };
                 tokio::spawn(request.execute(serve_with(move |_, _| async move {
-                    let answer = match place.taken().await {
+                    let result = match queued.taken().await {
                         Ok(admitted) => admitted.finish().await,
-                        Err(refused) => Err(refused),
+                        Err(error) => Err(error),
                     };
                     drop(busy);
-                    Ok(QuorateApiResponse::Produce(answer))
+                    Ok(QuorateApiResponse::Produce(result))
                 })));
             } else {
-                let answering = request.execute(self.clone().serve());
+                let serving = request.execute(self.clone().serve());
                 tokio::spawn(async move {
-                    answering.await;
+                    serving.await;
                     drop(busy);
                 });
             }
         }
     }
 
-    /// Refuses what the client may not do, before anything is done for it.
-    fn allow(&self, call: &QuorateApiRequest) -> Result<(), ApiError> {
-        // Whoever is registered knows all users of that time. Before, the metadata may know none, as those of an open cluster do.
+    /// Charges and authorizes a request before any work is done for it.
+    fn authorize(&self, request: &QuorateApiRequest) -> Result<(), ApiError> {
+        // A registered node has all users that existed when it registered. Before that, its metadata may contain no
+        // users, like that of a cluster without authentication.
         let state = self.session.member()?.metadata.state();
-        let records = if let QuorateApiRequest::Produce { request } = call { request.batch.len() } else { 0 };
+        let records = if let QuorateApiRequest::Produce { request } = request { request.batch.len() } else { 0 };
         self.session.account.charge_request(&state, records);
-        let allowed = permissions::check(call, |need| self.session.access.check(&state, need));
-        allowed.map_err(|refused| refused.for_version(self.version))
+        let allowed = permissions::check(request, |requirement| self.session.access.check(&state, requirement));
+        allowed.map_err(|error| error.for_version(self.version))
     }
 
-    /// Which topics the client sees.
-    fn seen(&self) -> impl Fn(&MetadataState, &TopicRow) -> bool + Send + Sync {
+    /// Returns a filter for the topics that are visible to the client.
+    fn visible(&self) -> impl Fn(&MetadataState, &TopicRow) -> bool + Send + Sync {
         |state, topic| self.session.access.sees(state, topic)
     }
 
@@ -147,21 +148,21 @@ impl Server {
 impl QuorateApi for Server {
     async fn cluster_info(self, _: Context) -> Result<ClusterInfo, ApiError> {
         let member = self.session.member()?;
-        let mut info = member.cluster_info(self.seen());
+        let mut info = member.cluster_info(self.visible());
         self.session.listener.readdress(member, &mut info.nodes).await;
         Ok(info)
     }
 
     async fn topics(self, _: Context, request: TopicsRequest) -> Result<TopicsResponse, ApiError> {
         let member = self.session.member()?;
-        let mut found = member.topics(&request, self.seen()).await?;
+        let mut found = member.topics(&request, self.visible()).await?;
         self.session.listener.readdress(member, &mut found.nodes).await;
         Ok(found)
     }
 
     async fn topics_page(self, _: Context, request: TopicsPageRequest) -> Result<TopicsPage, ApiError> {
         let member = self.session.member()?;
-        let mut page = member.topics_page(&request, self.seen()).await?;
+        let mut page = member.topics_page(&request, self.visible()).await?;
         self.session.listener.readdress(member, &mut page.found.nodes).await;
         Ok(page)
     }
@@ -227,7 +228,7 @@ impl QuorateApi for Server {
     }
 
     async fn tasks(self, _: Context, min_metadata_index: u64) -> Result<TasksResponse, ApiError> {
-        self.session.member()?.current_tasks(min_metadata_index, self.seen()).await
+        self.session.member()?.current_tasks(min_metadata_index, self.visible()).await
     }
 
     async fn allocate_producer_id(self, context: Context) -> Result<ProducerId, ApiError> {
@@ -290,10 +291,10 @@ impl QuorateApi for Server {
     }
 }
 
-/// The part of the client's deadline that is left for the answer to travel.
+/// The part of the client's deadline that is reserved for sending the response.
 const MARGIN: Duration = Duration::from_millis(100);
 
-/// When the work for a request with this deadline must be done.
+/// Returns the time by which the work for a request with this deadline must finish.
 fn work_until(deadline: std::time::Instant) -> Instant {
     let left = deadline.saturating_duration_since(std::time::Instant::now());
     Instant::now() + left.saturating_sub(MARGIN.min(left / 4))

@@ -1,4 +1,4 @@
-//! A transport that reads nothing while the other side has to wait, and drops a value once that has disconnected.
+//! A transport wrapper that pauses reads while the client is throttled, and signals when the client disconnects.
 
 use std::{
     pin::Pin,
@@ -12,24 +12,25 @@ use tarpc::Response;
 
 use super::permissions;
 
-/// Drops `alive` when nothing more can be received. Requests of the other side may still run long after that.
-pub(super) struct Watched<T, A, L> {
+/// A transport that drops `alive` when nothing more can be received. The client's requests may keep running long after
+/// that.
+pub(super) struct ObservedTransport<T, A, L> {
     pub(super) transport: T,
-    /// Stands before each request. Answers pass.
+    /// Delays requests while the client is throttled. Responses are not delayed.
     pub(super) gate: Gate,
     pub(super) alive: Option<A>,
-    /// Looks at each answer.
-    pub(super) look: L,
+    /// Called for each response.
+    pub(super) on_response: L,
 }
 
-/// Counts the answers that refuse a call.
-pub(super) fn count_refusal(response: &Response<QuorateApiResponse>) {
-    if let Some(refusal) = response.message.as_ref().ok().and_then(permissions::why_refused) {
-        COUNTERS.count_error(refusal.code);
+/// Counts error responses.
+pub(super) fn count_error(response: &Response<QuorateApiResponse>) {
+    if let Some(error) = response.message.as_ref().ok().and_then(permissions::error_of) {
+        COUNTERS.count_error(error.code);
     }
 }
 
-impl<T, A, L, Item, Error> Stream for Watched<T, A, L>
+impl<T, A, L, Item, Error> Stream for ObservedTransport<T, A, L>
 where
     T: Stream<Item = Result<Item, Error>> + Unpin,
     A: Unpin,
@@ -48,7 +49,7 @@ where
     }
 }
 
-impl<T, A, L, Item> Sink<Item> for Watched<T, A, L>
+impl<T, A, L, Item> Sink<Item> for ObservedTransport<T, A, L>
 where
     T: Sink<Item> + Unpin,
     A: Unpin,
@@ -61,7 +62,7 @@ where
     }
 
     fn start_send(mut self: Pin<&mut Self>, item: Item) -> Result<(), Self::Error> {
-        (self.look)(&item);
+        (self.on_response)(&item);
         self.transport.start_send_unpin(item)
     }
 
@@ -81,12 +82,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_held_is_let_go_at_the_end() {
+    async fn alive_is_dropped_when_the_stream_ends() {
         let alive = Arc::new(());
         let held = Arc::downgrade(&alive);
         let transport = futures::stream::iter([Ok::<_, Infallible>(1)]);
-        let mut watched = Watched { transport, gate: Gate::new(Arc::default()), alive: Some(alive), look: () };
-        assert_eq!((watched.next().await, held.strong_count()), (Some(Ok(1)), 1));
-        assert_eq!((watched.next().await, held.strong_count()), (None, 0));
+        let mut observed =
+            ObservedTransport { transport, gate: Gate::new(Arc::default()), alive: Some(alive), on_response: () };
+        assert_eq!((observed.next().await, held.strong_count()), (Some(Ok(1)), 1));
+        assert_eq!((observed.next().await, held.strong_count()), (None, 0));
     }
 }

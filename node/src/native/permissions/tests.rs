@@ -11,7 +11,7 @@ use quorate_node_broker::access::Access;
 use quorate_protocol::{ApiError, ErrorCode, LOGINS_SINCE, QuorateApiRequest as Call, TrimRequest};
 
 use self::calls::{Sample, Targets, samples};
-use super::{check, refused};
+use super::{check, error_response};
 
 #[path = "../../../tests/access/calls.rs"]
 mod calls;
@@ -27,8 +27,9 @@ fn topic(text: &str) -> TopicName {
     TopicName::parse(text).unwrap()
 }
 
-/// A closed cluster with the topics `shop/orders` and `bank/loans`, and the user anna with these rights.
-fn state(rights: &[&str]) -> MetadataState {
+/// Returns the metadata of a cluster that requires authentication, with the topics `shop/orders` and `bank/loans`, and
+/// the user anna with these permissions.
+fn state(permissions: &[&str]) -> MetadataState {
     let row = |id, named: &str| {
         Row::Topic(TopicRow {
             id,
@@ -39,8 +40,8 @@ fn state(rights: &[&str]) -> MetadataState {
             moved: BTreeSet::new(),
         })
     };
-    let user = |named: &str, rights: &[&str], credentials| {
-        let grants = rights.iter().map(|right| Grant::parse(right).unwrap()).collect();
+    let user = |named: &str, permissions: &[&str], credentials| {
+        let grants = permissions.iter().map(|permission| Grant::parse(permission).unwrap()).collect();
         Row::User(UserRow { name: name(named), grants, credentials })
     };
     let credential = |named: &str, only: Option<&str>| Credential {
@@ -48,12 +49,12 @@ fn state(rights: &[&str]) -> MetadataState {
         verifiers: Vec::new(),
         created_at_ms: 0,
         expires_at_ms: None,
-        only: only.map(|right| vec![Grant::parse(right).unwrap()]),
+        only: only.map(|permission| vec![Grant::parse(permission).unwrap()]),
     };
     let mut state = MetadataState::default();
     let credentials = vec![credential("password", None), credential("reader", Some("read shop/orders"))];
     state.load(vec![row(ORDERS, "shop/orders"), row(TopicId(2), "bank/loans"), user("anonymous", &[], Vec::new())]);
-    state.load(vec![user("anna", rights, credentials), Row::UsersChangedAt(7)]);
+    state.load(vec![user("anna", permissions, credentials), Row::UsersChangedAt(7)]);
     state
 }
 
@@ -72,12 +73,12 @@ fn all() -> Vec<Sample> {
 }
 
 #[test]
-fn each_call_is_refused_without_its_right_and_with_a_lower_one() {
+fn each_request_is_rejected_without_sufficient_permissions() {
     let kinds: BTreeSet<String> = all().iter().map(Sample::kind).collect();
     assert_eq!(kinds.len(), 29, "{kinds:?}");
     for Sample { call, needed, too_few } in all() {
-        let stranger = allowed(&call, &Access::default(), &state(&["admin"])).unwrap_err();
-        assert_eq!(stranger.code, ErrorCode::NotAuthenticated, "{call:?}");
+        let unauthenticated = allowed(&call, &Access::default(), &state(&["admin"])).unwrap_err();
+        assert_eq!(unauthenticated.code, ErrorCode::NotAuthenticated, "{call:?}");
         for enough in [needed, &["admin"]] {
             assert_eq!(allowed(&call, &anna("password"), &state(enough)), Ok(()), "{call:?}");
         }
@@ -85,9 +86,9 @@ fn each_call_is_refused_without_its_right_and_with_a_lower_one() {
             continue;
         }
         for too_few in [&[][..], too_few] {
-            let refused = allowed(&call, &anna("password"), &state(too_few)).unwrap_err();
-            match refused.code {
-                ErrorCode::NotAuthorized => assert!(refused.message.contains("needs the right"), "{refused}"),
+            let error = allowed(&call, &anna("password"), &state(too_few)).unwrap_err();
+            match error.code {
+                ErrorCode::NotAuthorized => assert!(error.message.contains("needs the permission"), "{error}"),
                 code => assert_eq!((code, too_few.contains(&"monitor")), (ErrorCode::UnknownTopic, false), "{call:?}"),
             }
         }
@@ -106,7 +107,7 @@ fn each_request_about_security_has_a_sample() {
 }
 
 #[test]
-fn the_name_in_a_certificate_gives_no_right_once_its_key_is_known() {
+fn a_certificate_name_grants_nothing_once_its_key_is_pinned_or_revoked() {
     let key = ClientKey([1; 32]);
     let login = LoginName { user: name("anna"), credential: name("reader") };
     let trim = Call::Trim { request: TrimRequest { topic: ORDERS, partition: 0, before: 1 } };
@@ -123,7 +124,7 @@ fn the_name_in_a_certificate_gives_no_right_once_its_key_is_known() {
 }
 
 #[test]
-fn what_one_may_not_see_looks_as_what_does_not_exist() {
+fn a_hidden_topic_looks_like_a_missing_one() {
     let access = anna("password");
     let state = state(&["manage shop/*"]);
     let trim = |topic| Call::Trim { request: TrimRequest { topic, partition: 0, before: 1 } };
@@ -135,7 +136,7 @@ fn what_one_may_not_see_looks_as_what_does_not_exist() {
 }
 
 #[test]
-fn a_missing_right_is_named_with_the_way_to_get_it() {
+fn the_error_names_the_missing_permission_and_how_to_grant_it() {
     let produce = |state: &MetadataState, credential| {
         let topic = state.topic(ORDERS).unwrap();
         let need =
@@ -145,11 +146,11 @@ fn a_missing_right_is_named_with_the_way_to_get_it() {
     let message = produce(&state(&["read shop/*"]), "password");
     assert!(message.ends_with("`quorate grant anna write shop/orders`"), "{message}");
     let message = produce(&state(&["write shop/*"]), "reader");
-    assert!(message.contains("the token anna/reader is limited to others"), "{message}");
+    assert!(message.contains("the token anna/reader is limited to other permissions"), "{message}");
 }
 
 #[test]
-fn rights_count_from_the_next_request_on() {
+fn permission_changes_apply_to_the_next_request() {
     let access = anna("password");
     let (before, mut after) = (state(&["read shop/*"]), state(&[]));
     after.load(vec![Row::UsersChangedAt(8)]);
@@ -162,11 +163,11 @@ fn rights_count_from_the_next_request_on() {
 }
 
 #[test]
-fn the_answer_to_a_refused_call_is_one_to_that_call_and_older_clients_can_read_it() {
+fn an_error_response_matches_its_request_and_older_clients_can_decode_it() {
     let error = ApiError::new(ErrorCode::NotAuthorized, "no");
     for sample in all() {
-        let answer = format!("{:?}", refused(&sample.call, error.clone()));
-        assert!(answer.starts_with(&format!("{}(Err(", sample.kind())), "{answer}");
+        let response = format!("{:?}", error_response(&sample.call, error.clone()));
+        assert!(response.starts_with(&format!("{}(Err(", sample.kind())), "{response}");
     }
     assert_eq!(error.clone().for_version(LOGINS_SINCE - 1).code, ErrorCode::InvalidRequest);
     assert_eq!(error.for_version(LOGINS_SINCE).code, ErrorCode::NotAuthorized);
