@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 DATA_DIR = "/var/lib/quorate"
 HEAD = f"""\
-# The settings of this node. A line that begins with "#" and a key shows a default.
+# Quorate node configuration. Commented-out settings show their default values.
 #
-# Decide before the first start: a node that has formed or joined a cluster stays in it.
-#   * Three machines form a cluster: set listen, peer_listen and the same seeds on each, and the same cluster_secret_file.
-#   * This machine joins a cluster: set listen, peer_listen and join, and invitation_file if the cluster is closed.
-#   * Without any of them, the node is a cluster of its own, which only programs on this machine can use.
+# Choose one of the following before the first start. Once a node has formed or joined a cluster, it stays in it.
+#   * To form a cluster of three machines: on each, set listen, peer_listen, the same seeds and the same cluster_secret_file.
+#   * To join an existing cluster: set listen, peer_listen and join, plus invitation_file if the cluster uses mutual TLS.
+#   * With none of these settings, the node forms a single-node cluster that is reachable only from this machine.
 #
-# `quorate-node --config FILE config show` checks the file. `man quorate-node.toml` has the same text.
+# `quorate-node --config FILE config show` validates this file. `man quorate-node.toml` describes the same settings.
 
 data_dir = "{DATA_DIR}"
 """
@@ -76,11 +76,11 @@ def man(settings: list[Setting]) -> str:
 
     lines = [
         '.TH quorate\\-node.toml 5 "" Quorate',
-        ".SH NAME\nquorate\\-node.toml \\- the settings of a node of Quorate",
+        ".SH NAME\nquorate\\-node.toml \\- Quorate node configuration file",
         ".SH DESCRIPTION",
-        "TOML, named by \\fB\\-\\-config\\fR; the service reads \\fI/etc/quorate/node.toml\\fR. A key log.writer_threads is",
-        "writer_threads in the table [log]. A flag and the environment (QUORATE_LOG__WRITER_THREADS) go before the file.",
-        "\\fBquorate\\-node config show\\fR prints each value and where it comes from.",
+        "A TOML file, specified with \\fB\\-\\-config\\fR; the service reads \\fI/etc/quorate/node.toml\\fR. The setting log.writer_threads is",
+        "the key writer_threads in the table [log]. Flags and environment variables (QUORATE_LOG__WRITER_THREADS) override the file.",
+        "\\fBquorate\\-node config show\\fR prints each value and its source.",
         ".SH SETTINGS",
     ]
     for setting in settings:

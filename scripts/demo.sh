@@ -23,26 +23,26 @@ if [ -d "$work/cluster" ]; then
 fi
 mkdir -p "$work"
 
-say "the file"
+say "preparing the input file"
 # Only what this platform needs has been downloaded.
 host=$(rustc -vV | sed -n 's/^host: //p')
 sources=$(cargo metadata --format-version 1 --offline --filter-platform "$host" 2>/dev/null \
     | grep -o '"manifest_path":"[^"]*librocksdb-sys[^"]*Cargo.toml"' | head -n 1 | cut -d'"' -f4 | xargs dirname)/rocksdb
-[ -d "$sources" ] || { echo "demo: the sources of RocksDB are not where cargo keeps them; run make demo again" >&2; exit 1; }
+[ -d "$sources" ] || { echo "demo: cannot find the RocksDB sources in cargo's cache; run make demo again" >&2; exit 1; }
 find "$sources" -name '*.cc' | sort | xargs cat | awk '{ printf "%d\t%s\n", NR, $0 }' >"$work/lines.txt"
 lines=$(wc -l <"$work/lines.txt" | tr -d ' ')
 echo "$work/lines.txt: the C++ sources of RocksDB, $lines lines, $(wc -c <"$work/lines.txt" | tr -d ' ') bytes"
 
-say "three nodes on this machine"
+say "starting three nodes on this machine"
 "$quorate" local start --detach --dir "$work/cluster" --base-port "$base"
 "$quorate" node list
 
-say "a topic of 3 partitions, 3 replicas each"
+say "creating a topic with 3 partitions and 3 replicas each"
 "$quorate" topic create lines --partitions 3 --replication-factor 3
 "$quorate" topic describe lines
 
 victim=$("$quorate" topic describe lines --output json | grep -o '"leader": *[0-9]*' | grep -o '[0-9]*$' | sort | uniq -c | sort -rn | awk 'NR == 1 { print $2 }')
-say "producing the file; node $victim, which leads most partitions, is killed with -9 in the middle"
+say "producing the file; node $victim, which leads the most partitions, is killed with SIGKILL halfway through"
 half=$((lines / 2))
 {
     head -n "$half" "$work/lines.txt"
@@ -52,13 +52,13 @@ half=$((lines / 2))
 } | "$quorate" produce lines
 gap=$(seconds_since "$(cat "$work/killed-at")")
 echo "the remaining $((lines - half)) lines were all acknowledged $gap s after the kill"
-awk -v gap="$gap" 'BEGIN { exit !(gap <= 3) }' || echo "that is more than 3 s: this machine is slow or busy with something else"
+awk -v gap="$gap" 'BEGIN { exit !(gap <= 3) }' || echo "that is more than 3 s: this machine is slow or under load"
 "$quorate" node list
 
-say "consuming everything and checking the raw stream: every line once, in order, no sort and no uniq"
+say "consuming everything and verifying the raw output: every line exactly once and in order, without sort or uniq"
 "$quorate" consume lines --from first --format '%p %o %v\n' | awk -f "$(dirname "$0")/verify-lines.awk" "$work/lines.txt" -
 
-say "restarting node $victim: it catches up"
+say "restarting node $victim and waiting for it to catch up"
 "$quorate" local restart "$victim" --dir "$work/cluster"
 for _ in $(seq 100); do
     "$quorate" cluster health >/dev/null 2>&1 && caught_up=yes && break

@@ -13,7 +13,7 @@ tar -xzf quorate-*-linux.tar.gz
 installed | tee said
 grep 'is not started yet' said
 installed | tee said
-grep 'quorate-node does not run' said
+grep 'quorate-node is not running' said
 fails systemctl is-active quorate-node
 fails systemctl is-enabled quorate-node
 man --where quorate-node quorate-node.toml quorate-topic-create
@@ -52,7 +52,7 @@ quorate produce orders <<<three
 # An upgrade restarts nothing, and a purge leaves the data.
 before=$(pid)
 installed | tee said
-grep 'still runs the version from before' said
+grep 'is still running the previous version' said
 [ "$(pid)" = "$before" ]
 systemctl stop quorate-node
 [ "$(systemctl show --property Result --value quorate-node)" = success ]
