@@ -1,15 +1,38 @@
-//! The cluster layer of a node: membership, peers, leadership and replicas. It knows nothing about client sessions or protocols.
+//! The cluster layer of a node: membership, peers, leadership and replicas. It does not depend on client sessions or
+//! protocols.
 //!
-//! [`Cluster`] is the state of a node from startup on. [`Member`] is added once the node has formed or joined a cluster.
+//! [`Cluster`] is the state of a node from startup on. [`Member`] is added once the node has formed or joined a
+//! cluster.
 //!
+//! Startup and membership:
+//!
+//! * `cluster.rs` and `member.rs`: the two types above.
+//! * `data_dir.rs`, `identity.rs` and `node_key.rs`: the data directory, and the identity and key stored in it.
+//! * `build.rs`: the versions that this build supports.
+//! * `secrets/`: the secrets for entering a cluster that requires authentication.
 //! * `bootstrap/`: forms or joins a cluster, before the node serves clients.
-//! * `peers/` and `peer_server/`: the protocol between nodes with its outgoing connections, and the server of the peer port.
-//! * `monitor/`: tracks the health of this node and of the others. It changes nothing.
-//! * `replicas/`: the replicas on this node.
+//! * `registration.rs`: registers the node's addresses and key in the metadata, and tracks those of the other nodes.
+//! * `tasks.rs` and `timer.rs`: the list of background tasks, and their timers.
+//!
+//! Communication:
+//!
+//! * `peers/`: the protocol between nodes, and outgoing connections.
+//! * `peer_server/`: the server of the peer port.
+//! * `peer_keys/`: the distribution of node keys, and the migration to mutual TLS.
+//! * `certificates/`: the TLS certificates of the node, and the cluster's certificate authority (CA).
+//! * `certificate_renewal.rs`: the tasks that create the CA, and renew or reload certificates.
+//! * `metadata/`: commands and linearizable reads on the metadata group, from any node.
+//!
+//! State, and the tasks that change it:
+//!
+//! * `health/`: state only. The failure detector, peer statuses, the cluster time and conditions.
+//! * `monitor/`: the tasks that update `health/`, and the conditions and cluster views derived from it.
+//! * `registry/`: state only. The partition replicas on this node, with the operations to start, stop and delete one.
+//! * `replicas/`: the tasks that reconcile `registry/` with the metadata and maintain the replicas.
 //! * `leadership/`: elections and leadership transfers for partitions.
-//! * `planner/`: replica placement and reassignments. It runs only on the metadata leader.
-//! * `certificates/`: the TLS certificates of the node, and the cluster's certificate authority.
-//! * `tasks.rs`: the list of background tasks.
+//! * `planner/`: replica placement, reassignments and metadata group membership. Its tasks run on the metadata leader.
+//! * `recovery.rs`: unsafe recovery of partitions that have lost a majority of their replicas.
+//! * `open_files.rs`: the open file limit of the process.
 //!
 //! `net/`, `budget/` and `log_limit/` are shared by all listeners of a node.
 

@@ -26,61 +26,71 @@ use crate::{
     registry::Replicas,
 };
 
-/// How long this node gives out the same status before it makes a new one.
+/// The time for which this node caches its status.
 const STATUS_AGE_MAX: Duration = Duration::from_millis(450);
-/// How long new partitions wait for a node that is up but has not answered lately: more than two pings.
+/// The time that new partitions wait for a node that is up but has not responded recently: more than two pings.
 const MISSED_WAIT: Duration = Duration::from_millis(400);
-const MISSED_LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a restarted node waits for news before it goes by the users, rights and tasks that it knew.
+const MISSED_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The time that a restarted node waits for current metadata before it uses its stored users, permissions and tasks.
 const OLD_METADATA_AFTER: Duration = Duration::from_secs(10);
 
-/// Everything a running member has.
+/// The state of a running node that has formed or joined a cluster.
 #[derive(Debug)]
 pub struct Member {
+    /// The ids of this node and its cluster.
     pub identity: Identity,
+    /// The configuration of this node.
     pub config: NodeConfig,
+    /// The dialer for connections to other nodes.
     pub net: Dialer,
+    /// The peer addresses of all nodes.
     pub directory: Arc<Directory>,
+    /// The RPC clients for the other nodes.
     pub rpc: Arc<RpcPool>,
     pub(crate) transport: Arc<NodeTransport>,
+    /// This node's replica of the metadata group.
     pub metadata: Arc<MetadataReplica>,
-    /// Whether this node has heard of the metadata leader since it started. Until then its metadata may be those of long ago.
+    /// True once this node has heard from the metadata leader since startup. Until then its metadata may be stale.
     pub is_current: AtomicBool,
+    /// The partition replicas on this node.
     pub replicas: Replicas,
-    /// Whether all replicas have caught up with their leaders once since the start.
+    /// True once all replicas have caught up with their leaders since startup.
     pub has_caught_up: AtomicBool,
+    /// The latest status and report of each other node.
     pub peer_statuses: PeerStatusTable,
     pub(crate) peer_details: PeerDetails,
+    /// The cluster time.
     pub clock: Arc<SharedClock>,
+    /// The failure detector for the other nodes.
     pub detector: FailureDetector,
-    /// The free space on the disk of the logs.
+    /// The free space on the disk that holds the logs.
     pub space: DiskSpace,
-    /// Conditions that background loops have set.
+    /// The conditions that background tasks have set.
     pub(crate) noted: Noted,
     /// The slots for client connections. The node reports a condition when none is free.
     pub(crate) client_slots: Arc<Budget>,
-    /// What this node shows to clients with TLS.
+    /// The TLS certificates that this node presents to clients.
     pub certificates: Arc<Certificates>,
     /// The number of elections that replicas of this node have started because their leader was gone.
     pub elections: AtomicU64,
-    /// When this node began to take part, since its start.
+    /// The time at which this node became active in the cluster, since startup.
     pub began: Instant,
     pub(crate) producer_ids: Mutex<Range<u64>>,
-    pub(crate) said: parking_lot::Mutex<Said>,
+    pub(crate) said: parking_lot::Mutex<CachedStatus>,
 }
 
-/// The last status this node gave out.
+/// The status that this node last published.
 #[derive(Debug, Default)]
-pub(crate) struct Said {
+pub(crate) struct CachedStatus {
     at: Option<Instant>,
     version: u64,
     status: Option<NodeStatus>,
 }
 
 impl Member {
-    /// Whether the metadata do not say yet that this cluster has formed closed.
+    /// Returns true if the cluster was formed with authentication required, but the metadata does not record that yet.
     pub(crate) fn is_closing(&self) -> bool {
-        // Not whether there are users: the owner may be quicker.
+        // Checking whether users exist would be wrong: the owner may create one first.
         self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
     }
 
@@ -95,42 +105,42 @@ impl Member {
         status
     }
 
-    /// This node's status for other nodes, at most [`STATUS_AGE_MAX`] old, since all of them ask often. Without the status itself
-    /// if the caller knows this version.
+    /// Returns this node's status for other nodes. It is cached briefly, since all nodes poll it often. The status
+    /// itself is omitted if the caller already has this version.
     pub fn versioned_status(&self, known: Option<u64>) -> VersionedStatus {
-        let said = self.said();
-        let version = said.version;
-        VersionedStatus { version, status: said.status.as_ref().filter(|_| known != Some(version)).cloned() }
+        let cached = self.cached_status();
+        let version = cached.version;
+        VersionedStatus { version, status: cached.status.as_ref().filter(|_| known != Some(version)).cloned() }
     }
 
-    /// Reads the same status without a copy.
-    pub(crate) fn look_at_status<T>(&self, look: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
-        self.said().status.as_ref().map(look)
+    /// Reads the cached status without copying it.
+    pub(crate) fn with_status<T>(&self, look: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
+        self.cached_status().status.as_ref().map(look)
     }
 
-    fn said(&self) -> MutexGuard<'_, Said> {
-        let mut said = self.said.lock();
-        if said.at.is_none_or(|at| at.elapsed() >= STATUS_AGE_MAX) {
+    fn cached_status(&self) -> MutexGuard<'_, CachedStatus> {
+        let mut cached = self.said.lock();
+        if cached.at.is_none_or(|at| at.elapsed() >= STATUS_AGE_MAX) {
             let status = self.status();
-            said.at = Some(Instant::now());
-            if said.status.as_ref() != Some(&status) {
+            cached.at = Some(Instant::now());
+            if cached.status.as_ref() != Some(&status) {
                 // Random, so that no version is ever reused, not even after a restart.
-                said.version = rand::random();
-                said.status = Some(status);
+                cached.version = rand::random();
+                cached.status = Some(status);
             }
         }
-        said
+        cached
     }
 
-    /// The key of this node, and those of the others that it knows.
+    /// Returns the key of this node and the known keys of the other nodes.
     pub fn keyring(&self) -> &Arc<Keyring> {
         &self.net.keyring
     }
 
-    /// The nodes that have answered lately, this one included.
+    /// Returns the nodes that have responded recently, including this one.
     ///
-    /// One that was never asked counts, too, until it is suspected. Otherwise the first topics of a new cluster would all be led by the
-    /// node that creates them.
+    /// A node that has not been polled yet also counts, until it is suspected. Otherwise the first topics of a new
+    /// cluster would all be led by the node that creates them.
     pub(crate) fn live_nodes(&self) -> Vec<NodeId> {
         let suspects = self.detector.suspects();
         let is_new = |node: &NodeId| self.peer_statuses.last_heard(*node).is_none() && !suspects.contains(node);
@@ -139,16 +149,16 @@ impl Member {
         nodes
     }
 
-    /// The live nodes without those that have just stopped answering. New partitions prefer them: a partition that begins on a dead node
-    /// has no leader until that node is back.
+    /// Returns the live nodes, except those that have just stopped responding. New partitions prefer these nodes: a
+    /// partition that starts on a dead node has no leader until that node returns.
     pub fn answering_nodes(&self) -> Vec<NodeId> {
         let (mut nodes, now) = (self.live_nodes(), Instant::now());
         nodes.retain(|node| !self.detector.misses(*node, now));
         nodes
     }
 
-    /// [`Member::answering_nodes`], once those that are missed have had the time to answer. A node that has just started is missed until
-    /// the next ping, and would lack its share of a new topic for good.
+    /// Returns [`Member::answering_nodes`] after giving unresponsive nodes time to respond. A node that has just
+    /// started counts as unresponsive until the next ping, and would permanently miss its share of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
         let deadline = Instant::now() + MISSED_WAIT;
         loop {
@@ -156,24 +166,25 @@ impl Member {
             if answering.len() >= self.live_nodes().len() || Instant::now() >= deadline {
                 return answering;
             }
-            tokio::time::sleep(MISSED_LOOK_INTERVAL).await;
+            tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }
     }
 
-    /// Stops this node if it was removed, as far as the others can be believed.
+    /// Stops this node if the other nodes credibly report that it was removed.
     pub(crate) fn heed_removal(&self) {
         let (us, state) = (self.identity.node, self.metadata.state());
         let leaves = state.is_shunned(us) || state.node(us).is_some_and(|row| row.leaving.is_some());
         self.directory.heed_removal(us, |node| self.peer_statuses.last_heard(node), leaves);
     }
 
-    /// Whether this node knows who may do what. After a restart it has the users and rights of the time when it stopped, and asks the
-    /// others first. Without an answer it serves all the same after a while: reading needs no majority.
+    /// Returns true if this node's users and permissions can be used for authorization. After a restart they date from
+    /// the shutdown, so the node first waits for current metadata. If none arrives, it serves clients after a timeout
+    /// anyway: reads do not need a majority.
     pub fn knows_users(&self) -> bool {
         !self.is_closing() && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
     }
 
-    /// Whether this node has just started and still asks the others what it has missed.
+    /// Returns true if this node has just started and is still waiting for current metadata.
     pub(crate) fn awaits_metadata(&self) -> bool {
         !self.is_current.load(Relaxed) && self.began.elapsed() < OLD_METADATA_AFTER
     }

@@ -1,4 +1,4 @@
-//! How many files this process may have open, and whether that can be too few.
+//! The open file limit of this process, and the condition that warns when it may be too low.
 
 use quorate_cluster_config::NodeConfig;
 use quorate_log_engine::Shortage;
@@ -7,19 +7,19 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Member;
 
-/// Files that a replica keeps open: the segment it writes, and for a while the next one.
-const FILES_A_REPLICA: u64 = 2;
-/// Files of RocksDB, of connections between nodes, of ports and threads, and of running reads and syncs.
+/// The files that a replica keeps open: the active segment, and briefly the next one.
+const FILES_PER_REPLICA: u64 = 2;
+/// The files used by RocksDB, peer connections, listeners, threads, and in-flight reads and syncs.
 const OTHER_FILES: u64 = 256;
 
-/// The limit where the system sets none, or a higher one than a process can really use.
+/// The limit to use if the system sets none, or a higher one than a process can actually use.
 #[cfg(target_os = "macos")]
 const FILES_MAX: u64 = 10_240;
 #[cfg(not(target_os = "macos"))]
 const FILES_MAX: u64 = u64::MAX;
 
-/// Raises the soft limit of open files as far as the process may, and logs that. Most shells and services begin with 1,024, for the
-/// sake of old programs; a node needs some for each replica.
+/// Raises the soft open file limit as far as permitted, and logs the change. Most shells and services default to 1,024
+/// for compatibility with old applications, but a node needs several files per replica.
 pub fn raise_open_files_limit() {
     let before = getrlimit(Resource::Nofile);
     let hard = before.maximum.filter(|maximum| *maximum < FILES_MAX).unwrap_or(FILES_MAX);
@@ -27,8 +27,8 @@ pub fn raise_open_files_limit() {
         return;
     }
     match setrlimit(Resource::Nofile, Rlimit { current: Some(hard), maximum: before.maximum }) {
-        Ok(()) => tracing::info!(before = before.current, now = hard, "raised the limit of open files"),
-        Err(error) => tracing::warn!(%error, limit = before.current, "the limit of open files cannot be raised"),
+        Ok(()) => tracing::info!(before = before.current, now = hard, "raised the open file limit"),
+        Err(error) => tracing::warn!(%error, limit = before.current, "cannot raise the open file limit"),
     }
 }
 
@@ -36,21 +36,21 @@ fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// The most replicas that this node opens. A quarter of the files is left for everything else, so that an operator can still reach
-/// the node to fix that.
+/// Returns the maximum number of replicas that this node opens. A quarter of the open file limit is reserved for
+/// everything else, so that an operator can still reach the node to fix the problem.
 pub fn replicas_max() -> usize {
-    usize::try_from(limit() / 4 * 3 / FILES_A_REPLICA).unwrap_or(usize::MAX)
+    usize::try_from(limit() / 4 * 3 / FILES_PER_REPLICA).unwrap_or(usize::MAX)
 }
 
-/// How many files a node can need at most.
+/// Returns the maximum number of open files that a node may need.
 fn needed(config: &NodeConfig, replicas: u64) -> u64 {
     let connections = u64::from(config.limits.client_connections) + u64::from(config.limits.http_connections);
     let settings = u64::from(config.log.open_segments_max) + connections;
-    settings + OTHER_FILES + replicas * FILES_A_REPLICA
+    settings + OTHER_FILES + replicas * FILES_PER_REPLICA
 }
 
-/// The warning for a node that may have `limit` files open, if that can be too few. `postponed` replicas could not be opened, and
-/// `waiting` logs cannot begin their next segments.
+/// Returns the warning for a node whose open file limit may be too low. `postponed` replicas could not be opened, and
+/// `waiting` logs cannot create their next segments.
 fn shortage(limit: u64, config: &NodeConfig, replicas: u64, postponed: u64, waiting: u64) -> Option<String> {
     let needed = needed(config, replicas + postponed);
     if needed <= limit && postponed + waiting == 0 {
@@ -58,15 +58,15 @@ fn shortage(limit: u64, config: &NodeConfig, replicas: u64, postponed: u64, wait
     }
     let waiting = match postponed + waiting {
         0 => String::new(),
-        count => format!("{count} of its replicas wait for files; "),
+        count => format!("{count} of its replicas are waiting for file descriptors; "),
     };
     Some(format!(
-        "{waiting}it may have {limit} files open, and its settings and {} replicas can need {needed}: raise the hard limit (LimitNOFILE= of a systemd service, ulimit -Hn in a shell) and restart it, or have fewer partitions",
+        "{waiting}its open file limit is {limit}, but its settings and {} replicas may need {needed}; raise the hard limit (LimitNOFILE= in a systemd unit, ulimit -Hn in a shell) and restart the node, or use fewer partitions",
         replicas + postponed
     ))
 }
 
-/// The condition of a member that can run out of open files, or has.
+/// Returns the condition of a node that may run out of file descriptors, or already has.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
     let postponed = member.space.postponed().values().filter(|shortage| **shortage == Shortage::Files).count() as u64;
     let running = member.replicas.all_running().len() as u64;
@@ -90,8 +90,11 @@ mod tests {
         let enough = needed(&config, 1_000);
         assert_eq!(shortage(enough, &config, 1_000, 0, 0), None);
         let can = shortage(enough, &config, 1_001, 0, 0).unwrap_or_default();
-        assert!(can.starts_with(&format!("it may have {enough} files open")) && can.contains("1001 replicas"), "{can}");
+        assert!(
+            can.starts_with(&format!("its open file limit is {enough},")) && can.contains("1001 replicas"),
+            "{can}"
+        );
         let has = shortage(enough, &config, 11, 2, 1).unwrap_or_default();
-        assert!(has.starts_with("3 of its replicas wait") && has.contains("13 replicas"), "{has}");
+        assert!(has.starts_with("3 of its replicas are waiting") && has.contains("13 replicas"), "{has}");
     }
 }

@@ -1,5 +1,5 @@
-//! Unsafe recovery of partitions that lost the majority of their replicas: which surviving replica each could go on from, and what
-//! would be lost.
+//! Unsafe recovery of partitions that have lost a majority of their replicas: finds the surviving replicas from which
+//! each could continue, and the data that would be lost.
 
 use std::{
     cmp::Reverse,
@@ -18,37 +18,39 @@ use crate::{
     peers::{Findings, Survey},
 };
 
-/// How long another node may take to list its replicas.
+/// The timeout for another node to list its replicas.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is left of a partition, and whether it needs recovery.
+/// The remaining replicas of a partition, and whether it needs recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outlook {
     /// The partition.
     pub partition: PartitionId,
-    /// Whether it has a leader, or enough sound replicas to elect one: then it needs no recovery.
+    /// True if it has a leader, or enough intact replicas to elect one. It then needs no recovery.
     pub has_majority: bool,
-    /// The replicas found running. The first one is the best to go on from: sound, with the longest log.
+    /// The running replicas. The first is the best recovery candidate: intact, with the longest log.
     pub survivors: Vec<Survey>,
-    /// The replicas not found.
+    /// The replicas that were not found.
     pub missing: Vec<Assignment>,
 }
 
 impl Outlook {
-    /// `known` are the partition's replicas in the metadata, `found` those that run.
+    /// `known` lists the partition's replicas in the metadata, and `found` those that are running.
     fn new(partition: PartitionId, known: &[Assignment], found: &[Survey]) -> Self {
-        // A replica that was never a member has no records.
-        let has_begun = |survey: &Survey| survey.quorums.iter().any(|quorum| !quorum.is_empty());
+        // A replica that never joined the Raft group has no records.
+        let has_joined = |survey: &Survey| survey.quorums.iter().any(|quorum| !quorum.is_empty());
         let is_known =
-            |survey: &&Survey| has_begun(survey) && known.iter().any(|placed| placed.replica == survey.replica);
+            |survey: &&Survey| has_joined(survey) && known.iter().any(|placed| placed.replica == survey.replica);
         let mut survivors: Vec<Survey> = found.iter().filter(is_known).cloned().collect();
         survivors.sort_by_key(|survey| (survey.damaged, Reverse(survey.tail), survey.replica));
         let there: BTreeSet<ReplicaId> = survivors.iter().map(|survey| survey.replica).collect();
-        // A damaged replica does not stand for election, and refuses its vote to replicas with shorter logs. So it does not count.
-        let sound = |voter: &ReplicaId| survivors.iter().any(|survey| survey.replica == *voter && !survey.damaged);
+        // A damaged replica does not count: it does not stand for election, and does not vote for replicas with shorter
+        // logs.
+        let is_intact = |voter: &ReplicaId| survivors.iter().any(|survey| survey.replica == *voter && !survey.damaged);
         let majority_of = |survey: &Survey| {
-            let enough =
-                |voters: &quorate_raft::Members| voters.keys().filter(|voter| sound(voter)).count() * 2 > voters.len();
+            let enough = |voters: &quorate_raft::Members| {
+                voters.keys().filter(|voter| is_intact(voter)).count() * 2 > voters.len()
+            };
             survey.quorums.iter().all(enough)
         };
         let has_majority = survivors.iter().any(|survey| survey.leader.is_some() || majority_of(survey));
@@ -58,7 +60,7 @@ impl Outlook {
 }
 
 impl Member {
-    /// The running replicas of these partitions on this node.
+    /// Lists the running replicas of these partitions on this node.
     pub(crate) fn survey(&self, partitions: &[PartitionId]) -> Findings {
         let wanted: BTreeSet<PartitionId> = partitions.iter().copied().collect();
         let (node, suspects) = (self.identity.node, self.detector.suspects());
@@ -72,8 +74,9 @@ impl Member {
             true => {
                 let running = self.replicas.all_running();
                 let mut ours = running.iter().map(|replica| replica.raft()).filter(|replica| is_wanted(replica));
-                let no_room = ours.find(|replica| replica.status().storage_full);
-                no_room.map(|replica| format!("its replica {} has stopped for want of room", replica.id()))
+                let out_of_space = ours.find(|replica| replica.status().storage_full);
+                out_of_space
+                    .map(|replica| format!("its replica {} has stopped because it ran out of disk space", replica.id()))
             }
             false => Some("it is still opening its replicas".to_owned()),
         };
@@ -97,10 +100,10 @@ impl Member {
     }
 }
 
-/// Asks all nodes that are up for their replicas of a topic.
+/// Queries all nodes that are up for their replicas of a topic.
 ///
 /// # Errors
-/// In words, if a node does not answer in full, or a node that does not answer may still be up.
+/// Returns a message if a node's response is incomplete, or if a node that does not respond may still be up.
 pub async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<Outlook>, String> {
     outlook_of(member, topic, None).await
 }
@@ -125,49 +128,53 @@ async fn outlook_of(
     let asked = others.map(|node| {
         let partitions = partitions.clone();
         async move {
-            let client = member.rpc.get(node).await.map_err(|error| silent(node, &error))?;
-            let answer = client.survey(crate::peers::within(SURVEY_TIMEOUT), partitions).await;
-            let answer = answer.map_err(|error| silent(node, &error))?;
-            answer.map_err(|error| silent(node, &error))
+            let client = member.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
+            let response = client.survey(crate::peers::within(SURVEY_TIMEOUT), partitions).await;
+            let response = response.map_err(|error| survey_error(node, &error))?;
+            response.map_err(|error| survey_error(node, &error))
         }
     });
-    let mut answers = vec![member.survey(&partitions)];
-    for answer in join_all(asked).await {
-        answers.push(answer?);
+    let mut responses = vec![member.survey(&partitions)];
+    for response in join_all(asked).await {
+        responses.push(response?);
     }
-    check(&answers, &known.values().flatten().map(|placed| placed.node).collect(), &|node| state.is_shunned(node))?;
-    let found: Vec<Survey> = answers.into_iter().flat_map(|answer| answer.found).collect();
+    check(&responses, &known.values().flatten().map(|placed| placed.node).collect(), &|node| state.is_shunned(node))?;
+    let found: Vec<Survey> = responses.into_iter().flat_map(|response| response.found).collect();
     let of = |(partition, known): (&PartitionId, &Vec<Assignment>)| Outlook::new(*partition, known, &found);
     Ok(known.iter().map(of).collect())
 }
 
-/// Checks that all answers are complete, and that no node which answered still hears a missing one.
-fn check(answers: &[Findings], holders: &BTreeSet<NodeId>, is_shunned: &dyn Fn(NodeId) -> bool) -> Result<(), String> {
-    let answered: BTreeSet<NodeId> = answers.iter().map(|answer| answer.node).collect();
-    for answer in answers {
-        if let Some(why) = &answer.unclear {
-            return Err(format!("node {}: {why}; try again when that is over", answer.node));
+/// Checks that all responses are complete, and that no responding node can still reach a missing one.
+fn check(
+    responses: &[Findings],
+    holders: &BTreeSet<NodeId>,
+    is_shunned: &dyn Fn(NodeId) -> bool,
+) -> Result<(), String> {
+    let answered: BTreeSet<NodeId> = responses.iter().map(|response| response.node).collect();
+    for response in responses {
+        if let Some(why) = &response.unclear {
+            return Err(format!("node {}: {why}; wait and try again", response.node));
         }
         let missing = holders.iter().filter(|node| !answered.contains(node) && !is_shunned(**node));
-        if let Some(heard) = missing.into_iter().find(|node| !answer.suspects.contains(node)) {
+        if let Some(heard) = missing.into_iter().find(|node| !response.suspects.contains(node)) {
             return Err(format!(
-                "node {heard} does not answer here, but node {} hears it: it is not gone; mend the network, or ask again",
-                answer.node
+                "node {heard} is unreachable from this node, but node {} can reach it, so it is not lost; fix the network, or try again",
+                response.node
             ));
         }
     }
     Ok(())
 }
 
-fn silent(node: NodeId, error: &dyn std::fmt::Display) -> String {
+fn survey_error(node: NodeId, error: &dyn std::fmt::Display) -> String {
     format!("node {node} is up but did not list its replicas in time: {error}; try again")
 }
 
-/// The command that recovers a partition from the replica `survivor`, whose log must end at `log_end_offset`.
+/// Builds the command that recovers a partition from the replica `survivor`, whose log must end at `log_end_offset`.
 ///
 /// # Errors
-/// If the partition needs no recovery, or the replica is not as described. One that may be tried again if it is not clear yet which
-/// replicas there are.
+/// Fails if the partition needs no recovery, or the replica is not as described. The error is retriable if the set of
+/// surviving replicas is not known yet.
 pub async fn recover(
     member: &Arc<Member>,
     partition: PartitionId,
@@ -175,14 +182,14 @@ pub async fn recover(
     log_end_offset: u64,
 ) -> Result<MetadataCommand, ApiError> {
     let index = partition.index;
-    let refused = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+    let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     let outlooks = outlook_of(member, partition.topic, Some(index)).await;
     let outlooks = outlooks.map_err(|reason| ApiError::new(ErrorCode::Unavailable, reason))?;
     let Some(outlook) = outlooks.into_iter().find(|outlook| outlook.partition == partition) else {
-        return refused(format!("the topic has no partition {index}"));
+        return invalid(format!("the topic has no partition {index}"));
     };
     if outlook.has_majority {
-        return refused(format!("a majority of the replicas of partition {index} is there: it needs no recovery"));
+        return invalid(format!("partition {index} needs no recovery: a majority of its replicas is available"));
     }
     let named = outlook.survivors.iter().find(|survey| survey.replica == survivor);
     match named.filter(|named| named.log_end_offset == log_end_offset) {
@@ -191,7 +198,7 @@ pub async fn recover(
             let decided = RecoverPartition { partition, survivor, log_end_offset, high_watermark, decided_at_ms };
             Ok(MetadataCommand::RecoverPartition(decided))
         }
-        _ => refused(format!("the replicas of partition {index} have changed since they were listed; list them again")),
+        _ => invalid(format!("the replicas of partition {index} have changed since they were listed; list them again")),
     }
 }
 
@@ -248,11 +255,11 @@ mod tests {
             Outlook::new(PARTITION, &known(&[1, 2, 3, 4]), &found).has_majority
         };
         assert!(majority(&[1, 2], &[&[1, 2, 3]]) && !majority(&[1], &[&[1, 2, 3]]));
-        assert!(!majority(&[1], &[&[1, 2]]), "one of two is none");
+        assert!(!majority(&[1], &[&[1, 2]]), "one of two is not a majority");
         assert!(majority(&[1], &[&[1]]));
-        assert!(!majority(&[1], &[&[1], &[2]]), "while it changes from the one to the other, it needs both");
+        assert!(!majority(&[1], &[&[1], &[2]]), "a joint configuration needs both majorities");
         assert!(majority(&[1, 2, 4], &[&[1, 2, 3], &[1, 2, 4]]) && !majority(&[2, 3], &[&[1, 2, 3], &[1, 2, 4]]));
-        assert!(!majority(&[], &[]), "where nobody is");
+        assert!(!majority(&[], &[]), "no replicas");
     }
 
     #[test]
@@ -262,7 +269,7 @@ mod tests {
         let voters: &[&[u64]] = &[&[1, 2, 3]];
         let damaged = Survey { damaged: true, ..survey(2, 9, voters) };
         let found = [survey(1, 5, voters), damaged.clone()];
-        assert!(!Outlook::new(PARTITION, &known(&[1, 2, 3]), &found).has_majority, "the damaged one lets nobody lead");
+        assert!(!Outlook::new(PARTITION, &known(&[1, 2, 3]), &found).has_majority, "a damaged replica blocks it");
         let led = Survey { leader: Some(NodeId(2)), ..damaged };
         assert!(Outlook::new(PARTITION, &known(&[1, 2, 3]), &[led]).has_majority);
     }
@@ -277,10 +284,10 @@ mod tests {
         };
         let holders = [1, 2, 3].map(NodeId).into();
         let shunned = |node: NodeId| node == NodeId(9);
-        let check = |answers: &[Findings]| check(answers, &holders, &shunned);
+        let check = |responses: &[Findings]| check(responses, &holders, &shunned);
         assert_eq!(check(&[findings(1, &[3]), findings(2, &[3])]), Ok(()));
         let heard = check(&[findings(1, &[3]), findings(2, &[])]).unwrap_err();
-        assert!(heard.contains("node 3 does not answer here, but node 2 hears it"), "{heard}");
+        assert!(heard.contains("node 3 is unreachable from this node, but node 2 can reach it"), "{heard}");
         let opening = Findings { unclear: Some("it is still opening".to_owned()), ..findings(2, &[3]) };
         assert!(check(&[findings(1, &[3]), opening]).unwrap_err().contains("node 2: it is still opening"));
     }

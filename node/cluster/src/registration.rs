@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use crate::{Member, metadata::execute, monitor::exposure, peer_keys::discovery::adopt};
 
 const REGISTER_PAUSE: Duration = Duration::from_millis(200);
-/// After a refused registration: only an operator or another build can change that.
-const REFUSED_PAUSE: Duration = Duration::from_secs(10);
-const REGISTER_PATIENCE: Duration = Duration::from_secs(2);
-/// Registers this node's addresses in the metadata; tries until that succeeds.
+/// The delay after a rejected registration. Only an operator or a different build can change that outcome.
+const REJECTED_PAUSE: Duration = Duration::from_secs(10);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Registers this node's addresses in the metadata, and retries until that succeeds.
 pub(crate) async fn register(member: Arc<Member>) {
     let command = MetadataCommand::RegisterNode {
         node: member.identity.node,
@@ -25,9 +25,9 @@ pub(crate) async fn register(member: Arc<Member>) {
         levels: member.replicas.environment().levels,
     };
     loop {
-        match execute::anywhere(&member, &command, Instant::now() + REGISTER_PATIENCE).await {
+        match execute::anywhere(&member, &command, Instant::now() + REGISTER_TIMEOUT).await {
             Ok((MetadataReply::NodeRegistered, index)) => {
-                // Before, it might not have heard that the cluster is closed.
+                // Until the entry is applied, this node may not know that the cluster requires authentication.
                 member.metadata.wait_applied(index, METADATA_WAIT_MAX).await;
                 if let Some(open) = exposure::condition(&member) {
                     tracing::warn!("{}", open.message);
@@ -35,17 +35,17 @@ pub(crate) async fn register(member: Arc<Member>) {
                 return;
             }
             Ok((MetadataReply::Refused(refusal), _)) => {
-                tracing::error!(%refusal, "this node cannot be registered");
-                tokio::time::sleep(REFUSED_PAUSE).await;
+                tracing::error!(%refusal, "cannot register this node");
+                tokio::time::sleep(REJECTED_PAUSE).await;
             }
-            Ok((reply, _)) => tracing::error!(?reply, "this node cannot be registered"),
+            Ok((reply, _)) => tracing::error!(?reply, "cannot register this node"),
             Err(error) => tracing::debug!(%error, "this node is not registered yet"),
         }
         tokio::time::sleep(REGISTER_PAUSE).await;
     }
 }
 
-/// Registers the key of this node as soon as all nodes understand that.
+/// Registers the key of this node as soon as all nodes support node keys.
 pub(crate) async fn register_key(member: Arc<Member>) {
     let (node, key) = (member.identity.node, member.keyring().own());
     let mut applied = member.metadata.applied_end();
@@ -62,11 +62,11 @@ pub(crate) async fn register_key(member: Arc<Member>) {
             continue;
         }
         let command = MetadataCommand::SetNodeKey { node, key };
-        match execute::anywhere(&member, &command, Instant::now() + REGISTER_PATIENCE).await {
+        match execute::anywhere(&member, &command, Instant::now() + REGISTER_TIMEOUT).await {
             Ok((MetadataReply::NodeKeySet, _)) => return,
             Ok((reply, _)) => {
-                tracing::error!(?reply, "the key of this node cannot be registered");
-                tokio::time::sleep(REFUSED_PAUSE).await;
+                tracing::error!(?reply, "cannot register the key of this node");
+                tokio::time::sleep(REJECTED_PAUSE).await;
             }
             Err(error) => {
                 tracing::debug!(%error, "the key of this node is not registered yet");
@@ -76,7 +76,7 @@ pub(crate) async fn register_key(member: Arc<Member>) {
     }
 }
 
-/// Keeps the peer addresses and the keys of the nodes as the metadata have them.
+/// Keeps the peer addresses and the keys of the nodes in sync with the metadata.
 pub(crate) async fn keep_directory(member: Arc<Member>) {
     let mut applied = member.metadata.applied_end();
     loop {

@@ -1,24 +1,29 @@
-//! All background loops of a member of a cluster, and where each may act. The layers above start the listeners and the audit writer.
+//! The background tasks of a node in a cluster, and where each one runs. The layers above start the listeners and the
+//! audit writer.
 //!
-//! | loop | acts on | may change |
+//! | task | runs on | may change |
 //! |---|---|---|
-//! | `begin_metadata_group` | the first seed, once | begins the metadata group |
-//! | `register`, `register_key`, `keep_directory` | every node | its own row and key in the metadata; where its peers are |
-//! | `move_links` | every node | its own connections to the others: to TLS, while the cluster moves |
-//! | `close_new_cluster` | **the metadata leader only** | raises the level and takes the rights of strangers in a cluster that formed with a secret, once |
-//! | `watch_nodes`, `ask_peers`, `compare_clocks` | every node | only what this node knows; `ask_peers` stops one that was removed |
-//! | `reconcile` | every node | creates, recovers and deletes its own replicas, as the metadata say; begins new Raft groups |
-//! | `delete_old_records` | every node | finishes old segments; as leader: log start (*trim* entry), producers (*expiry* entry) |
-//! | `watch_space`, `restart_after_shortages`, `repair_damage` | every node | its own replicas: restarts them, mends their files |
-//! | `forget_tombstones` | every node | tombstones of its own deleted replicas |
-//! | `remove_orphan_learners` | leaders of partitions | learners that belong to no move |
-//! | `write_committed_marks` | every node | its own marks and trimmed segments; stops a build that is too old for the metadata |
-//! | `elect_leaders`, `balance_leadership` | every node | who leads its partitions; the metadata leader, if drained or leaving |
-//! | `plan_moves`, `drive_moves` | **the metadata leader only** | moves, leaving nodes, metadata level, the cluster's own topics |
-//! | `keep_certificate`, `keep_client_authorities` | every node | the certificate that it shows to clients, and whose it takes |
-//! | `keep_authority` | **the metadata leader only** | the cluster's certificate authority, once |
-//! | `seal_peers` | **the metadata leader only** | that the nodes speak only with those whose keys are known |
-//! | `keep_metadata_voters` | **the metadata leader only** | members of the metadata group |
+//! | `begin_metadata_group` | the first seed, once | initializes the metadata group |
+//! | `register`, `register_key` | every node | its own row and key in the metadata |
+//! | `keep_directory` | every node | its copy of the peer addresses and keys |
+//! | `move_links` | every node | switches its peer connections to TLS during the migration |
+//! | `close_new_cluster` | **metadata leader** | once, if formed with a secret: level, required authentication |
+//! | `watch_nodes`, `compare_clocks` | every node | only local health state |
+//! | `ask_peers` | every node | local health state; stops the node if it was removed |
+//! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
+//! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
+//! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
+//! | `repair_damage` | every node | repairs the files of its own replicas |
+//! | `forget_tombstones` | every node | the tombstones of its own deleted replicas |
+//! | `remove_orphan_learners` | partition leaders | learners that belong to no reassignment |
+//! | `write_committed_marks` | every node | its marks and trimmed segments; stops a build too old for the metadata |
+//! | `elect_leaders` | every node | the leaders of its partitions |
+//! | `balance_leadership` | every node | the leaders of its partitions, and of the metadata if drained or leaving |
+//! | `plan_moves`, `drive_moves` | **metadata leader** | reassignments, removals, metadata level, internal topics |
+//! | `keep_certificate`, `keep_client_authorities` | every node | its server certificate, and the trusted client CAs |
+//! | `keep_authority` | **metadata leader** | the cluster's certificate authority, once |
+//! | `seal_peers` | **metadata leader** | requires mutual TLS between nodes |
+//! | `keep_metadata_voters` | **metadata leader** | the membership of the metadata group |
 
 use std::sync::Arc;
 
@@ -36,7 +41,7 @@ use crate::{
     replicas::{maintenance, orphan_learners, reconciler, restarts, tombstones},
 };
 
-/// Starts all loops of the table above. They end when `tasks` is shut down.
+/// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
 pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>) {
     tasks.spawn(forming::begin_metadata_group(cluster.clone(), member.rpc.clone()));
     tasks.spawn(initial_auth::close_new_cluster(member.clone()));

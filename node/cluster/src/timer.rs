@@ -4,23 +4,23 @@ use std::{sync::OnceLock, time::Duration};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-/// A timer for a loop. It ticks at once, then with each period. Ticks that were missed are left out, so that a slow turn is not
-/// followed by a burst.
+/// Creates a timer that ticks immediately and then once per period. Missed ticks are skipped, so that a slow iteration
+/// is not followed by a burst.
 ///
-/// The timers of all loops tick at the same moments, as far as their periods allow. An idle node then wakes up once for many of them,
-/// and a wake-up costs more than what most loops do.
+/// All timers tick at the same instants, as far as their periods allow. An idle node then wakes up once for many tasks,
+/// which matters because a wake-up costs more than the work of most tasks.
 pub fn every(period: Duration) -> Interval {
     let mut ticks = interval_at(last_tick(period), period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks
 }
 
-/// The last moment at which timers with this period have ticked.
+/// Returns the instant of the latest tick of timers with this period.
 pub(crate) fn last_tick(period: Duration) -> Instant {
-    static BEGUN: OnceLock<Instant> = OnceLock::new();
-    let begun = *BEGUN.get_or_init(Instant::now);
-    let periods = begun.elapsed().as_nanos() / period.as_nanos().max(1);
-    begun + period * u32::try_from(periods).unwrap_or(0)
+    static EPOCH: OnceLock<Instant> = OnceLock::new();
+    let epoch = *EPOCH.get_or_init(Instant::now);
+    let periods = epoch.elapsed().as_nanos() / period.as_nanos().max(1);
+    epoch + period * u32::try_from(periods).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use quorate_protocol::Condition;
 
-/// Conditions that background loops of this node have set, by kind.
+/// The conditions that background tasks of this node have set, by kind.
 #[derive(Debug, Default)]
 pub(crate) struct Noted(Mutex<BTreeMap<&'static str, Condition>>);
 
 impl Noted {
     /// Sets the condition of a kind, or clears it.
     pub(crate) fn set(&self, kind: &'static str, condition: Option<Condition>) {
-        let mut noted = self.0.lock();
+        let mut conditions = self.0.lock();
         match condition {
-            Some(condition) => _ = noted.insert(kind, condition),
-            None => _ = noted.remove(kind),
+            Some(condition) => _ = conditions.insert(kind, condition),
+            None => _ = conditions.remove(kind),
         }
     }
 

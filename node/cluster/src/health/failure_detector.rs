@@ -1,11 +1,13 @@
-//! Detects which nodes are up, with one ping per pair of nodes, whatever the number of partitions.
+//! The failure detector. It uses one ping per pair of nodes, regardless of the number of partitions.
 //!
-//! Of two nodes the one with the lower id pings, and says whether it hears the answers of the other. So both notice if a link is
-//! cut, even in one direction only. When its pings fail to come, the other node pings as well.
+//! In each pair, the node with the lower id sends the pings, and includes whether it receives the responses. Both nodes
+//! therefore notice a broken link, even if only one direction is affected. If the pings stop arriving, the other node
+//! starts pinging too.
 //!
-//! A node is *suspected* if this node has not heard it, or it has not heard this node, for [`SUSPECT_AFTER`]. A node that refuses
-//! connections is suspected sooner: when one of its connections breaks, it is pinged at once. Each ping lists the nodes that its
-//! sender suspects. If a majority of a partition's voters suspects the node of the leader, they elect another one: see `elections`.
+//! A node is *suspected* if this node has not heard from it, or it has not heard from this node, for [`SUSPECT_AFTER`].
+//! A node that refuses connections is suspected sooner: when one of its connections breaks, it is pinged immediately.
+//! Each ping lists the nodes that its sender suspects. If a majority of a partition's voters suspects the leader's
+//! node, they elect a new leader: see `leadership/elections.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,38 +23,38 @@ use tokio::{
     time::Instant,
 };
 
-/// A node that has answered no ping for so long is suspected.
+/// The time without a ping response after which a node is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
-/// A node to which so many pings in a row could not even be sent is suspected sooner: its process is gone.
-const REFUSALS: u32 = 2;
+/// The number of consecutive refused pings after which a node is suspected sooner, because its process has exited.
+const REFUSED_PINGS_MIN: u32 = 2;
 const SUSPECT_REFUSING_AFTER: Duration = Duration::from_millis(170);
-/// A node that should ping and has not done so for so long is pinged.
+/// The time without an expected ping from a node after which this node pings it instead.
 const PING_OVERDUE: Duration = Duration::from_millis(220);
-/// The most unanswered pings to a node. No further ping is sent until one of them has failed.
+/// The maximum number of in-flight pings to a node. No further ping is sent until one of them has failed.
 const PINGS_MAX: u32 = 5;
-/// How long the list of suspects of another node counts.
-const HEARSAY_MAX: Duration = Duration::from_millis(400);
-/// A node that was suspected is trusted again after so many answers.
+/// The time for which another node's list of suspects remains valid.
+const REPORT_AGE_MAX: Duration = Duration::from_millis(400);
+/// The number of responses after which a suspected node is trusted again.
 const TRUSTED_AFTER: u32 = 4;
 
-/// What is known of one other node.
+/// The failure detector's state for one other node.
 #[derive(Clone, Debug)]
 struct Peer {
-    /// When it last answered, or reported that it hears this node.
-    answered: Instant,
-    /// When it last pinged this node.
+    /// The time at which it last responded, or reported that it receives this node's responses.
+    responded: Instant,
+    /// The time at which it last pinged this node.
     pinged: Instant,
-    /// Answers since it was suspected.
-    answers: u32,
-    /// Pings without an answer.
+    /// The number of responses since it was suspected.
+    responses: u32,
+    /// The number of in-flight pings.
     waiting: u32,
-    /// Pings in a row that were refused.
-    refusals: u32,
-    /// Whether one of its connections broke, or it refused one, since it was last heard.
+    /// The number of consecutive refused pings.
+    refused_pings: u32,
+    /// True if one of its connections broke, or it refused one, since it was last heard from.
     doubted: bool,
     /// The nodes it suspects, and when it reported them.
     suspects: BTreeSet<NodeId>,
-    said: Instant,
+    reported: Instant,
 }
 
 /// The nodes that this node suspects, and those that the others suspect.
@@ -60,30 +62,39 @@ struct Peer {
 pub struct FailureDetector {
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     suspects: RwLock<Arc<BTreeSet<NodeId>>>,
-    /// Changes whenever the suspects of this node or of another one change, or the other nodes themselves.
+    /// Changes whenever the set of nodes changes, or the suspects of this node or another one.
     changed: watch::Sender<u64>,
-    /// Wakes the loop to ping a node before its time.
-    pub(crate) hurry: Notify,
+    /// Wakes the ping task to ping a node early.
+    pub(crate) ping_now: Notify,
 }
 
 impl Peer {
     fn new(now: Instant) -> Self {
         let suspects = BTreeSet::new();
-        Self { answered: now, pinged: now, answers: 0, waiting: 0, refusals: 0, doubted: false, suspects, said: now }
+        Self {
+            responded: now,
+            pinged: now,
+            responses: 0,
+            waiting: 0,
+            refused_pings: 0,
+            doubted: false,
+            suspects,
+            reported: now,
+        }
     }
 
     fn was_heard(&mut self, now: Instant) {
-        (self.answered, self.refusals, self.doubted) = (now, 0, false);
-        self.answers = self.answers.saturating_add(1);
+        (self.responded, self.refused_pings, self.doubted) = (now, 0, false);
+        self.responses = self.responses.saturating_add(1);
     }
 
     fn is_silent(&self, now: Instant) -> bool {
-        let after = if self.refusals >= REFUSALS { SUSPECT_REFUSING_AFTER } else { SUSPECT_AFTER };
-        now.duration_since(self.answered) >= after
+        let after = if self.refused_pings >= REFUSED_PINGS_MIN { SUSPECT_REFUSING_AFTER } else { SUSPECT_AFTER };
+        now.duration_since(self.responded) >= after
     }
 
     fn is_suspect(&self, now: Instant, before: bool) -> bool {
-        self.is_silent(now) || before && self.answers < TRUSTED_AFTER
+        self.is_silent(now) || before && self.responses < TRUSTED_AFTER
     }
 }
 
@@ -92,31 +103,32 @@ impl FailureDetector {
         self.peers.lock()
     }
 
-    /// The nodes that this node suspects.
+    /// Returns the nodes that this node suspects.
     pub fn suspects(&self) -> Arc<BTreeSet<NodeId>> {
         self.suspects.read().clone()
     }
 
-    /// Changes whenever the known nodes change, the suspects of this node, or those another one reports.
+    /// Subscribes to changes of the set of nodes, of this node's suspects, and of those that other nodes report.
     pub(crate) fn changed(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
 
-    /// Pings a node at once, since one of its connections broke.
+    /// Triggers an immediate ping to a node, because one of its connections broke.
     pub(crate) fn doubt(&self, node: NodeId) {
         if let Some(peer) = self.peers().get_mut(&node) {
             peer.doubted = true;
-            self.hurry.notify_one();
+            self.ping_now.notify_one();
         }
     }
 
-    /// Whether a node is silent, or has not answered since one of its connections broke. That is known seconds before it counts as down.
+    /// Returns true if a node is silent, or has not responded since one of its connections broke. This is known seconds
+    /// before the node counts as down.
     pub(crate) fn misses(&self, node: NodeId, now: Instant) -> bool {
         self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now))
     }
 
-    /// Handles a ping of another node, with the nodes it suspects and whether it hears this node; returns the suspects of this
-    /// node.
+    /// Handles a ping from another node, with the nodes that it suspects and whether it receives this node's responses.
+    /// Returns the suspects of this node.
     pub(crate) fn hear_ping(&self, from: NodeId, suspects: Vec<NodeId>, heard: bool, now: Instant) -> Vec<NodeId> {
         if let Some(peer) = self.peers().get_mut(&from) {
             peer.pinged = now;
@@ -124,24 +136,25 @@ impl FailureDetector {
                 peer.was_heard(now);
             }
         }
-        self.hear(from, suspects, now);
+        self.record_suspects(from, suspects, now);
         self.suspects().iter().copied().collect()
     }
 
     /// Saves the suspects of another node.
-    fn hear(&self, from: NodeId, suspects: Vec<NodeId>, now: Instant) {
+    fn record_suspects(&self, from: NodeId, suspects: Vec<NodeId>, now: Instant) {
         let (suspects, mut peers) = (suspects.into_iter().collect::<BTreeSet<_>>(), self.peers());
         let is_new = !peers.contains_key(&from);
         let peer = peers.entry(from).or_insert_with(|| Peer::new(now));
         let news = is_new || peer.suspects != suspects;
-        (peer.suspects, peer.said) = (suspects, now);
+        (peer.suspects, peer.reported) = (suspects, now);
         drop(peers);
         if news {
             self.changed.send_modify(|count| *count += 1);
         }
     }
 
-    /// Whether a majority of each of these sets of voters suspects the node. Voters that this node suspects have no say.
+    /// Returns true if a majority of each of these voter sets suspects the node. Reports from voters that this node
+    /// suspects are ignored.
     pub(crate) fn is_lost(&self, node: NodeId, us: NodeId, quorums: &[Members], now: Instant) -> bool {
         let ours = self.suspects();
         if !ours.contains(&node) {
@@ -152,7 +165,7 @@ impl FailureDetector {
             **voter == us
                 || !ours.contains(*voter)
                     && peers.get(*voter).is_some_and(|peer| {
-                        peer.suspects.contains(&node) && now.duration_since(peer.said) < HEARSAY_MAX
+                        peer.suspects.contains(&node) && now.duration_since(peer.reported) < REPORT_AGE_MAX
                     })
         };
         let majority = |voters: &Members| {
@@ -161,27 +174,27 @@ impl FailureDetector {
         !quorums.is_empty() && quorums.iter().all(majority)
     }
 
-    /// Whether a node is another member of the cluster. Removed nodes are not.
+    /// Returns true if `node` is another node of the cluster. Removed nodes are not.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
         self.peers().contains_key(&node)
     }
 
-    /// Whether this node can reach a majority of each of these sets of voters.
+    /// Returns true if this node can reach a majority of each of these voter sets.
     pub(crate) fn reaches_majority(&self, us: NodeId, quorums: &[Members]) -> bool {
         let (suspects, peers) = (self.suspects(), self.peers());
         let reached = |node: &&NodeId| **node == us || !suspects.contains(*node) && peers.contains_key(*node);
         quorums.iter().all(|voters| voters.values().filter(reached).count() * 2 > voters.len())
     }
 
-    /// Updates the suspects from the answers since the last look; returns whether they changed.
-    pub(crate) fn look(&self, nodes: &BTreeSet<NodeId>, now: Instant, asleep: bool) -> bool {
+    /// Updates the suspects from the responses since the last update. Returns true if they changed.
+    pub(crate) fn update(&self, nodes: &BTreeSet<NodeId>, now: Instant, stalled: bool) -> bool {
         let mut peers = self.peers();
         let others = !peers.keys().eq(nodes);
         peers.retain(|node, _| nodes.contains(node));
         for node in nodes {
             let peer = peers.entry(*node).or_insert_with(|| Peer::new(now));
-            if asleep {
-                peer.answered = now;
+            if stalled {
+                peer.responded = now;
             }
         }
         let before = self.suspects();
@@ -189,7 +202,7 @@ impl FailureDetector {
             let known = before.contains(node);
             let suspect = peer.is_suspect(now, known);
             if suspect && !known || peer.is_silent(now) {
-                peer.answers = 0;
+                peer.responses = 0;
             }
             suspect.then_some(*node)
         };
@@ -207,8 +220,8 @@ impl FailureDetector {
         true
     }
 
-    /// The nodes to ping now, and whether this node hears them; each counts as pinged. With `in_time`, all nodes that are due,
-    /// otherwise only doubted ones.
+    /// Returns the nodes to ping now, each with whether this node hears from it, and counts the pings as in flight.
+    /// With `in_time`, these are all nodes that are due; otherwise only those with a broken connection.
     pub(crate) fn to_ping(&self, us: NodeId, now: Instant, in_time: bool) -> Vec<(NodeId, bool)> {
         let mut peers = self.peers();
         let ours = |node: NodeId, peer: &Peer| {
@@ -217,36 +230,36 @@ impl FailureDetector {
         let due = peers.iter_mut().filter(|(node, peer)| peer.waiting < PINGS_MAX && ours(**node, peer));
         due.map(|(node, peer)| {
             peer.waiting += 1;
-            (*node, now.duration_since(peer.answered) < SUSPECT_AFTER)
+            (*node, now.duration_since(peer.responded) < SUSPECT_AFTER)
         })
         .collect()
     }
 
     /// Handles the outcome of a ping.
-    pub(crate) fn answered(&self, node: NodeId, answer: Answer, now: Instant) {
+    pub(crate) fn record_outcome(&self, node: NodeId, outcome: PingOutcome, now: Instant) {
         let mut peers = self.peers();
         let Some(peer) = peers.get_mut(&node) else { return };
         peer.waiting = peer.waiting.saturating_sub(1);
-        match answer {
-            Answer::Suspects(suspects) => {
+        match outcome {
+            PingOutcome::Suspects(suspects) => {
                 peer.was_heard(now);
                 drop(peers);
-                self.hear(node, suspects, now);
+                self.record_suspects(node, suspects, now);
             }
-            Answer::Refused => (peer.refusals, peer.doubted) = (peer.refusals.saturating_add(1), true),
-            Answer::None => peer.refusals = 0,
+            PingOutcome::Refused => (peer.refused_pings, peer.doubted) = (peer.refused_pings.saturating_add(1), true),
+            PingOutcome::None => peer.refused_pings = 0,
         }
     }
 }
 
 /// The outcome of a ping.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
-    /// An answer, with the nodes that the other node suspects.
+pub(crate) enum PingOutcome {
+    /// A response, with the nodes that the other node suspects.
     Suspects(Vec<NodeId>),
     /// The ping could not be sent.
     Refused,
-    /// No answer came.
+    /// No response arrived.
     None,
 }
 
@@ -268,22 +281,22 @@ mod tests {
     fn detector() -> (FailureDetector, Instant) {
         let detector = FailureDetector::default();
         let now = Instant::now();
-        detector.look(&nodes(&[2, 3]), now, false);
+        detector.update(&nodes(&[2, 3]), now, false);
         (detector, now)
     }
 
     #[test]
     fn a_silent_node_is_suspected_and_trusted_again_after_some_answers() {
         let (detector, now) = detector();
-        assert!(!detector.look(&nodes(&[2, 3]), now + SUSPECT_AFTER / 2, false));
+        assert!(!detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER / 2, false));
         let now = now + SUSPECT_AFTER;
-        detector.answered(NodeId(2), Answer::Suspects(vec![]), now);
-        assert!(detector.look(&nodes(&[2, 3]), now, false));
+        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![]), now);
+        assert!(detector.update(&nodes(&[2, 3]), now, false));
         assert_eq!(*detector.suspects(), nodes(&[3]));
-        for answer in 1..=TRUSTED_AFTER {
-            assert_eq!(*detector.suspects(), nodes(&[3]), "{answer}");
-            detector.answered(NodeId(3), Answer::Suspects(vec![]), now);
-            detector.look(&nodes(&[2, 3]), now, false);
+        for outcome in 1..=TRUSTED_AFTER {
+            assert_eq!(*detector.suspects(), nodes(&[3]), "{outcome}");
+            detector.record_outcome(NodeId(3), PingOutcome::Suspects(vec![]), now);
+            detector.update(&nodes(&[2, 3]), now, false);
         }
         assert!(detector.suspects().is_empty());
     }
@@ -292,11 +305,11 @@ mod tests {
     fn a_node_whose_process_is_gone_is_suspected_sooner() {
         let (detector, now) = detector();
         let soon = now + SUSPECT_REFUSING_AFTER;
-        detector.answered(NodeId(3), Answer::Refused, now);
-        assert!(!detector.look(&nodes(&[2, 3]), soon, false), "a connection may break for another reason");
-        detector.answered(NodeId(3), Answer::Refused, now);
-        assert!(!detector.look(&nodes(&[2, 3]), now, false));
-        assert!(detector.look(&nodes(&[2, 3]), soon, false));
+        detector.record_outcome(NodeId(3), PingOutcome::Refused, now);
+        assert!(!detector.update(&nodes(&[2, 3]), soon, false), "a connection may break for another reason");
+        detector.record_outcome(NodeId(3), PingOutcome::Refused, now);
+        assert!(!detector.update(&nodes(&[2, 3]), now, false));
+        assert!(detector.update(&nodes(&[2, 3]), soon, false));
         assert_eq!(*detector.suspects(), nodes(&[3]));
     }
 
@@ -304,19 +317,19 @@ mod tests {
     fn a_node_of_which_a_connection_broke_is_pinged_before_its_time_until_it_answers() {
         let detector = FailureDetector::default();
         let now = Instant::now();
-        detector.look(&nodes(&[1, 2, 4]), now, false);
+        detector.update(&nodes(&[1, 2, 4]), now, false);
         let early = || detector.to_ping(NodeId(3), now, false);
         assert!(early().is_empty());
         detector.doubt(NodeId(1));
         assert_eq!(
             (early(), early()),
             (vec![(NodeId(1), true)], vec![(NodeId(1), true)]),
-            "also one that pings itself"
+            "even a node that normally sends the pings"
         );
-        detector.answered(NodeId(1), Answer::Suspects(vec![]), now);
+        detector.record_outcome(NodeId(1), PingOutcome::Suspects(vec![]), now);
         assert!(early().is_empty());
         detector.doubt(NodeId(9));
-        assert!(early().is_empty(), "one that is no member");
+        assert!(early().is_empty(), "a node outside the cluster");
     }
 
     #[test]
@@ -327,15 +340,15 @@ mod tests {
         detector.doubt(NodeId(3));
         assert_eq!(missed(now), [false, true]);
         let now = now + SUSPECT_AFTER;
-        detector.look(&nodes(&[2, 3]), now, false);
-        detector.answered(NodeId(3), Answer::Suspects(vec![]), now);
+        detector.update(&nodes(&[2, 3]), now, false);
+        detector.record_outcome(NodeId(3), PingOutcome::Suspects(vec![]), now);
         assert_eq!(missed(now), [true, false]);
     }
 
     #[test]
     fn one_that_was_asleep_itself_suspects_nobody() {
         let (detector, now) = detector();
-        assert!(!detector.look(&nodes(&[2, 3]), now + SUSPECT_AFTER * 3, true));
+        assert!(!detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER * 3, true));
         assert!(detector.suspects().is_empty());
     }
 
@@ -344,33 +357,33 @@ mod tests {
         let (detector, now) = detector();
         let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
         let lost = |voters: &[Members], now| detector.is_lost(NodeId(3), us, voters, now);
-        detector.hear(NodeId(2), vec![NodeId(3)], now);
+        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
         assert!(!lost(&three, now), "this node still hears it");
         let now = now + SUSPECT_AFTER;
-        detector.answered(NodeId(2), Answer::Suspects(vec![]), now);
-        detector.look(&nodes(&[2, 3]), now, false);
+        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![]), now);
+        detector.update(&nodes(&[2, 3]), now, false);
         assert!(!lost(&three, now), "the other one hears it");
-        detector.hear(NodeId(2), vec![NodeId(3)], now);
+        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
         assert!(lost(&three, now));
-        assert!(!lost(&voters(&[1, 3]), now), "one of two is no majority");
+        assert!(!lost(&voters(&[1, 3]), now), "one of two is not a majority");
         assert!(detector.reaches_majority(us, &three) && !detector.reaches_majority(us, &voters(&[1, 3])));
-        assert!(!lost(&three, now + HEARSAY_MAX), "what was said long ago counts no more");
+        assert!(!lost(&three, now + REPORT_AGE_MAX), "old reports expire");
     }
 
     #[test]
     fn while_a_change_is_under_way_both_majorities_count_and_removed_nodes_count_as_out_of_reach() {
         let (detector, now) = detector();
-        detector.look(&nodes(&[2, 3, 4]), now, false);
+        detector.update(&nodes(&[2, 3, 4]), now, false);
         let now = now + SUSPECT_AFTER;
-        detector.answered(NodeId(2), Answer::Suspects(vec![NodeId(3), NodeId(4)]), now);
-        detector.look(&nodes(&[2, 3, 4]), now, false);
+        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![NodeId(3), NodeId(4)]), now);
+        detector.update(&nodes(&[2, 3, 4]), now, false);
         let us = NodeId(1);
-        // Nodes 3 and 4 are down: of 1, 2, 3 and of 1, 2, 4 a majority is there, although not of all four.
+        // Nodes 3 and 4 are down: {1, 2, 3} and {1, 2, 4} each have a majority, although the four nodes do not.
         let joint = [voters(&[1, 2, 3]), voters(&[1, 2, 4])].concat();
         assert!(detector.is_lost(NodeId(3), us, &joint, now) && detector.reaches_majority(us, &joint));
         let other = [voters(&[1, 2, 3]), voters(&[1, 3, 4])].concat();
         assert!(!detector.is_lost(NodeId(3), us, &other, now) && !detector.reaches_majority(us, &other));
-        assert!(!detector.reaches_majority(us, &voters(&[1, 8, 9])), "nobody knows 8 and 9");
+        assert!(!detector.reaches_majority(us, &voters(&[1, 8, 9])), "8 and 9 are unknown");
         assert!(detector.knows(NodeId(4)) && !detector.knows(NodeId(8)));
     }
 
@@ -378,11 +391,11 @@ mod tests {
     fn nodes_that_are_suspected_have_no_say() {
         let (detector, now) = detector();
         let now = now + SUSPECT_AFTER;
-        detector.look(&nodes(&[2, 3]), now, false);
-        detector.hear(NodeId(2), vec![NodeId(3)], now);
+        detector.update(&nodes(&[2, 3]), now, false);
+        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
         assert_eq!(*detector.suspects(), nodes(&[2, 3]));
         let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
-        assert!(!detector.is_lost(NodeId(3), us, &three, now), "alone, it is this node that is cut off");
+        assert!(!detector.is_lost(NodeId(3), us, &three, now), "this node is the isolated one");
         assert!(!detector.reaches_majority(us, &three));
     }
 
@@ -393,7 +406,7 @@ mod tests {
             assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(2), true), (NodeId(3), true)]);
         }
         assert!(detector.to_ping(NodeId(1), now, true).is_empty());
-        detector.answered(NodeId(3), Answer::None, now);
+        detector.record_outcome(NodeId(3), PingOutcome::None, now);
         assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(3), true)]);
     }
 
@@ -401,7 +414,7 @@ mod tests {
     fn the_lower_id_pings_and_the_other_one_when_that_does_not_come() {
         let detector = FailureDetector::default();
         let now = Instant::now();
-        detector.look(&nodes(&[1, 2, 4]), now, false);
+        detector.update(&nodes(&[1, 2, 4]), now, false);
         assert_eq!(detector.to_ping(NodeId(3), now, true), [(NodeId(4), true)]);
         let now = now + PING_OVERDUE;
         detector.hear_ping(NodeId(1), vec![], true, now);
@@ -414,7 +427,7 @@ mod tests {
         let now = now + SUSPECT_AFTER;
         detector.hear_ping(NodeId(2), vec![], true, now);
         detector.hear_ping(NodeId(3), vec![], false, now);
-        detector.look(&nodes(&[2, 3]), now, false);
+        detector.update(&nodes(&[2, 3]), now, false);
         assert_eq!(*detector.suspects(), nodes(&[3]));
         assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(2), true), (NodeId(3), false)]);
     }

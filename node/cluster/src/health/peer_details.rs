@@ -8,14 +8,14 @@ use tokio::time::Instant;
 
 use crate::peers::{Listeners, Machine};
 
-/// What the other nodes have said of themselves.
+/// The details that the other nodes have reported about themselves.
 #[derive(Debug)]
 pub(crate) struct PeerDetails {
     pub(crate) listeners: RwLock<BTreeMap<NodeId, Listeners>>,
-    /// Nodes of older builds do not tell.
+    /// Nodes of older builds do not report this.
     pub(crate) machines: RwLock<BTreeMap<NodeId, Machine>>,
-    pub(crate) begun: Instant,
-    /// Whether there is nothing to wait for any more.
+    pub(crate) created: Instant,
+    /// True once the wait for the other nodes after startup is over.
     pub(crate) met: AtomicBool,
 }
 
@@ -24,12 +24,12 @@ impl PeerDetails {
         Self {
             listeners: RwLock::default(),
             machines: RwLock::default(),
-            begun: Instant::now(),
+            created: Instant::now(),
             met: AtomicBool::new(false),
         }
     }
 
-    /// Saves what a node has said.
+    /// Saves the details that a node has reported.
     pub(crate) fn take(&self, node: NodeId, listeners: Listeners, machine: Option<Machine>) {
         self.listeners.write().insert(node, listeners);
         match machine {

@@ -19,19 +19,19 @@ use tokio::time::Instant;
 
 use crate::peers::{LeaderHint, NodeReport, NodeStatus, VersionedStatus};
 
-/// A node that was silent for so long counts as down.
+/// The time without a response after which a node counts as down.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
 
 /// The last status of another node.
 #[derive(Debug)]
-struct Said {
-    /// When it came, or when the node last reported no change.
+struct LastStatus {
+    /// The time at which it arrived, or at which the node last reported no change.
     at: Instant,
     version: u64,
     status: Arc<NodeStatus>,
 }
 
-impl Said {
+impl LastStatus {
     fn is_up(&self) -> bool {
         self.at.elapsed() < DOWN_AFTER
     }
@@ -40,53 +40,54 @@ impl Said {
 /// The last report of another node.
 #[derive(Clone, Debug)]
 pub(crate) struct Reported {
-    /// When it was asked for.
-    pub(crate) asked: Instant,
-    /// When it came.
-    pub(crate) came: Instant,
+    /// The time at which it was requested.
+    pub(crate) requested: Instant,
+    /// The time at which it arrived.
+    pub(crate) received: Instant,
     pub(crate) report: Arc<NodeReport>,
 }
 
-/// The last status and report of each other node, and when they came.
+/// The last status and report of each other node, and when they arrived.
 #[derive(Debug, Default)]
 pub struct PeerStatusTable {
-    said: RwLock<BTreeMap<NodeId, Said>>,
-    /// How often a node has reported other leaders than before.
+    statuses: RwLock<BTreeMap<NodeId, LastStatus>>,
+    /// The number of times that a node has reported a change in the replicas that it leads.
     elected: AtomicU64,
     reports: RwLock<BTreeMap<NodeId, Reported>>,
 }
 
 impl PeerStatusTable {
+    /// Returns true if the node has responded to a status request recently.
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.read().get(&node).is_some_and(Said::is_up)
+        self.read().get(&node).is_some_and(LastStatus::is_up)
     }
 
-    /// Reads when a node's last status came, and the status.
-    pub(crate) fn said<T>(&self, node: NodeId, look: impl FnOnce(Instant, &NodeStatus) -> T) -> Option<T> {
-        self.read().get(&node).map(|said| look(said.at, &said.status))
+    /// Reads a node's last status and its arrival time.
+    pub(crate) fn with_status<T>(&self, node: NodeId, read: impl FnOnce(Instant, &NodeStatus) -> T) -> Option<T> {
+        self.read().get(&node).map(|last| read(last.at, &last.status))
     }
 
-    /// Changes whenever a node reports that it leads other partitions than before, or in another term.
+    /// Returns a counter that changes whenever a node reports that it leads different partitions, or in another term.
     pub(crate) fn elected(&self) -> u64 {
         self.elected.load(Acquire)
     }
 
-    /// When a node was last heard.
+    /// Returns the time of a node's last status response.
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Instant> {
-        self.read().get(&node).map(|said| said.at)
+        self.read().get(&node).map(|last| last.at)
     }
 
-    /// The nodes that are up and report that their disks are nearly full.
+    /// Returns the nodes that are up and report that their disks are nearly full.
     pub fn low_on_disk(&self) -> Vec<NodeId> {
-        let board = self.read();
-        let low = board.iter().filter(|(_, said)| said.status.low_on_disk && said.is_up());
+        let statuses = self.read();
+        let low = statuses.iter().filter(|(_, last)| last.status.low_on_disk && last.is_up());
         low.map(|(node, _)| *node).collect()
     }
 
-    /// The newest leader of a partition that any node now up has reported.
+    /// Returns the newest leader of a partition, as reported by the nodes that are up.
     pub fn leader(&self, partition: PartitionId) -> LeaderHint {
-        let board = self.read();
-        let up = || board.values().filter(|said| said.is_up()).map(|said| &said.status);
+        let statuses = self.read();
+        let up = || statuses.values().filter(|last| last.is_up()).map(|last| &last.status);
         let replicas = up().flat_map(|status| status.replicas.iter().map(|replica| (status.node, replica)));
         let hints = replicas.filter(|(_, replica)| replica.partition == partition).filter_map(|(node, replica)| {
             let node = if replica.role == ReplicaRole::Leader { Some(node) } else { replica.leader };
@@ -95,15 +96,15 @@ impl PeerStatusTable {
         hints.max().map(|(epoch, node)| LeaderHint { epoch, node: Some(node) }).unwrap_or_default()
     }
 
-    /// The last statuses of the nodes now up.
+    /// Returns the last statuses of the nodes that are up.
     pub fn up(&self) -> Vec<Arc<NodeStatus>> {
-        self.read().values().filter(|said| said.is_up()).map(|said| said.status.clone()).collect()
+        self.read().values().filter(|last| last.is_up()).map(|last| last.status.clone()).collect()
     }
 
-    /// The last reports of the nodes now up. Nodes of older builds make none.
+    /// Returns the last reports of the nodes that are up. Nodes of older builds send none.
     pub(crate) fn reports(&self) -> BTreeMap<NodeId, Reported> {
         let mut reports = self.reports.read().clone();
-        reports.retain(|node, reported| self.is_up(*node) && reported.came.elapsed() < DOWN_AFTER);
+        reports.retain(|node, reported| self.is_up(*node) && reported.received.elapsed() < DOWN_AFTER);
         reports
     }
 
@@ -112,36 +113,36 @@ impl PeerStatusTable {
     }
 
     pub(crate) fn version(&self, node: NodeId) -> Option<u64> {
-        self.read().get(&node).map(|said| said.version)
+        self.read().get(&node).map(|last| last.version)
     }
 
-    fn read(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<NodeId, Said>> {
-        self.said.read()
+    fn read(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<NodeId, LastStatus>> {
+        self.statuses.read()
     }
 
-    /// Saves the answer of a node: a new status, or that the last one has not changed.
-    pub(crate) fn take(&self, node: NodeId, answer: VersionedStatus) {
-        let (at, version) = (Instant::now(), answer.version);
-        let mut board = self.said.write();
-        match answer.status {
+    /// Saves a node's response: either a new status, or a confirmation that the last one is unchanged.
+    pub(crate) fn take(&self, node: NodeId, response: VersionedStatus) {
+        let (at, version) = (Instant::now(), response.version);
+        let mut statuses = self.statuses.write();
+        match response.status {
             Some(status) if status.node == node => {
                 let status = Arc::new(status);
-                let before = board.insert(node, Said { at, version, status: status.clone() });
+                let before = statuses.insert(node, LastStatus { at, version, status: status.clone() });
                 if before.is_none_or(|before| !leaders(&before.status).eq(leaders(&status))) {
                     self.elected.fetch_add(1, Release);
                 }
             }
             Some(_) => {}
             None => {
-                if let Some(said) = board.get_mut(&node).filter(|said| said.version == version) {
-                    said.at = at;
+                if let Some(last) = statuses.get_mut(&node).filter(|last| last.version == version) {
+                    last.at = at;
                 }
             }
         }
     }
 }
 
-/// The replicas that lead, with their terms.
+/// Returns the leader replicas, with their terms.
 fn leaders(status: &NodeStatus) -> impl Iterator<Item = (ReplicaId, u64)> {
     let leaders = status.replicas.iter().filter(|replica| replica.role == ReplicaRole::Leader);
     leaders.map(|leader| (leader.replica, leader.term))

@@ -1,7 +1,9 @@
-//! Balances leadership: each node hands over the partitions that another node should lead, a few at a time.
+//! Balances leadership: each node transfers the leadership of partitions that another node should lead, a few at a
+//! time.
 //!
-//! Which node should lead a partition is a pure function of the metadata and of which nodes are up ([`prefer_leaders`]), so nodes
-//! with the same view agree without messages. Only a node that is drained or leaves hands over without waiting for a calm cluster.
+//! The preferred leader of a partition is a pure function of the metadata and the set of live nodes
+//! ([`prefer_leaders`]), so nodes with the same view agree without exchanging messages. Only a drained or leaving node
+//! transfers leadership without waiting for a stable cluster.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,18 +22,18 @@ use crate::{Member, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long the set of live nodes and the metadata must not have changed before leadership is balanced.
-const CALM: Duration = Duration::from_secs(5);
-/// How long a node leads a partition before it hands it over for balance. Otherwise nodes with different views could pass it back
-/// and forth without end.
+/// The time for which the set of live nodes and the metadata must be unchanged before leadership is balanced.
+const STABLE_FOR: Duration = Duration::from_secs(5);
+/// The minimum time that a node leads a partition before it transfers leadership for balance. Otherwise nodes with
+/// different views could pass it back and forth indefinitely.
 const HELD_MIN: Duration = Duration::from_secs(10);
-/// Partitions handed over for balance at each look.
-const EVENED_AT_ONCE: usize = 2;
+/// The number of leadership transfers for balance per iteration.
+const TRANSFERS_AT_ONCE: usize = 2;
 
-/// The live nodes and the end of the applied metadata. While both stay the same, the cluster is calm.
+/// The live nodes and the end of the applied metadata. The cluster is stable while both are unchanged.
 type Outlook = (BTreeSet<NodeId>, u64);
 
-/// Hands over partitions that other nodes should lead, until this node stops.
+/// Transfers the leadership of partitions that other nodes should lead, until this node stops.
 pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut seen: Option<(Outlook, Instant)> = None;
     let mut preferred_before: Option<(Outlook, BTreeMap<PartitionId, NodeId>)> = None;
@@ -57,7 +59,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         if !to_lead_nothing {
             resignation = None;
             member.noted.set(STILL_LEADS, None);
-            if since.elapsed() < CALM {
+            if since.elapsed() < STABLE_FOR {
                 continue;
             }
         }
@@ -66,7 +68,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             _ => prefer(&member).await,
         };
         if to_lead_nothing {
-            resignation.get_or_insert_default().go_on(&member, us.drained, &led, &preferred).await;
+            resignation.get_or_insert_default().advance(&member, us.drained, &led, &preferred).await;
             preferred_before = Some((outlook, preferred));
             continue;
         }
@@ -74,21 +76,21 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             led_since.get(&replica.raft().id()).is_some_and(|since| since.elapsed() >= HELD_MIN)
         };
         let mut moves = better_led_elsewhere(&member, led.into_iter().filter(settled), &preferred);
-        // Start elsewhere each time, so that followers that always lag do not block the others.
+        // Rotate the starting point, so that followers that always lag do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
-        moves.truncate(EVENED_AT_ONCE);
-        turn = turn.wrapping_add(EVENED_AT_ONCE);
+        moves.truncate(TRANSFERS_AT_ONCE);
+        turn = turn.wrapping_add(TRANSFERS_AT_ONCE);
         join_all(moves.iter().map(|(replica, to)| async move {
             let moved = replica.raft().hand_over_if_it_keeps_up(*to).await;
-            tracing::debug!(group = %replica.raft().group_id(), %to, moved, "handed over leadership");
+            tracing::debug!(group = %replica.raft().group_id(), %to, moved, "leadership transfer finished");
         }))
         .await;
         preferred_before = Some((outlook, preferred));
     }
 }
 
-/// The node that should lead each partition. With many partitions that takes a while, so it runs on a blocking thread.
+/// Computes the preferred leader of each partition. This is slow with many partitions, so it runs on a blocking thread.
 async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
     let member = member.clone();
     let prefer = move || {
@@ -100,7 +102,7 @@ async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
     tokio::task::spawn_blocking(prefer).await.unwrap_or_default()
 }
 
-/// The replicas of `led` that another node should lead instead, each with its successor, if that is ready.
+/// Returns the replicas of `led` whose preferred leader is on another node and is ready, each with that successor.
 fn better_led_elsewhere(
     member: &Member,
     led: impl Iterator<Item = Arc<PartitionReplica>>,

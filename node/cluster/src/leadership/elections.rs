@@ -1,9 +1,9 @@
-//! Elects the leaders of partitions: this node's replicas stand for election where a leader is gone, the replica with the longest
-//! log first.
+//! Elects partition leaders: when a leader is gone, this node's replicas stand for election, the replica with the
+//! longest log first.
 //!
-//! A leader is gone if a majority of the voters' nodes suspects its node, if its node reports that its replica does not lead, or if
-//! it was this node's own replica before a restart. Before a replica stands, its node asks how far the other logs go: a replica
-//! whose log is behind wins no election and only delays the others.
+//! A leader is gone if a majority of the voters' nodes suspects its node, if its node reports that its replica does not
+//! lead, or if it was this node's own replica before a restart. Before a replica stands for election, its node queries
+//! the tails of the other logs: a replica whose log is behind cannot win, and only delays the others.
 
 use std::{
     cell::OnceCell,
@@ -20,43 +20,43 @@ use tokio::time::Instant;
 
 use crate::{
     Member,
-    registry::schedule::{Due, Turns},
+    registry::schedule::{Due, RoundRobin},
     timer::last_tick,
 };
 
-/// The interval of the loop while all partitions have leaders. When the suspects change, it runs at once.
+/// The interval of the loop while all partitions have leaders. When the suspects change, it runs immediately.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The interval while some partitions have no leader.
 const URGENT_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a leader's node must have reported that its replica does not lead.
+/// The time for which a leader's node must report that its replica does not lead before the leader counts as gone.
 const GRACE: Duration = Duration::from_millis(300);
-/// How long a running election may take: its votes have to reach the disks.
+/// The time allowed for an election in progress: its votes must be written to disk.
 const ELECTION_MAX: Duration = Duration::from_secs(1);
-/// A status that arrives this soon after the vote may have been made before it.
+/// A status that arrives this soon after the vote may predate it.
 const STATUS_AFTER: Duration = Duration::from_millis(450);
-/// How much later a replica stands for each replica ranked before it.
+/// The delay before a replica stands for election, per replica ranked ahead of it.
 const RANK_DELAY: Duration = Duration::from_millis(300);
-/// How long the other nodes may take to report how far their logs go.
+/// The timeout for the other nodes to report their log tails.
 const TAILS_TIMEOUT: Duration = Duration::from_millis(150);
-/// Between two tries of one replica; up to [`RETRY_SPREAD`] is added.
+/// The interval between two attempts of one replica; up to [`RETRY_SPREAD`] is added.
 const RETRY: Duration = Duration::from_millis(600);
 const RETRY_SPREAD: Duration = Duration::from_millis(400);
-/// How often each leader tells its followers how far its log is committed, in case they missed it.
+/// The interval at which each leader sends its commit position to its followers, in case they missed it.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
-/// What is known of the leader that one replica follows.
+/// The known state of the leader that one replica follows.
 #[derive(Debug)]
 struct Watch {
-    /// The replica's vote, and since when this node knows it.
+    /// The replica's vote, and the time at which this node first saw it.
     ballot: Ballot,
     since: Instant,
-    /// Since when the leader's node reports that its replica does not lead.
+    /// The time since which the leader's node has reported that its replica does not lead.
     doubt: Option<Instant>,
-    /// Since when its leader is gone.
+    /// The time since which its leader has been gone.
     gone: Option<Instant>,
-    /// How many replicas stand before this one; `None` until the other nodes were asked.
+    /// The number of replicas ranked ahead of this one; `None` until the other nodes have been queried.
     rank: Option<u32>,
-    /// When it may stand again.
+    /// The earliest time of its next attempt.
     next: Instant,
 }
 
@@ -64,16 +64,16 @@ struct Watch {
 #[derive(Debug)]
 struct Elections {
     watched: HashMap<ReplicaId, Watch>,
-    /// The replicas that are looked at each time: see [`is_settled`].
+    /// The replicas that are checked in every iteration: see [`is_settled`].
     unsettled: BTreeSet<ReplicaId>,
     due: Due,
-    /// What the last look was based on: the nodes and suspects, and the leaders that other nodes report.
+    /// The inputs of the last check: the change counters of the failure detector and of the reported leaders.
     outlook: Option<(u64, u64)>,
-    heartbeats: Turns,
+    heartbeats: RoundRobin,
     suspects_before: Vec<NodeId>,
 }
 
-/// Lets this node's replicas stand for election where a leader is gone, until the node stops.
+/// Starts elections for this node's replicas whose leaders are gone, until the node stops.
 pub(crate) async fn elect_leaders(member: Arc<Member>) {
     let mut elections = Elections::new();
     let mut changed = member.detector.changed();
@@ -85,7 +85,7 @@ pub(crate) async fn elect_leaders(member: Arc<Member>) {
             _ = changed.changed() => {}
         }
         elections.retry_those_back(&member).await;
-        elections.look(&member);
+        elections.check(&member);
         elections.rank(&member).await;
         elections.stand(&member);
         elections.send_heartbeats(&member).await;
@@ -99,12 +99,12 @@ impl Elections {
             unsettled: BTreeSet::new(),
             due: Due::new(Watcher::Elections),
             outlook: None,
-            heartbeats: Turns::new(HEARTBEAT),
+            heartbeats: RoundRobin::new(HEARTBEAT),
             suspects_before: Vec::new(),
         }
     }
 
-    /// The replicas that are not settled, and what is known of their leaders.
+    /// Returns the replicas that are not settled, with the known state of their leaders.
     fn unsettled(&self) -> impl Iterator<Item = (ReplicaId, &Watch)> {
         self.unsettled.iter().filter_map(|replica| Some((*replica, self.watched.get(replica)?)))
     }
@@ -116,8 +116,8 @@ impl Elections {
         })
     }
 
-    /// Finds the replicas whose leaders are gone. Looks only where the answer can have changed since the last look.
-    fn look(&mut self, member: &Member) {
+    /// Finds the replicas whose leaders are gone. Checks only those for which the result may have changed.
+    fn check(&mut self, member: &Member) {
         let outlook = (*member.detector.changed().borrow(), member.peer_statuses.elected());
         let mut due = self.due.take(&member.replicas, std::time::Instant::now()).all();
         due.extend(&self.unsettled);
@@ -127,7 +127,7 @@ impl Elections {
         let led = Led::default();
         for id in due {
             match member.replicas.running(id) {
-                Some(replica) => self.look_at(member, replica.raft(), &led),
+                Some(replica) => self.check_replica(member, replica.raft(), &led),
                 None => {
                     self.watched.remove(&id);
                     self.unsettled.remove(&id);
@@ -136,9 +136,9 @@ impl Elections {
         }
     }
 
-    /// Finds out whether the leader of a replica is gone. Also mutes this node's own leader while it reaches no majority: it takes no
-    /// proposals.
-    fn look_at(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
+    /// Determines whether the leader of a replica is gone. Also makes a local leader reject proposals while it cannot
+    /// reach a majority.
+    fn check_replica(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
         let (us, now) = (member.identity.node, Instant::now());
         let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica.ballot(), now));
         if !replica.is_current(&watch.ballot) {
@@ -160,7 +160,7 @@ impl Elections {
         };
     }
 
-    /// Ranks the replicas whose leaders are gone: asks the other nodes how far their logs go.
+    /// Ranks the replicas whose leaders are gone, by querying the other nodes for their log tails.
     async fn rank(&mut self, member: &Arc<Member>) {
         let suspects = member.detector.suspects();
         let mut asked: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
@@ -176,7 +176,7 @@ impl Elections {
         if unranked.is_empty() {
             return;
         }
-        let answers = join_all(asked.into_iter().map(|(node, partitions)| async move {
+        let responses = join_all(asked.into_iter().map(|(node, partitions)| async move {
             let tails = tokio::time::timeout(TAILS_TIMEOUT, tails_of(member, node, partitions.clone())).await;
             (node, partitions.into_iter().zip(tails.unwrap_or_default()).collect::<HashMap<_, _>>())
         }))
@@ -185,7 +185,7 @@ impl Elections {
         for (id, partition) in unranked {
             let Some(replica) = member.replicas.running(id) else { continue };
             let ours = (replica.raft().log_tail(), order(partition, us));
-            let others = answers
+            let others = responses
                 .iter()
                 .filter_map(|(node, tails)| Some((tails.get(&partition).copied().flatten()?, order(partition, *node))));
             let before = others.filter(|theirs| *theirs > ours).count();
@@ -195,7 +195,7 @@ impl Elections {
         }
     }
 
-    /// Starts the elections whose time has come.
+    /// Starts the elections that are due.
     fn stand(&mut self, member: &Member) {
         let now = Instant::now();
         for id in &self.unsettled {
@@ -209,13 +209,13 @@ impl Elections {
             watch.rank = None;
             let Some(replica) = member.replicas.running(*id) else { continue };
             let ballot = watch.ballot.clone();
-            tracing::debug!(replica = %replica.raft().id(), term = ballot.term(), "stands for leader");
+            tracing::debug!(replica = %replica.raft().id(), term = ballot.term(), "starting an election");
             member.elections.fetch_add(1, Relaxed);
             tokio::spawn(async move { replica.raft().stand(&ballot).await });
         }
     }
 
-    /// Lets leaders retry at once to reach replicas on nodes that were suspected and are back.
+    /// Makes leaders immediately retry replicas on nodes that are no longer suspected.
     async fn retry_those_back(&mut self, member: &Member) {
         let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
         let before = std::mem::replace(&mut self.suspects_before, suspects.clone());
@@ -223,7 +223,7 @@ impl Elections {
         if back.is_empty() {
             return;
         }
-        // All at once, since some may hang.
+        // Concurrently, since some may hang.
         join_all(member.replicas.all_running().iter().map(|replica| {
             let members = replica.raft().members();
             let there = members.voters.iter().chain(&members.learners).filter(|(_, node)| back.contains(node));
@@ -249,7 +249,7 @@ impl Watch {
     }
 }
 
-/// Whether the replica's leader is gone, as far as this node knows, and the replica may stand for election.
+/// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
 fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> bool {
     let Watch { ballot, since, doubt, .. } = watch;
     let (us, known) = (member.identity.node, since.elapsed());
@@ -264,7 +264,7 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
     let lost = ballot.node().is_some_and(lost);
     if !ballot.is_elected() {
         // An election is under way, or has failed.
-        return lost || known >= ELECTION_MAX && !led.somebody_leads(member, replica, ballot);
+        return lost || known >= ELECTION_MAX && !led.has_leader(member, replica, ballot);
     }
     if ballot.candidate() == replica {
         // This replica led before its node was restarted.
@@ -275,16 +275,16 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
         // The leader's node was removed, or is not known here yet.
         Some(node) if node != us && !member.detector.knows(node) => known >= ELECTION_MAX,
         Some(_) => doubt.is_some_and(|doubt| doubt.elapsed() >= GRACE),
-        // The leader is no member any more.
+        // The leader is no longer in the Raft group.
         None => known >= ELECTION_MAX,
     }
 }
 
-/// Whether the replica cannot stand before something is noted: a change of the replica itself, of the nodes and suspects, or of the
-/// leaders that other nodes report. Until then, no look at it finds anything new.
+/// Returns true if the replica cannot stand for election until a change is reported: of the replica itself, of the
+/// nodes and suspects, or of the leaders on other nodes. Until then it needs no further checks.
 ///
-/// Time alone can change the answer while an election may fail, the leader is unknown, or its node is suspected or has not confirmed
-/// yet that it leads.
+/// The passage of time alone can change the result while an election may fail, the leader is unknown, or its node is
+/// suspected or has not confirmed yet that it leads.
 fn is_settled(member: &Member, replica: ReplicaId, watch: &Watch, report: Option<Report>) -> bool {
     let ballot = &watch.ballot;
     if watch.gone.is_some() || watch.doubt.is_some() {
@@ -299,19 +299,19 @@ fn is_settled(member: &Member, replica: ReplicaId, watch: &Watch, report: Option
     }
 }
 
-/// What the leader's node has said of the leader.
+/// The state of a leader, as reported by its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Report {
     Leads,
     /// It does not lead in that term.
     DoesNotLead,
-    /// Nothing since the vote.
+    /// No status has arrived since the vote.
     Nothing,
 }
 
 fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
     let report = |at: Instant, status: &crate::peers::NodeStatus| {
-        // A look at all replicas asks this for each, so a linear search would be quadratic.
+        // A full check calls this for every replica, so a linear search would be quadratic.
         let leader = status.replicas.binary_search_by_key(&ballot.candidate(), |known| known.replica);
         let leader = leader.ok().map(|at| &status.replicas[at]);
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
@@ -320,17 +320,18 @@ fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> 
             false => Report::DoesNotLead,
         }
     };
-    member.peer_statuses.said(node, report).unwrap_or(Report::Nothing)
+    member.peer_statuses.with_status(node, report).unwrap_or(Report::Nothing)
 }
 
-/// The greatest term in which a live node leads each partition. Made at most once a look: when many elections are under way, a search
-/// through all statuses for each of them would be quadratic.
+/// The highest term in which a live node leads each partition. Built at most once per check: with many elections in
+/// progress, searching all statuses for each of them would be quadratic.
 #[derive(Debug, Default)]
 struct Led(OnceCell<HashMap<PartitionId, u64>>);
 
 impl Led {
-    /// Whether a live node leads the partition in that term or a later one, although this replica has not heard from it yet.
-    fn somebody_leads(&self, member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
+    /// Returns true if a live node leads the partition in the ballot's term or later, although this replica has not
+    /// heard from it yet.
+    fn has_leader(&self, member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
         let Some(partition) = member.replicas.partition_of(replica) else { return false };
         let led = self.0.get_or_init(|| {
             let (suspects, up, mut led) = (member.detector.suspects(), member.peer_statuses.up(), HashMap::new());
@@ -351,7 +352,8 @@ async fn tails_of(member: &Arc<Member>, node: NodeId, partitions: Vec<PartitionI
     client.log_tails(crate::peers::within(TAILS_TIMEOUT), partitions).await.unwrap_or_default()
 }
 
-/// Ranks nodes whose logs are equally long. The order differs from partition to partition, so that the nodes share the leadership.
+/// Ranks nodes whose logs are equally long. The order differs from partition to partition, so that the nodes share the
+/// leadership.
 fn order(partition: PartitionId, node: NodeId) -> u64 {
     // Two rounds of a multiplicative hash (Knuth, The Art of Computer Programming 3, 6.4).
     let mixed = (partition.topic.0 << 32 | u64::from(partition.index)) ^ node.0.rotate_left(17);
@@ -359,7 +361,7 @@ fn order(partition: PartitionId, node: NodeId) -> u64 {
 }
 
 impl Member {
-    /// How far this node's logs of these partitions go; `None` where it has no replica that may be elected.
+    /// Returns this node's log tails for these partitions; `None` where it has no electable replica.
     pub(crate) fn log_tails(&self, partitions: &[PartitionId]) -> Vec<Option<LogTail>> {
         let running = self.replicas.all_running();
         let mut tails: HashMap<GroupId, LogTail> = HashMap::new();

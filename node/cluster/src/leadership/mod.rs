@@ -1,4 +1,4 @@
-//! Which replica leads a partition: elections, and hand-overs. Each node acts for the replicas that it holds.
+//! Partition leadership: elections and leadership transfers. Each node acts for its own replicas.
 
 pub(crate) mod balance;
 pub(crate) mod elections;

@@ -1,7 +1,7 @@
-//! Hands over all leadership of a node that is drained, leaves or stops, and chooses the successors.
+//! Transfers all leadership away from a node that is drained, leaving or stopping, and chooses the successors.
 //!
-//! A partition whose followers lag does not hold up the others. What a drained node waits for is one of its conditions
-//! ([`Member::conditions`]).
+//! A partition whose followers lag does not delay the others. A drained node reports the partitions that it still leads
+//! as a condition ([`Member::conditions`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,13 +16,13 @@ use quorate_raft::{PartitionReplica, RaftReplica, Role};
 
 use crate::Member;
 
-/// Partitions handed over at once.
+/// The number of concurrent leadership transfers.
 const AT_ONCE: usize = 16;
-/// A follower that lacks at most so many committed entries catches up in a moment, so the leader waits for it.
+/// A follower that lags by at most this many committed entries catches up quickly, so the leader waits for it.
 pub(crate) const LAG_MAX: u64 = 64;
-/// How long a node that stops waits for its hand-overs.
+/// The time that a stopping node waits for its leadership transfers.
 const STOP_MAX: Duration = Duration::from_secs(5);
-/// How many waiting partitions a message names.
+/// The maximum number of waiting partitions named in a message.
 const NAMED_MAX: usize = 3;
 /// The kind of the condition of a drained node that still leads partitions.
 pub(crate) const STILL_LEADS: &str = "still_leads";
@@ -32,18 +32,18 @@ pub(crate) const STILL_LEADS: &str = "still_leads";
 struct Candidate {
     replica: ReplicaId,
     node: NodeId,
-    /// How many committed entries it lacks.
+    /// The number of committed entries that it lacks.
     lag: u64,
 }
 
-/// The best successor: the preferred node's replica if it keeps up, otherwise the replica that lags least.
+/// Returns the best successor: the preferred node's replica if it keeps up, otherwise the replica that lags least.
 fn best(candidates: impl Iterator<Item = Candidate>, preferred: Option<NodeId>) -> Option<Candidate> {
     let is_preferred = |candidate: &Candidate| Some(candidate.node) == preferred && candidate.lag <= LAG_MAX;
     candidates.min_by_key(|candidate| (!is_preferred(candidate), candidate.lag, candidate.node))
 }
 
 impl Member {
-    /// The possible successors of a replica that leads here: voters on nodes that answer, have disk space and may lead.
+    /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead.
     fn candidates(&self, replica: &RaftReplica) -> Vec<Candidate> {
         let (state, suspects) = (self.metadata.state(), self.detector.suspects());
         let may_lead = |node: NodeId| {
@@ -52,7 +52,7 @@ impl Member {
                 && !suspects.contains(&node)
         };
         let follows = |node: NodeId, voter: ReplicaId| match replica.group_id() {
-            GroupId::Partition(_) => self.peer_statuses.said(node, |_, status| {
+            GroupId::Partition(_) => self.peer_statuses.with_status(node, |_, status| {
                 let known = status.replicas.binary_search_by_key(&voter, |known| known.replica);
                 let known = known.ok().map(|at| &status.replicas[at]);
                 !status.low_on_disk
@@ -67,19 +67,19 @@ impl Member {
     }
 }
 
-/// What a node that gives up all leadership remembers from one look to the next.
+/// The state that a node keeps between iterations while it transfers all its leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Resignation {
-    /// How often the hand-over of each replica was tried. Those with the fewest tries go first, so that one which always fails does
-    /// not hold up the others.
+    /// The number of transfer attempts for each replica. Those with the fewest go first, so that one that always fails
+    /// does not block the others.
     tries: BTreeMap<ReplicaId, u32>,
     waiting: BTreeSet<PartitionId>,
 }
 
 impl Resignation {
-    /// Hands over some of the leadership of this node; `preferred` are the nodes that should lead. Only a drained node reports what
-    /// it still leads: a leaving node loses its replicas anyway.
-    pub(crate) async fn go_on(
+    /// Transfers some of this node's leadership; `preferred` holds the preferred leaders. Only a drained node reports
+    /// the partitions that it still leads: a leaving node loses its replicas anyway.
+    pub(crate) async fn advance(
         &mut self,
         member: &Member,
         is_drained: bool,
@@ -90,7 +90,7 @@ impl Resignation {
         let mut waiting = BTreeMap::new();
         for replica in led {
             let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
-            // After a failed hand-over, the next one waits for a successor that lacks nothing.
+            // After a failed transfer, the next attempt waits for a successor that has fully caught up.
             let was_tried = self.tries.contains_key(&replica.raft().id());
             let preferred = preferred.get(&partition).copied().filter(|_| !was_tried);
             match best(member.candidates(replica.raft()).into_iter(), preferred) {
@@ -99,7 +99,7 @@ impl Resignation {
             }
         }
         if is_drained {
-            self.tell(member, &waiting);
+            self.report_waiting(member, &waiting);
         }
         let led: BTreeSet<ReplicaId> = led.iter().map(|replica| replica.raft().id()).collect();
         self.tries.retain(|replica, _| led.contains(replica));
@@ -116,19 +116,19 @@ impl Resignation {
         }
         join_all(ready.iter().map(|(replica, to)| async move {
             let moved = replica.hand_over_if_it_keeps_up(to.replica).await;
-            tracing::debug!(group = %replica.group_id(), to = %to.replica, moved, "handed over leadership");
+            tracing::debug!(group = %replica.group_id(), to = %to.replica, moved, "leadership transfer finished");
         }))
         .await;
     }
 
-    /// Reports what the node still leads and why: as a condition, and in the log when it changes.
-    fn tell(&mut self, member: &Member, waiting: &BTreeMap<PartitionId, Option<Candidate>>) {
+    /// Reports the partitions that the node still leads, and why: as a condition, and in the log when the set changes.
+    fn report_waiting(&mut self, member: &Member, waiting: &BTreeMap<PartitionId, Option<Candidate>>) {
         let state = member.metadata.state();
         let named = waiting.iter().take(NAMED_MAX).map(|(partition, best)| {
             let topic = state.topic(partition.topic).map_or_else(String::new, |topic| topic.name.to_string());
             let why = match best {
                 Some(best) => format!("node {} still lacks {} entries", best.node, best.lag),
-                None => "no other node could lead it now".to_owned(),
+                None => "no other node can lead it now".to_owned(),
             };
             format!("partition {} of {topic} ({why})", partition.index)
         });
@@ -137,7 +137,7 @@ impl Resignation {
             named.push(format!("{} more", waiting.len() - NAMED_MAX));
         }
         let message = format!(
-            "it is drained, but leads partitions until other nodes can: {}; see `quorate topic describe`",
+            "it is drained, but still leads partitions until other nodes can take over: {}; see `quorate topic describe`",
             named.join(", ")
         );
         let partitions: BTreeSet<PartitionId> = waiting.keys().copied().collect();
@@ -151,7 +151,7 @@ impl Resignation {
     }
 }
 
-/// Hands over all leadership of a node that is about to stop, as far as there are followers that keep up.
+/// Transfers all leadership away from a node that is about to stop, wherever a follower keeps up.
 pub async fn transfer_all_leadership(member: &Arc<Member>) {
     let partitions = member.replicas.all_running();
     let groups = || partitions.iter().map(|replica| replica.raft()).chain([member.metadata.raft()]);
@@ -168,7 +168,7 @@ pub async fn transfer_all_leadership(member: &Arc<Member>) {
         tracing::warn!(
             count = led().count(),
             groups = left.join(", "),
-            "not all leadership could be handed over in time; the others will elect"
+            "not all leadership transfers completed in time; the other nodes will elect new leaders"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Which commands for the metadata are recorded, and in which words.
+//! Determines which metadata commands are audited, and builds their audit records.
 
 use quorate_cluster_config::{Grant, Name, QuotaKind, QuotaOf};
 use quorate_metadata::{
@@ -9,13 +9,14 @@ use quorate_raft::WallClock;
 
 use crate::{Member, peers::shortened};
 
-/// The most bytes of a detail.
+/// The maximum length of a detail, in bytes.
 const DETAIL_BYTES_MAX: usize = 500;
 
-/// What a command changes: the action, the resource and more about it.
-type Words = (&'static str, String, String);
+/// The action, resource and detail of an audit record.
+type Description = (&'static str, String, String);
 
-/// The command of a client with its record. Until all nodes understand that, the command alone.
+/// Wraps a client's command with its audit record. Returns the command unchanged if it is not audited, or until all
+/// nodes support audit records.
 ///
 /// `by` and `address` identify the client. They are empty if the cluster itself acts.
 pub fn with_audit_record(
@@ -41,8 +42,8 @@ pub fn with_audit_record(
     MetadataCommand::As { record, command: RecordedCommand::from(&command) }
 }
 
-/// `None` for what nobody asks for, since the cluster does it by itself.
-fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Words> {
+/// Describes a command for the audit log. Returns `None` for commands that the cluster issues automatically.
+fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Description> {
     let plain = |action, resource| Some((action, resource, String::new()));
     match command {
         MetadataCommand::AddNode(join) => plain("node.join", format!("node:{}", join.place.peer_address)),
@@ -73,7 +74,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Words> 
         MetadataCommand::ChangeUsers(ChangeUsers { change: UserChange::SetOwnPassword { .. }, by }) => {
             let whose = match by {
                 Identity::User(login) => format!("user:{}/{}", login.user, login.credential),
-                // It is refused.
+                // The command will be rejected.
                 Identity::Anonymous | Identity::Owner | Identity::Certified(_) => "cluster".to_owned(),
             };
             plain("credential.set", whose)
@@ -99,7 +100,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Words> 
         | MetadataCommand::ReserveProducerIds { .. }
         | MetadataCommand::ForgetTombstones { .. }
         | MetadataCommand::RaiseLevel { .. }
-        // Has its record without a client: it is decided on a stopped node.
+        // Audited without a client: it is issued on a stopped node.
         | MetadataCommand::RecoverMetadata(_)
         | MetadataCommand::As { .. }
         | MetadataCommand::ForgetRecords { .. } => None,
@@ -123,7 +124,7 @@ fn altered(alteration: &TopicAlteration) -> String {
     set.collect::<Vec<_>>().join(" ")
 }
 
-/// A quota, as `quorate quota set` takes it.
+/// Formats a quota in the syntax of `quorate quota set`.
 fn quota(numbers: &[(QuotaKind, Option<u64>)]) -> String {
     let in_words = |(kind, number): &(QuotaKind, Option<u64>)| {
         let name = match kind {
@@ -137,8 +138,8 @@ fn quota(numbers: &[(QuotaKind, Option<u64>)]) -> String {
     numbers.iter().map(in_words).collect::<Vec<_>>().join(" ")
 }
 
-/// `None` for what needs to be known of who asks.
-fn of_users(change: &UserChange) -> Option<Words> {
+/// Describes a change to users. Returns `None` if the description depends on the caller's identity.
+fn of_users(change: &UserChange) -> Option<Description> {
     let list = |grants: &[Grant]| grants.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let user = |name: &Name| format!("user:{name}");
     Some(match change {

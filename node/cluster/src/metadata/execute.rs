@@ -1,4 +1,4 @@
-//! Executes metadata commands on the leader of the metadata group, whichever node they come in on.
+//! Executes metadata commands on the metadata leader, regardless of which node receives them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,14 +11,14 @@ use crate::{Member, peers::PeerFailure};
 
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Why a command has no result.
+/// The reason why a command has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecuteError {
     /// No leader was found in time; nothing happened.
     #[error("the metadata group has no leader; a majority of its nodes must be up")]
     NoLeader,
-    /// A leader got the command, but its answer did not come.
-    #[error("whether the command was executed is unknown: {0}")]
+    /// A leader received the command, but its response did not arrive.
+    #[error("the outcome of the command is unknown: {0}")]
     Unknown(String),
 }
 
@@ -26,36 +26,36 @@ pub enum ExecuteError {
 pub(crate) async fn here(
     member: &Member,
     command: &MetadataCommand,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(MetadataReply, u64), PeerFailure> {
-    match tokio::time::timeout(patience, member.metadata.execute(command)).await {
+    match tokio::time::timeout(timeout, member.metadata.execute(command)).await {
         Ok(Ok(done)) => Ok(done),
         Ok(Err(MetadataError::Propose(ProposeError::NotLeader { leader }))) => Err(PeerFailure::NotLeader(leader)),
         Ok(Err(error)) => Err(PeerFailure::Unknown(error.to_string())),
-        Err(_) => Err(PeerFailure::Unknown("no majority answered in time".to_owned())),
+        Err(_) => Err(PeerFailure::Unknown("timed out waiting for a majority".to_owned())),
     }
 }
 
-/// Executes a command on the metadata leader, which it looks for until `deadline`. A command is sent again only if it certainly was
-/// not executed.
+/// Executes a command on the metadata leader, searching for the leader until `deadline`. A command is resent only if it
+/// was definitely not executed.
 pub(crate) async fn anywhere(
     member: &Arc<Member>,
     command: &MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ExecuteError> {
     loop {
-        let patience = deadline.saturating_duration_since(Instant::now());
-        if patience.is_zero() {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        if timeout.is_zero() {
             return Err(ExecuteError::NoLeader);
         }
         let status = member.metadata.raft().status();
-        let answer = match status.leader_node {
-            Some(node) if node == member.identity.node => here(member, command, patience).await,
+        let response = match status.leader_node {
+            Some(node) if node == member.identity.node => here(member, command, timeout).await,
             Some(node) => match member.rpc.get(node).await {
                 Ok(client) => {
-                    let call = client.execute(crate::peers::within(patience), command.clone(), patience);
+                    let call = client.execute(crate::peers::within(timeout), command.clone(), timeout);
                     match call.await {
-                        Ok(answer) => answer,
+                        Ok(response) => response,
                         Err(error) => {
                             member.rpc.forget(node).await;
                             Err(PeerFailure::Unknown(error.to_string()))
@@ -66,7 +66,7 @@ pub(crate) async fn anywhere(
             },
             None => Err(PeerFailure::NotLeader(None)),
         };
-        match answer {
+        match response {
             Ok(done) => return Ok(done),
             Err(PeerFailure::Unknown(why)) => return Err(ExecuteError::Unknown(why)),
             Err(_) => tokio::time::sleep(PAUSE).await,
@@ -74,11 +74,11 @@ pub(crate) async fn anywhere(
     }
 }
 
-/// Producer ids reserved with one metadata command.
+/// The number of producer ids reserved with one metadata command.
 const PRODUCER_IDS_RESERVED: u32 = 1_000;
 
 impl Member {
-    /// Executes a metadata command on the metadata leader, here or on another node.
+    /// Executes a metadata command on the metadata leader, which may be this node or another one.
     pub async fn execute(
         self: &Arc<Self>,
         command: &MetadataCommand,
@@ -87,7 +87,7 @@ impl Member {
         anywhere(self, command, deadline).await
     }
 
-    /// A producer id that was never given out before.
+    /// Allocates a producer id that has never been used.
     pub async fn allocate_producer_id(self: &Arc<Self>, deadline: Instant) -> Result<ProducerId, ExecuteError> {
         let mut ids = self.producer_ids.lock().await;
         loop {
@@ -100,7 +100,7 @@ impl Member {
                     *ids = first.0..first.0 + u64::from(PRODUCER_IDS_RESERVED);
                 }
                 Ok((reply, _)) => return Err(ExecuteError::Unknown(format!("unexpected reply {reply:?}"))),
-                // Ids reserved by a command whose answer was lost are never given: asking again is safe.
+                // Retrying is safe: ids reserved by a command whose response was lost are never used.
                 Err(ExecuteError::Unknown(_)) if Instant::now() < deadline => {}
                 Err(error) => return Err(error),
             }

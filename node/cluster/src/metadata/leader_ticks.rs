@@ -14,16 +14,17 @@ pub struct LeaderTicks {
     led: bool,
 }
 
-/// Whether this node led at the previous tick of [`LeaderTicks`], too.
+/// The leadership state at a tick of [`LeaderTicks`], relative to the previous tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leadership {
-    /// The node has become the leader since the last tick: what a loop remembers may be outdated.
+    /// The node has become the leader since the last tick: state that a task has cached may be stale.
     Gained,
     /// The node still leads.
     Continued,
 }
 
 impl LeaderTicks {
+    /// Creates a timer with this period.
     pub fn new(period: Duration) -> Self {
         Self { ticks: every(period), led: false }
     }

@@ -1,4 +1,4 @@
-//! Waits until this node's metadata are up to date.
+//! Waits until this node's metadata is up to date.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,25 +6,25 @@ use tokio::time::Instant;
 
 use crate::{Member, peers::PeerFailure};
 
-/// How long a starting node waits for a metadata leader. Then it starts its replicas as it last knew them: partitions work without
-/// a metadata leader.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The time that a starting node waits for a metadata leader. After that it starts its replicas from its stored
+/// metadata: partitions work without a metadata leader.
+const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits until this node has applied all metadata that were committed at the call, and returns `true`. Returns `false` after
-/// [`PATIENCE`] without a metadata leader.
+/// Waits until this node has applied all metadata that was committed at the time of the call, and returns `true`.
+/// Returns `false` after [`TIMEOUT`] without a metadata leader.
 pub(crate) async fn confirm(member: &Arc<Member>) -> bool {
-    let is_fresh = refresh(member, PATIENCE).await;
+    let is_fresh = refresh(member, TIMEOUT).await;
     if !is_fresh {
-        tracing::warn!("the metadata have no leader: replicas are started as this node last knew them");
+        tracing::warn!("the metadata group has no leader; starting replicas from this node's stored metadata");
     }
     is_fresh
 }
 
-/// As [`confirm`], with this patience.
-pub(crate) async fn refresh(member: &Arc<Member>, patience: Duration) -> bool {
-    let deadline = Instant::now() + patience;
+/// Like [`confirm`], with the given timeout.
+pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
+    let deadline = Instant::now() + timeout;
     while Instant::now() < deadline {
         if let Ok(end) = committed_end(member).await {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -37,23 +37,23 @@ pub(crate) async fn refresh(member: &Arc<Member>, patience: Duration) -> bool {
     false
 }
 
-/// One past the last log index that is committed, as the metadata leader says.
+/// Returns one past the last committed log index, according to the metadata leader.
 async fn committed_end(member: &Arc<Member>) -> Result<u64, PeerFailure> {
     let leader = member.metadata.raft().status().leader_node.ok_or(PeerFailure::NotLeader(None))?;
     if leader == member.identity.node {
         return here(member).await;
     }
     let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
-    let answer = client.metadata_end(crate::peers::within(CALL_TIMEOUT)).await;
-    answer.map_err(|error| PeerFailure::Unknown(error.to_string()))?
+    let response = client.metadata_end(crate::peers::within(CALL_TIMEOUT)).await;
+    response.map_err(|error| PeerFailure::Unknown(error.to_string()))?
 }
 
-/// Answers as the metadata leader, once a majority has confirmed that it still leads.
+/// Returns the end of the applied metadata as the leader, once a majority has confirmed that this node still leads.
 pub(crate) async fn here(member: &Member) -> Result<u64, PeerFailure> {
     let proven = tokio::time::timeout(CALL_TIMEOUT, member.metadata.raft().linearize()).await;
     match proven {
         Ok(Ok(())) => Ok(*member.metadata.applied_end().borrow()),
         Ok(Err(error)) => Err(PeerFailure::Unknown(error.to_string())),
-        Err(_) => Err(PeerFailure::Unknown("no majority answered in time".to_owned())),
+        Err(_) => Err(PeerFailure::Unknown("timed out waiting for a majority".to_owned())),
     }
 }

@@ -1,4 +1,4 @@
-//! When an operator should look at a node's certificate.
+//! The condition that warns of the expiry of a node's certificate.
 
 use quorate_protocol::Condition;
 use quorate_raft::WallClock;
@@ -6,12 +6,12 @@ use time::OffsetDateTime;
 
 use crate::{Member, certificates::describe::CertificateSummary};
 
-/// From so many days before its end on, a node asks for a new certificate, or in the last third of its time if that is less. Nodes renew those
-/// that they sign long before.
+/// A node warns this many days before its certificate expires, or in the last third of the validity period if that is
+/// shorter. Nodes renew the certificates that they sign much earlier.
 const DAYS_LEFT_MIN: i64 = 21;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// The condition of a node whose certificate has expired, or soon will.
+/// Returns the condition of a node whose certificate has expired, or soon will.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
     let certificates = &member.certificates;
     let (unhealthy, message) =
@@ -19,7 +19,8 @@ pub(crate) fn condition(member: &Member) -> Option<Condition> {
     Some(Condition { node: member.identity.node, kind: "certificate".to_owned(), unhealthy, message })
 }
 
-/// Whether clients are refused already, and what to do. The message has no number of days: it would change every day.
+/// Returns whether the certificate has already expired, and the message. The message omits the number of days left,
+/// which would change every day.
 fn expiring(described: &CertificateSummary, from_files: bool, now_ms: i64) -> Option<(bool, String)> {
     let left = described.days_left(now_ms);
     let lasts = (described.until_ms - described.from_ms) / DAY_MS;
@@ -27,12 +28,12 @@ fn expiring(described: &CertificateSummary, from_files: bool, now_ms: i64) -> Op
         return None;
     }
     let day = OffsetDateTime::from_unix_timestamp(described.until_ms / 1_000).ok()?.date();
-    let expires = if left < 0 { "has expired" } else { "expires" };
+    let expires = if left < 0 { "expired" } else { "expires" };
     let advice = match from_files {
-        true => "put a new one into the files of tls.cert and tls.key",
-        false => "the node could not renew it, its log says why",
+        true => "replace the files named by tls.cert and tls.key",
+        false => "the node could not renew it, see its log for the cause",
     };
-    Some((left < 0, format!("its certificate for clients {expires} on {day}; {advice}")))
+    Some((left < 0, format!("its server certificate {expires} on {day}; {advice}")))
 }
 
 #[cfg(test)]
@@ -49,12 +50,11 @@ mod tests {
             CertificateSummary { issuer: String::new(), names: Vec::new(), from_ms: 0, until_ms, fingerprint };
         let at = |days_before: i64| expiring(&described, true, until_ms - days_before * DAY_MS);
         assert_eq!(at(21), None);
-        let soon =
-            "its certificate for clients expires on 2024-10-04; put a new one into the files of tls.cert and tls.key";
+        let soon = "its server certificate expires on 2024-10-04; replace the files named by tls.cert and tls.key";
         assert_eq!(at(20), Some((false, soon.to_owned())));
         let short = CertificateSummary { from_ms: until_ms - 9 * DAY_MS, ..described.clone() };
         let short = |days_before: i64| expiring(&short, true, until_ms - days_before * DAY_MS).is_some();
         assert_eq!([4, 3, 2].map(short), [false, false, true]);
-        assert!(at(-1).is_some_and(|(unhealthy, message)| unhealthy && message.contains("has expired on")));
+        assert!(at(-1).is_some_and(|(unhealthy, message)| unhealthy && message.contains("certificate expired on")));
     }
 }

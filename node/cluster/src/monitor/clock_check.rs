@@ -7,21 +7,21 @@ use tokio::time::Instant;
 use crate::{
     Member,
     health::{
-        clocks::{BELIEVED_KEY, KEY, save},
+        clocks::{KEY, TRUSTED_KEY, save},
         peer_status::Reported,
     },
     timer::every,
 };
 
-/// How often the only node of a cluster saves the time it believes.
-const BELIEVED_EVERY: Duration = Duration::from_secs(60);
-/// Between two comparisons.
+/// The interval at which a single-node cluster saves its trusted time.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval between comparisons.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Compares the clocks of the nodes all the time, and logs when this node's clock is off.
+/// Periodically compares the clocks of the nodes, and logs a warning when this node's clock is wrong.
 pub(crate) async fn compare_clocks(member: Arc<Member>) {
     let clock = &member.clock;
-    let (mut saved, mut said) = (clock.since_ms(), None);
-    let mut believed_at = None::<Instant>;
+    let (mut saved, mut logged) = (clock.since_ms(), None);
+    let mut saved_at = None::<Instant>;
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
@@ -33,25 +33,25 @@ pub(crate) async fn compare_clocks(member: Arc<Member>) {
             match tokio::task::spawn_blocking(move || save(&store, KEY, since_ms)).await {
                 Ok(Ok(())) => saved = Some(since_ms),
                 Ok(Err(error)) => {
-                    tracing::debug!(%error, "saving when the shared time began is tried again")
+                    tracing::debug!(%error, "cannot save the time at which the clocks first agreed; retrying")
                 }
                 Err(_) => return,
             }
         }
-        let is_due = believed_at.is_none_or(|at| at.elapsed() >= BELIEVED_EVERY);
-        let believed_ms = clock.state().believed_ms;
-        if let Some(believed_ms) = believed_ms.filter(|_| is_due) {
+        let is_due = saved_at.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        let trusted_ms = clock.state().trusted_ms;
+        if let Some(trusted_ms) = trusted_ms.filter(|_| is_due) {
             let store = member.replicas.environment().store.clone();
-            // If this fails, the older time stays, and after a restart it may take longer until the clock counts.
-            drop(tokio::task::spawn_blocking(move || save(&store, BELIEVED_KEY, believed_ms)).await);
-            believed_at = Some(Instant::now());
+            // If this fails, the older time remains, and after a restart it may take longer until the clock is trusted.
+            drop(tokio::task::spawn_blocking(move || save(&store, TRUSTED_KEY, trusted_ms)).await);
+            saved_at = Some(Instant::now());
         }
-        let complaint = clock.complaint();
-        match &complaint {
-            Some(complaint) if said.is_none() => tracing::warn!("this node needs attention: {complaint}"),
-            None if said.is_some() => tracing::info!("the clock of this node is right again"),
+        let warning = clock.warning();
+        match &warning {
+            Some(warning) if logged.is_none() => tracing::warn!("this node needs attention: {warning}"),
+            None if logged.is_some() => tracing::info!("the clock of this node is correct again"),
             _ => {}
         }
-        said = complaint;
+        logged = warning;
     }
 }

@@ -1,7 +1,8 @@
-//! Conditions: what an operator should know or fix. Each node reports its own, and any node can list those of all nodes.
+//! Conditions: problems that an operator should know about or fix. Each node reports its own, and any node can list
+//! those of all nodes.
 //!
-//! This file has the conditions that keep clients from writing or reading. Their messages contain no figures that change all the
-//! time, since each change is reported to everyone who watches the cluster.
+//! This file defines the conditions that prevent clients from writing or reading, and collects all others. Messages
+//! contain no constantly changing figures, because each change is sent to every client that watches the cluster.
 
 use quorate_cluster_config::PartitionId;
 use quorate_protocol::Condition;
@@ -13,19 +14,19 @@ use crate::{
     planner::removals,
 };
 
-/// The kind of condition under which a node takes no records, but still serves reads and trims.
+/// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
-/// The kinds of conditions that keep a whole node from serving clients. Other nodes may serve them meanwhile.
+/// The kinds of conditions that prevent a whole node from serving clients. Other nodes may still serve them.
 const CANNOT_SERVE: [&str; 4] = [DISK_FULL, "metadata_stopped", "all_replicas_failed", "client_connections_full"];
 
 impl Member {
-    /// This node's report to the others.
+    /// Builds this node's report for the other nodes.
     pub(crate) fn report(&self) -> NodeReport {
         let (clock_ms, shared_since_ms) = (self.clock.own_ms(), self.clock.since_ms());
         NodeReport { clock_ms, shared_since_ms, conditions: self.own_conditions() }
     }
 
-    /// The conditions of all nodes that are up.
+    /// Returns the conditions of all nodes that are up.
     pub fn conditions(&self) -> Vec<Condition> {
         let mut conditions = self.own_conditions();
         conditions
@@ -34,12 +35,12 @@ impl Member {
         conditions
     }
 
-    /// Why clients should use another node; `None` if this one can serve them.
+    /// Returns the reason why clients should use another node; `None` if this node can serve them.
     pub fn cannot_serve(&self) -> Option<String> {
         self.obstacles().next().map(|condition| condition.message)
     }
 
-    /// Why even clients that only read and trim should use another node; `None` if this one can serve them.
+    /// Like [`Member::cannot_serve`], for clients that only read and trim.
     pub fn cannot_serve_readers(&self) -> Option<String> {
         self.obstacles().find(|condition| condition.kind != DISK_FULL).map(|condition| condition.message)
     }
@@ -48,7 +49,7 @@ impl Member {
         self.own_conditions().into_iter().filter(|condition| CANNOT_SERVE.contains(&condition.kind.as_str()))
     }
 
-    /// The current conditions of this node.
+    /// Returns the current conditions of this node.
     pub fn own_conditions(&self) -> Vec<Condition> {
         let found = [
             self.disk_full(),
@@ -74,12 +75,12 @@ impl Member {
     fn disk_full(&self) -> Option<Condition> {
         let message = match self.space.without_room() {
             _ if self.space.is_low() => {
-                "its disk has less room than log.reserve_bytes, so it takes no records; make room, or lower retention"
+                "its disk has less free space than log.reserve_bytes, so it rejects appends; free up space, or reduce retention"
                     .to_owned()
             }
             0 => return None,
             count => format!(
-                "{count} of its replicas stopped for want of disk room, quota or open files: they go on by themselves once there are some; make room, or raise the limit"
+                "{count} of its replicas ran out of disk space, disk quota or file descriptors and will restart automatically once these are available; free up space, or raise the limit"
             ),
         };
         Some(self.unhealthy(DISK_FULL, message))
@@ -87,22 +88,22 @@ impl Member {
 
     fn metadata_stopped(&self) -> Option<Condition> {
         let status = self.metadata.raft().status();
-        // On a full disk it stops like other replicas, and starts again by itself.
+        // On a full disk it stops like other replicas, and restarts automatically.
         let failure = status.failure.filter(|_| !status.storage_full)?;
-        let message = format!("its replica of the metadata has stopped: {failure}; restart the node");
+        let message = format!("its metadata replica has stopped: {failure}; restart the node");
         Some(self.unhealthy("metadata_stopped", message))
     }
 
     /// Reports that every log syncs its own file because the journal has failed.
     fn journal_failed(&self) -> Option<Condition> {
         let has_failed = self.replicas.environment().engine.stats().writers.journals_out_of_use > 0;
-        let message = "after a failed write or sync, its logs cannot share their syncs any more, so writes take longer; check its disk and restart it";
+        let message = "its journal is disabled after a failed write or sync, so each log syncs separately and writes are slower; check the disk and restart the node";
         has_failed.then(|| Condition { unhealthy: false, ..self.unhealthy("journal", message.to_owned()) })
     }
 
     fn clock_wrong(&self) -> Option<Condition> {
-        let message = self.clock.complaint()?;
-        // The node is healthy all the same: retention ignores a wrong clock, and nothing else depends on it.
+        let message = self.clock.warning()?;
+        // The node is still healthy: retention ignores a wrong clock, and nothing else depends on it.
         Some(Condition { unhealthy: false, ..self.unhealthy("clock", message) })
     }
 
@@ -111,23 +112,24 @@ impl Member {
         let message = format!(
             "it lacks the listener {name}, which node {node} has, so clients of that listener may not reach it; add it to listeners and restart the node"
         );
-        // Every cluster passes through this while it gets a listener, one node after the other.
+        // Not unhealthy: this state is normal while a listener is added in a rolling restart.
         Some(Condition { unhealthy: false, ..self.unhealthy("listener_missing", message) })
     }
 
     fn replicas_failed(&self) -> Option<Condition> {
-        let (failed, all) = self.look_at_status(failed)?;
+        let (failed, all) = self.with_status(failed)?;
         let Failed { partition, reason, count } = failed?;
         let state = self.metadata.state();
         let topic =
             state.topic(partition.topic).map_or_else(|| partition.topic.to_string(), |row| row.name.to_string());
-        let which = format!("that of partition {} of {topic}: {reason}", partition.index);
+        let which = format!("partition {} of {topic}: {reason}", partition.index);
         let (kind, message) = match (count, all) {
-            (1, false) => ("replicas_failed", format!("one of its replicas has failed, {which}")),
-            (_, false) => ("replicas_failed", format!("{count} of its replicas have failed, first {which}")),
-            (_, true) => {
-                ("all_replicas_failed", format!("all of its replicas have failed, is its disk mounted? First {which}"))
-            }
+            (1, false) => ("replicas_failed", format!("one of its replicas has failed: {which}")),
+            (_, false) => ("replicas_failed", format!("{count} of its replicas have failed, including {which}")),
+            (_, true) => (
+                "all_replicas_failed",
+                format!("all of its replicas have failed (is its disk mounted?), including {which}"),
+            ),
         };
         Some(self.unhealthy(kind, message))
     }
@@ -136,7 +138,7 @@ impl Member {
         (self.client_slots.free() == 0).then(|| {
             let most = self.config.limits.client_connections;
             let message = format!(
-                "it has {most} connections of clients and refuses others; close some, or raise limits.client_connections"
+                "it has reached its limit of {most} client connections and rejects new ones; close some, or raise limits.client_connections"
             );
             self.unhealthy("client_connections_full", message)
         })
@@ -152,7 +154,7 @@ struct Failed {
     count: usize,
 }
 
-/// The replicas that have failed, if any, and whether all replicas of the node have.
+/// Returns the failed replicas, if any, and whether all replicas of the node have failed.
 fn failed(status: &NodeStatus) -> (Option<Failed>, bool) {
     let mut failed = status.replicas.iter().filter_map(|replica| Some((replica.partition, replica.failure.as_ref()?)));
     let Some((partition, reason)) = failed.next() else { return (None, false) };

@@ -1,32 +1,32 @@
-//! Tells operators that strangers can do everything.
+//! The condition that warns when unauthenticated clients have full access.
 
 use quorate_cluster_config::{Address, NodeConfig};
 use quorate_protocol::Condition;
 
 use crate::Member;
 
-/// The address at which somebody on another machine can do everything: as an administrator without a login, or as a node.
+/// Returns an address at which other machines get full access: as an administrator without logging in, or as a node.
 fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&Address> {
     let for_clients = config.exposed_to_clients().filter(|_| is_open);
     for_clients.or_else(|| config.exposed_to_nodes().filter(|_| !is_sealed))
 }
 
-/// The same for this node, as things are.
+/// Returns an address of this node at which other machines currently get full access without authentication, if any.
 pub fn open_address_of(member: &Member) -> Option<&Address> {
-    // Until a new cluster is closed, it serves no clients.
+    // A new cluster that is about to require authentication serves no clients until it does.
     let is_open = member.metadata.state().is_open() && !member.is_closing();
     open_address(&member.config, is_open, member.keyring().trusted().is_sealed())
 }
 
-/// What to say about that.
+/// Returns the condition of a node that has such an address.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
     open_address_of(member).map(|address| Condition {
         node: member.identity.node,
         kind: "open_to_everyone".to_owned(),
-        // Clients can work.
+        // The node can still serve clients.
         unhealthy: false,
         message: format!(
-            "anybody who reaches {address} can read, write and delete everything; `quorate security status` says how to change that"
+            "anyone who can reach {address} can read, write and delete everything; `quorate security status` shows how to secure the cluster"
         ),
     })
 }

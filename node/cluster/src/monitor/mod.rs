@@ -1,4 +1,5 @@
-//! What a node knows of itself and of the others: who is up, what they report, what time it is. Changes nothing else.
+//! The tasks that update the state in `health/`, and the conditions and cluster views derived from it. They change
+//! neither the metadata nor any replica.
 
 pub(crate) mod certificate_expiry;
 pub(crate) mod clock_check;

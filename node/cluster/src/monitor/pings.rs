@@ -5,37 +5,37 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use quorate_cluster_config::NodeId;
 use tokio::time::Instant;
 
-use crate::{Member, health::failure_detector::Answer, timer::every};
+use crate::{Member, health::failure_detector::PingOutcome, timer::every};
 
-/// Between two pings to a node.
+/// The interval between pings to a node.
 const PING_INTERVAL: Duration = Duration::from_millis(150);
-/// Between two pings to a node that refuses them and is not suspected yet.
+/// The interval between pings to a node that refuses them and is not suspected yet.
 const REFUSED_PAUSE: Duration = Duration::from_millis(40);
-/// A ping that fails this soon was refused; a ping that fails later had no answer.
+/// A ping that fails within this time counts as refused; a later failure counts as no response.
 const REFUSED_WITHIN: Duration = Duration::from_millis(100);
-/// How long an answer may take.
+/// The timeout for a ping response.
 const PING_TIMEOUT: Duration = Duration::from_secs(1);
-/// If the last look was so long ago, this node itself was asleep: then it suspects no other node.
-const ASLEEP: Duration = Duration::from_millis(400);
-/// Pings all other nodes, and looks who answers.
+/// A gap of this length between two iterations means that this node itself was stalled. It then suspects no other node.
+const STALLED_AFTER: Duration = Duration::from_millis(400);
+/// Pings all other nodes, and updates the failure detector from the responses.
 pub(crate) async fn watch_nodes(member: Arc<Member>) {
     let mut ticks = every(PING_INTERVAL);
-    let mut looked = Instant::now();
+    let mut last_update = Instant::now();
     loop {
         let in_time = tokio::select! {
             _ = ticks.tick() => true,
-            () = member.detector.hurry.notified() => false,
+            () = member.detector.ping_now.notified() => false,
         };
         let now = Instant::now();
-        let asleep = now.duration_since(looked) >= ASLEEP;
-        looked = now;
+        let stalled = now.duration_since(last_update) >= STALLED_AFTER;
+        last_update = now;
         let nodes: BTreeSet<NodeId> =
             member.directory.nodes().into_iter().filter(|node| *node != member.identity.node).collect();
-        if asleep {
-            tracing::debug!("this node was asleep; it suspects no other node for that");
+        if stalled {
+            tracing::debug!("this node was stalled; ignoring missed pings");
         }
-        let changed = member.detector.look(&nodes, now, asleep);
-        // The others are told at once of new suspects.
+        let changed = member.detector.update(&nodes, now, stalled);
+        // New suspects are sent to the other nodes immediately.
         for (node, heard) in member.detector.to_ping(member.identity.node, now, in_time || changed) {
             tokio::spawn(ping(member.clone(), node, heard));
         }
@@ -55,16 +55,16 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         }
     };
     let began = Instant::now();
-    let answer = match tokio::time::timeout(PING_TIMEOUT, ask).await {
-        Ok(Some(suspects)) => Answer::Suspects(suspects),
-        Ok(None) if began.elapsed() < REFUSED_WITHIN => Answer::Refused,
-        Ok(None) | Err(_) => Answer::None,
+    let outcome = match tokio::time::timeout(PING_TIMEOUT, ask).await {
+        Ok(Some(suspects)) => PingOutcome::Suspects(suspects),
+        Ok(None) if began.elapsed() < REFUSED_WITHIN => PingOutcome::Refused,
+        Ok(None) | Err(_) => PingOutcome::None,
     };
-    let is_refused = answer == Answer::Refused;
-    member.detector.answered(node, answer, Instant::now());
+    let is_refused = outcome == PingOutcome::Refused;
+    member.detector.record_outcome(node, outcome, Instant::now());
     // Until the node is suspected, it is pinged more often.
     if is_refused && !member.detector.suspects().contains(&node) {
         tokio::time::sleep(REFUSED_PAUSE).await;
-        member.detector.hurry.notify_one();
+        member.detector.ping_now.notify_one();
     }
 }

@@ -13,16 +13,16 @@ use crate::{
     timer::every,
 };
 
-/// The versions of the peer protocol from which on nodes report, tell their listeners, and tell of their machine.
+/// The first peer protocol versions with reports, with listeners, and with machine details.
 const REPORTS_SINCE: u16 = 8;
 const LISTENERS_SINCE: u16 = 9;
 const MACHINE_SINCE: u16 = 12;
-/// How often every other node is asked.
+/// The interval at which each other node is polled.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a node may take to answer.
+/// The timeout for a node's response.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
-    let (asked, context) = (Instant::now(), within(CALL_TIMEOUT));
+    let (requested, context) = (Instant::now(), within(CALL_TIMEOUT));
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
         REPORTS_SINCE..LISTENERS_SINCE => match client.report(context).await {
@@ -40,11 +40,14 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
     };
     member.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
-        member.peer_statuses.take_report(node, Reported { asked, came: Instant::now(), report: Arc::new(report) });
+        member
+            .peer_statuses
+            .take_report(node, Reported { requested, received: Instant::now(), report: Arc::new(report) });
     }
 }
 
-/// Asks all other nodes for their status and report, twice a second. Stops this node if they say that it was removed.
+/// Polls all other nodes for their status and report, twice per second. Stops this node if they report that it was
+/// removed.
 pub(crate) async fn ask_peers(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
@@ -55,13 +58,13 @@ pub(crate) async fn ask_peers(member: Arc<Member>) {
             let ask = async {
                 let Ok(client) = member.rpc.get(node).await else { return };
                 match client.status(within(CALL_TIMEOUT), member.peer_statuses.version(node)).await {
-                    Ok(Ok(answer)) => member.peer_statuses.take(node, answer),
+                    Ok(Ok(response)) => member.peer_statuses.take(node, response),
                     Ok(Err(_)) => {}
                     Err(error) => return member.rpc.forget_after(&error, node).await,
                 }
                 ask_report(member, node, &client).await;
             };
-            // A node that hangs must not keep the statuses of the others from coming.
+            // A node that hangs must not block the polling of the others.
             drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);
         }))
         .await;

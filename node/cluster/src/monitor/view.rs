@@ -24,12 +24,13 @@ use crate::{
     planner::plan,
 };
 
-/// Topics that take more bytes come in several pages.
+/// The size limit of a page. Longer topic lists are split into several pages.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
-/// Longest detail of a damaged replica, in bytes: a topic with all of its replicas damaged fits into an answer.
+/// The maximum length of the detail of a damaged replica, in bytes. A topic whose replicas are all damaged must fit
+/// into a response.
 const DETAIL_BYTES_MAX: usize = 1 << 10;
 
-/// All that is known of replicas at one moment.
+/// The known state of the replicas at one point in time.
 struct Snapshot {
     us: NodeId,
     replicas: BTreeMap<(NodeId, quorate_cluster_config::ReplicaId), ReplicaStatus>,
@@ -43,8 +44,8 @@ impl Snapshot {
         Self::of(member, |_| true)
     }
 
-    /// What is known of the replicas of some partitions. Clients look a new topic up again and again until it has leaders, which must
-    /// not cost more the more other topics there are.
+    /// Takes a snapshot of selected partitions. Clients poll a new topic until it has leaders, and the cost of that
+    /// must not grow with the number of other topics.
     fn of(member: &Member, is_wanted: impl Fn(PartitionId) -> bool) -> Self {
         let mut statuses: Vec<Arc<NodeStatus>> = member.peer_statuses.up();
         statuses.push(Arc::new(member.status()));
@@ -53,7 +54,7 @@ impl Snapshot {
         let mut replicas = BTreeMap::new();
         for status in statuses {
             for replica in status.replicas.iter().filter(|replica| is_wanted(replica.partition)) {
-                // Followers report a new leader before its own next status comes.
+                // Followers may report a new leader before the leader's own next status arrives.
                 let leads = (replica.role == ReplicaRole::Leader).then_some(status.node);
                 if let Some(node) = leads.or(replica.leader).filter(|node| up.contains(node)) {
                     let newest = leaders.entry(replica.partition).or_default();
@@ -70,7 +71,8 @@ impl Snapshot {
         let hint = self.leaders.get(&id).copied().unwrap_or_default();
         let replica = |assignment: &Assignment| {
             let status = self.replicas.get(&(assignment.node, assignment.replica));
-            // Two nodes may both report that they lead: the one with the older term has not heard of the new leader yet.
+            // Two nodes may both report that they lead: the one with the older term has not learned of the new leader
+            // yet.
             let role = status.map_or(ReplicaRole::Unknown, |status| match status.role {
                 ReplicaRole::Leader if hint.node != Some(assignment.node) => ReplicaRole::Follower,
                 role => role,
@@ -92,7 +94,8 @@ impl Snapshot {
         PartitionInfo { index: id.index, leader: hint.node, leader_epoch: hint.epoch, high_watermark, replicas }
     }
 
-    /// Whether nobody can commit in the partition. A leader that has lost its majority keeps its role, so that it still serves readers.
+    /// Returns true if the partition cannot commit. A leader that has lost its majority keeps its role, so that it
+    /// still serves reads.
     fn is_leaderless(&self, partition: &PartitionInfo, placed: &[Assignment]) -> bool {
         partition.leader.is_none() || !partition.has_majority(placed.len(), |node| self.up.contains(&node))
     }
@@ -101,7 +104,8 @@ impl Snapshot {
         self.metadata_voters.iter().filter(|voter| self.up.contains(voter)).count() * 2 > self.metadata_voters.len()
     }
 
-    /// Whether a replica of the partition is down, missing, failed, damaged or behind what was committed a while ago.
+    /// Returns true if a replica of the partition is down, missing, failed, damaged, or behind an earlier high
+    /// watermark.
     fn is_under_replicated(&self, placed: &[Assignment]) -> bool {
         let status = |assignment: &Assignment| self.replicas.get(&(assignment.node, assignment.replica));
         let settled = placed.iter().filter_map(status).map(|status| status.settled_offset).max().unwrap_or(0);
@@ -115,7 +119,7 @@ impl Snapshot {
         })
     }
 
-    /// A topic with its replicas, also those that a move is adding.
+    /// Describes a topic with its replicas, including those that a reassignment is adding.
     fn topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicInfo {
         let with_joining = |(index, placed): (u32, &Vec<Assignment>)| {
             let id = PartitionId { topic: topic.id, index };
@@ -138,7 +142,7 @@ impl Snapshot {
         }
     }
 
-    /// One page of the topics that a client sees, by name, from after `after` on.
+    /// Returns one page of the topics visible to a client, sorted by name, starting after `after`.
     fn page(
         &self,
         state: &MetadataState,
@@ -212,13 +216,13 @@ fn departure(leaving: Leaving) -> Departure {
     }
 }
 
-/// Whether a replica was refused, has stopped or is damaged.
+/// Returns true if a replica failed to start, has stopped or is damaged.
 fn is_failed(replica: &ReplicaInfo) -> bool {
     replica.role == ReplicaRole::Failed || replica.detail.is_some()
 }
 
 impl Member {
-    /// The cluster as this node sees it, with the numbers of topics and replicas that somebody sees.
+    /// Describes the cluster as this node sees it. The topic and replica counts cover only topics that pass `is_seen`.
     pub fn cluster_info(&self, is_seen: impl Fn(&MetadataState, &TopicRow) -> bool) -> ClusterInfo {
         let state = self.metadata.state();
         let seen: Vec<&TopicRow> = state.topics().filter(|topic| is_seen(&state, topic)).collect();
@@ -228,7 +232,7 @@ impl Member {
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let placed = seen.iter().flat_map(|topic| &topic.partitions);
         let leaderless = partitions().zip(placed.clone()).filter(|(p, placed)| snapshot.is_leaderless(p, placed));
-        // Right after a restart the node only remembers who led before.
+        // Immediately after a restart, the node only knows the previous leader.
         let metadata_is_led = self.is_current.load(Relaxed) && snapshot.has_metadata_majority();
         let under_replicated = placed.filter(|placed| snapshot.is_under_replicated(placed)).count();
         ClusterInfo {
@@ -246,7 +250,8 @@ impl Member {
         }
     }
 
-    /// [`Member::tasks`] for a client that may wait for their end. Old metadata could tell it that there are none.
+    /// Like [`Member::tasks`], for a client that may wait for the tasks to finish. Fails while the metadata may be
+    /// stale, since stale metadata could wrongly show no tasks.
     pub async fn current_tasks(
         &self,
         min_metadata_index: u64,
@@ -254,13 +259,14 @@ impl Member {
     ) -> Result<TasksResponse, ApiError> {
         if self.awaits_metadata() {
             let message =
-                format!("node {} has not heard of its cluster since its start; try another", self.identity.node);
+                format!("node {} has not reached its cluster since it started; try another node", self.identity.node);
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         self.tasks(min_metadata_index, is_seen).await
     }
 
-    /// What the cluster is changing by itself: moves of topics that a client sees, leaving nodes, balancing.
+    /// Returns the background changes in progress: reassignments of topics visible to the client, leaving nodes, and
+    /// rebalancing.
     pub async fn tasks(
         &self,
         min_metadata_index: u64,
@@ -305,11 +311,11 @@ impl Member {
         })
     }
 
-    /// Waits until this node has the metadata that a client has seen.
+    /// Waits until this node has applied the metadata that a client has seen.
     async fn wait_for_metadata(&self, index: u64) -> Result<(), ApiError> {
         if index > 0 && !self.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await {
             let message =
-                format!("node {} is behind the metadata this client has seen; try another", self.identity.node);
+                format!("node {} has older metadata than this client has seen; try another node", self.identity.node);
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         Ok(())
@@ -328,7 +334,7 @@ impl Member {
         partitions
     }
 
-    /// One page of the topics that a client sees, by name.
+    /// Returns one page of the topics visible to a client, sorted by name.
     pub async fn topics_page(
         &self,
         request: &TopicsPageRequest,
@@ -341,7 +347,7 @@ impl Member {
         Ok(Snapshot::take(self).page(&state, metadata_index, request.after.as_ref(), is_seen))
     }
 
-    /// The topics that a client asks for and sees.
+    /// Returns the requested topics that are visible to the client.
     pub async fn topics(
         &self,
         request: &TopicsRequest,
@@ -359,7 +365,7 @@ impl Member {
             TopicSelector::Id(id) => match state.topic(*id).filter(is_seen) {
                 Some(topic) => Some(topic),
                 None if state.was_deleted(*id) => {
-                    return Err(ApiError::new(ErrorCode::TopicDeleted, format!("the topic of id {id} was deleted")));
+                    return Err(ApiError::new(ErrorCode::TopicDeleted, format!("the topic with id {id} was deleted")));
                 }
                 None => {
                     return Err(ApiError::new(ErrorCode::UnknownTopic, format!("no topic has the id {id}")));
@@ -376,7 +382,7 @@ impl Member {
         Ok(TopicsResponse { metadata_index, nodes, topics })
     }
 
-    /// All nodes, and the wanted topics by name.
+    /// Returns all nodes, and the selected topics sorted by name.
     pub fn look_at_topics(
         &self,
         state: &MetadataState,

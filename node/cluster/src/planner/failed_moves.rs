@@ -1,10 +1,10 @@
-//! Cancels moves whose new replica cannot be used. The planner then plans what is still wanted anew.
+//! Cancels reassignments whose new replica cannot be used. The planner then replans the changes that are still needed.
 //!
-//! A new replica has failed if its node could not open its log, or has stopped it. If its node is down, the move is cancelled only
-//! if another node could take the replica. In both cases the node is paused: it gets no new replicas for a while, and for longer
-//! each time. Meanwhile other nodes are chosen, if there are any.
+//! A new replica has failed if its node could not open its log, or has stopped it. If its node is down, the
+//! reassignment is canceled only if another node could host the replica. In both cases the node is paused: it gets no
+//! new replicas for a period that grows with each failure. In the meantime other nodes are chosen, if there are any.
 //!
-//! Cancelling is safe at any time: the partition's leader removes the new replica only if it does not vote yet.
+//! Canceling is safe at any time: the partition's leader removes the new replica only if it is not a voter yet.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,28 +18,30 @@ use tokio::time::Instant;
 
 use crate::Member;
 
-/// How long a new replica must have failed before its move is cancelled: its node may just be starting it again.
+/// The time for which a new replica must have failed before its reassignment is canceled: its node may be restarting
+/// it.
 const FAILED_FOR: Duration = Duration::from_secs(5);
-/// How long the node of a new replica must have been down before the move is cancelled: a restart takes less.
+/// The time for which the node of a new replica must be down before the reassignment is canceled. A restart takes less.
 const AWAY_FOR: Duration = Duration::from_secs(60);
-/// Between two requests to cancel the same move. A move whose new replica votes already goes on instead.
+/// The interval between requests to cancel the same reassignment. If the new replica is already a voter, the
+/// reassignment continues instead.
 const ASKED_AGAIN_AFTER: Duration = Duration::from_secs(10);
-/// How long a node is paused after a new replica failed: twice as long each time, up to [`PAUSE_MAX`].
+/// The initial pause of a node after a new replica failed. It doubles with each failure, up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// After so many failures of a node, replicas count as balanced without it.
+/// The number of failures of a node after which replicas count as balanced without it.
 const FAILURES_MAX: u32 = 3;
 
-/// What is wrong with a new replica.
+/// The reason why a new replica cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trouble {
     Failed,
     Away,
 }
 
-/// What the metadata leader remembers of new replicas that could not be used.
+/// The metadata leader's record of new replicas that could not be used.
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals {
+pub(crate) struct FailedMoves {
     troubled: BTreeMap<ReplicaId, (Trouble, Instant)>,
     asked: BTreeMap<ReplicaId, Instant>,
     paused: BTreeMap<NodeId, Pause>,
@@ -52,14 +54,14 @@ struct Pause {
     until: Instant,
 }
 
-impl Arrivals {
-    /// The moves to cancel now.
-    pub(crate) fn given_up(&mut self, member: &Member, state: &MetadataState) -> Vec<MetadataCommand> {
+impl FailedMoves {
+    /// Returns the commands for the reassignments to cancel now.
+    pub(crate) fn cancellations(&mut self, member: &Member, state: &MetadataState) -> Vec<MetadataCommand> {
         let live = member.live_nodes();
-        self.give_up(state, &live, |add| has_failed(member, add), Instant::now())
+        self.cancellations_at(state, &live, |add| has_failed(member, add), Instant::now())
     }
 
-    fn give_up(
+    fn cancellations_at(
         &mut self,
         state: &MetadataState,
         live: &[NodeId],
@@ -75,30 +77,30 @@ impl Arrivals {
             })
             .collect();
         self.troubled.retain(|replica, (trouble, _)| troubled.get(replica) == Some(trouble));
-        // A node that was only down and is back is not paused any more.
+        // A node that was only down is no longer paused once it is back.
         let is_back = |node: &NodeId, pause: &Pause| pause.trouble == Trouble::Away && live.contains(node);
         self.paused.retain(|node, pause| now < pause.until + PAUSE_MAX && !is_back(node, pause));
         let moved: BTreeSet<ReplicaId> = on_their_way().map(|(_, add)| add.replica).collect();
         self.asked.retain(|replica, _| moved.contains(replica));
-        let mut given_up = Vec::new();
+        let mut cancellations = Vec::new();
         for (row, add) in on_their_way() {
             let Some(trouble) = troubled.get(&add.replica).copied() else { continue };
             let (_, since) = *self.troubled.entry(add.replica).or_insert((trouble, now));
-            let patience = if trouble == Trouble::Failed { FAILED_FOR } else { AWAY_FOR };
+            let delay = if trouble == Trouble::Failed { FAILED_FOR } else { AWAY_FOR };
             let was_asked = self.asked.get(&add.replica).is_some_and(|at| now < *at + ASKED_AGAIN_AFTER);
-            if now < since + patience || was_asked {
+            if now < since + delay || was_asked {
                 continue;
             }
             if self.asked.insert(add.replica, now).is_none() {
                 self.pause(add.node, trouble, now);
             }
-            tracing::warn!(partition = %row.partition, replica = %add.replica, node = %add.node, ?trouble, "a new replica cannot be used: its move is cancelled");
-            given_up.push(MetadataCommand::CancelMove { partition: row.partition });
+            tracing::warn!(partition = %row.partition, replica = %add.replica, node = %add.node, ?trouble, "a new replica cannot be used: canceling its reassignment");
+            cancellations.push(MetadataCommand::CancelMove { partition: row.partition });
         }
-        given_up
+        cancellations
     }
 
-    /// Replicas that fail while their node is paused were begun before, and do not count as another failure.
+    /// Pauses a node. Replicas that fail during the pause were created before it, and do not count as another failure.
     fn pause(&mut self, node: NodeId, trouble: Trouble, now: Instant) {
         let known = self.paused.get(&node).copied();
         if known.is_some_and(|pause| now < pause.until) {
@@ -109,8 +111,8 @@ impl Arrivals {
         self.paused.insert(node, Pause { trouble, failures, until: now + pause });
     }
 
-    /// Whether another live node could take the new replica of a move. A replica that replaces one on the same node cannot go
-    /// elsewhere.
+    /// Returns true if another live node could host the new replica of a reassignment. A replica that replaces one on
+    /// the same node cannot go elsewhere.
     fn has_other_target(&self, state: &MetadataState, live: &[NodeId], row: &MoveRow, now: Instant) -> bool {
         let placed =
             state.topic(row.partition.topic).and_then(|topic| topic.partitions.get(row.partition.index as usize));
@@ -125,19 +127,20 @@ impl Arrivals {
         self.paused.get(&node).is_some_and(|pause| now < pause.until)
     }
 
-    /// The nodes that get no new replicas now.
+    /// Returns the nodes that currently get no new replicas.
     pub(crate) fn paused(&self) -> BTreeSet<NodeId> {
         let now = Instant::now();
         self.paused.keys().copied().filter(|node| self.is_paused(*node, now)).collect()
     }
 
-    /// Whether balancing still waits for the paused nodes: none of them has failed [`FAILURES_MAX`] times yet.
-    pub(crate) fn is_hopeful(&self) -> bool {
+    /// Returns true if rebalancing still waits for the paused nodes: none of them has failed [`FAILURES_MAX`] times
+    /// yet.
+    pub(crate) fn awaits_paused(&self) -> bool {
         self.paused.values().all(|pause| pause.failures < FAILURES_MAX)
     }
 }
 
-/// Whether a replica's node reports it as failed.
+/// Returns true if a replica's node reports it as failed.
 fn has_failed(member: &Member, replica: Assignment) -> bool {
     if replica.node == member.identity.node {
         return member.replicas.has_failed(replica.replica);
@@ -146,7 +149,7 @@ fn has_failed(member: &Member, replica: Assignment) -> bool {
         let known = status.replicas.binary_search_by_key(&replica.replica, |known| known.replica);
         known.is_ok_and(|at| status.replicas[at].role == ReplicaRole::Failed)
     };
-    member.peer_statuses.said(replica.node, failed).unwrap_or_default()
+    member.peer_statuses.with_status(replica.node, failed).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -160,7 +163,7 @@ mod tests {
 
     const PARTITION: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
 
-    /// Four nodes and a partition that is to go from node 1 to node 2.
+    /// Four nodes, and a partition that is being reassigned from node 1 to node 2.
     fn moving() -> MetadataState {
         let mut state = MetadataState::default();
         let address = Address::parse("localhost:1").unwrap();
@@ -183,65 +186,69 @@ mod tests {
         assert_eq!(state.move_of(PARTITION).unwrap().add.unwrap().node, NodeId(to));
     }
 
-    /// How many moves are cancelled, and the nodes that are paused from then on.
+    /// Returns the number of canceled reassignments, and the nodes that are paused afterward.
     fn look(
-        arrivals: &mut Arrivals,
+        failed_moves: &mut FailedMoves,
         state: &mut MetadataState,
         live: &[u64],
         failed: bool,
         at: Instant,
     ) -> (usize, Vec<u64>) {
         let live: Vec<NodeId> = live.iter().copied().map(NodeId).collect();
-        let given_up = arrivals.give_up(state, &live, |_| failed, at);
-        for command in &given_up {
+        let cancellations = failed_moves.cancellations_at(state, &live, |_| failed, at);
+        for command in &cancellations {
             state.apply(command, 7);
             assert_eq!(state.move_of(PARTITION).unwrap().step, MoveStep::TakingBack);
             let done = *state.move_of(PARTITION).unwrap();
             state.apply(&MetadataCommand::AdvanceMove { done }, 8);
         }
-        let paused = arrivals.paused.keys().filter(|node| arrivals.is_paused(**node, at));
-        (given_up.len(), paused.map(|node| node.0).collect())
+        let paused = failed_moves.paused.keys().filter(|node| failed_moves.is_paused(**node, at));
+        (cancellations.len(), paused.map(|node| node.0).collect())
     }
 
     #[test]
     fn a_new_replica_that_fails_is_given_up_and_its_node_is_left_alone_for_longer_each_time() {
-        let (mut state, mut arrivals, began) = (moving(), Arrivals::default(), Instant::now());
+        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
         let all = [1, 2, 3, 4];
-        assert_eq!(look(&mut arrivals, &mut state, &all, true, began), (0, vec![]), "it may just be starting");
-        assert_eq!(look(&mut arrivals, &mut state, &all, false, began + FAILED_FOR), (0, vec![]), "it runs now");
+        assert_eq!(look(&mut failed_moves, &mut state, &all, true, began), (0, vec![]), "it may just be starting");
+        assert_eq!(look(&mut failed_moves, &mut state, &all, false, began + FAILED_FOR), (0, vec![]), "it runs now");
         let mut now = began + FAILED_FOR;
         for failures in 1..=12 {
-            look(&mut arrivals, &mut state, &all, true, now);
+            look(&mut failed_moves, &mut state, &all, true, now);
             now += FAILED_FOR;
-            assert_eq!(look(&mut arrivals, &mut state, &all, true, now), (1, vec![2]));
-            assert_eq!(arrivals.is_hopeful(), failures < FAILURES_MAX);
+            assert_eq!(look(&mut failed_moves, &mut state, &all, true, now), (1, vec![2]));
+            assert_eq!(failed_moves.awaits_paused(), failures < FAILURES_MAX);
             let pause = (PAUSE * (1 << (failures - 1))).min(PAUSE_MAX);
-            assert_eq!(look(&mut arrivals, &mut state, &all, true, now + pause / 2), (0, vec![2]));
+            assert_eq!(look(&mut failed_moves, &mut state, &all, true, now + pause / 2), (0, vec![2]));
             now += pause;
-            assert_eq!(look(&mut arrivals, &mut state, &all, true, now), (0, vec![]));
+            assert_eq!(look(&mut failed_moves, &mut state, &all, true, now), (0, vec![]));
             go(&mut state, 2);
         }
     }
 
     #[test]
     fn one_whose_node_is_away_is_given_up_where_another_node_could_have_it() {
-        let (mut state, mut arrivals, began) = (moving(), Arrivals::default(), Instant::now());
-        assert_eq!(look(&mut arrivals, &mut state, &[1], false, began), (0, vec![]));
-        assert_eq!(look(&mut arrivals, &mut state, &[1], false, began + 2 * AWAY_FOR), (0, vec![]), "nobody else");
+        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
+        assert_eq!(look(&mut failed_moves, &mut state, &[1], false, began), (0, vec![]));
+        assert_eq!(
+            look(&mut failed_moves, &mut state, &[1], false, began + 2 * AWAY_FOR),
+            (0, vec![]),
+            "no other node"
+        );
         let now = began + 2 * AWAY_FOR;
-        assert_eq!(look(&mut arrivals, &mut state, &[1, 3], false, now), (0, vec![]), "it may just be restarting");
-        assert_eq!(look(&mut arrivals, &mut state, &[1, 3], false, now + AWAY_FOR), (1, vec![2]));
-        assert_eq!(look(&mut arrivals, &mut state, &[1, 2, 3], false, now + AWAY_FOR), (0, vec![]), "it is back");
+        assert_eq!(look(&mut failed_moves, &mut state, &[1, 3], false, now), (0, vec![]), "it may just be restarting");
+        assert_eq!(look(&mut failed_moves, &mut state, &[1, 3], false, now + AWAY_FOR), (1, vec![2]));
+        assert_eq!(look(&mut failed_moves, &mut state, &[1, 2, 3], false, now + AWAY_FOR), (0, vec![]), "it is back");
     }
 
     #[test]
     fn a_move_that_cannot_be_taken_back_is_not_asked_for_all_the_time() {
-        let (mut state, mut arrivals, began) = (moving(), Arrivals::default(), Instant::now());
+        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
         let live = [1, 2].map(NodeId);
         let mut asked = 0;
         for tenths in 0..600 {
             let now = began + Duration::from_millis(100) * tenths;
-            for command in arrivals.give_up(&state, &live, |_| true, now) {
+            for command in failed_moves.cancellations_at(&state, &live, |_| true, now) {
                 asked += 1;
                 state.apply(&command, 7);
                 let row = *state.move_of(PARTITION).unwrap();

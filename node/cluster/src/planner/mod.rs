@@ -1,7 +1,8 @@
-//! Where replicas should be, and the moves that bring them there. The loops run only on the node that leads the metadata
-//! group; leaders of partitions take the steps that the mover asks for.
+//! Replica placement and reassignments. The tasks run only on the metadata leader; partition leaders execute the steps
+//! that the mover requests.
 //!
-//! The goal and the step of each move are rows of the metadata, so the next metadata leader goes on from there.
+//! The target and the current step of each reassignment are stored in the metadata, so the next metadata leader resumes
+//! from there.
 
 pub(crate) mod failed_moves;
 pub(crate) mod mover;

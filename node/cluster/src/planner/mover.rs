@@ -1,8 +1,8 @@
-//! Drives moves: the metadata leader asks the leaders of partitions for one step after the other, and records each finished step in
-//! the metadata.
+//! Drives reassignments: the metadata leader requests one step at a time from the partition leaders, and records each
+//! completed step in the metadata.
 //!
-//! *Architecture invariant:* the next step of each move is in the metadata, and asking for it again does no harm. The metadata
-//! leader may crash between any two lines of this file: the next one goes on from the metadata.
+//! *Architecture invariant:* the next step of each reassignment is in the metadata, and requesting it is idempotent.
+//! The metadata leader may crash between any two lines of this file: the next one resumes from the metadata.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,22 +21,22 @@ use crate::{
     peers::{PeerFailure, StepRequest},
 };
 
-/// Between two rounds over all moves.
+/// The interval between passes over all reassignments.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Replicas moved to one node at the same time: they share the rate of catching up.
+/// The number of replicas copied to one node concurrently. They share the catch-up rate limit.
 const ARRIVING_AT_ONCE: usize = 4;
-/// Moves driven at the same time.
+/// The number of reassignments driven concurrently.
 const ASKED_AT_ONCE: usize = 64;
-/// How long the leader of a partition may take for a step.
+/// The timeout for a partition leader to execute a step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long the leader of a partition waits until it has the metadata that a request is based on.
+/// The time that a partition leader waits for the metadata on which a request is based.
 const METADATA_WAIT: Duration = Duration::from_secs(1);
-/// How long it may take to record a finished step.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for recording a completed step.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Drives all moves while this node leads the metadata group.
+/// Drives all reassignments while this node leads the metadata group.
 pub(crate) async fn drive_moves(member: Arc<Member>) {
-    // A task per move, so that one that hangs does not hold up the others.
+    // One task per reassignment, so that one that hangs does not block the others.
     let (mut driven, mut in_work, mut turn) = (JoinSet::new(), BTreeSet::new(), 0_usize);
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
@@ -44,14 +44,14 @@ pub(crate) async fn drive_moves(member: Arc<Member>) {
         while let Some(done) = driven.try_join_next() {
             match done {
                 Ok(partition) => _ = in_work.remove(&partition),
-                // The task panicked, and its partition is unknown: all moves may be driven again.
+                // The task panicked, and its partition is unknown: all reassignments may be driven again.
                 Err(_) => in_work.clear(),
             }
         }
-        // Read before the moves, which are then at least as new.
+        // Read the index first, so that the reassignments are at least as new.
         let metadata_index = member.metadata.applied_end().borrow().saturating_sub(1);
         let mut moves = due(member.metadata.state().moves());
-        // Start elsewhere each time, so that moves that cannot go on do not block the others.
+        // Rotate the starting point, so that stalled reassignments do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
         turn = turn.wrapping_add(ASKED_AT_ONCE);
@@ -67,7 +67,7 @@ pub(crate) async fn drive_moves(member: Arc<Member>) {
     }
 }
 
-/// The moves to drive now: the most advanced first, and not too many to one node.
+/// Returns the reassignments to drive now: the most advanced first, and a limited number per target node.
 fn due<'a>(moves: impl Iterator<Item = &'a MoveRow>) -> Vec<MoveRow> {
     let mut moves: Vec<MoveRow> = moves.copied().collect();
     moves.sort_by_key(|row| (std::cmp::Reverse(row.step), row.partition));
@@ -91,21 +91,23 @@ async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) {
                 StepProgress::TooLate => MetadataCommand::ResumeMove { row },
                 _ => MetadataCommand::AdvanceMove { done: row },
             };
-            match member.execute(&command, Instant::now() + NOTE_TIMEOUT).await {
+            match member.execute(&command, Instant::now() + RECORD_TIMEOUT).await {
                 Ok((reply, _)) => {
-                    tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "a step of a move is done")
+                    tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "completed a reassignment step")
                 }
-                Err(error) => tracing::debug!(partition = %row.partition, %error, "a step of a move is noted again"),
+                Err(error) => {
+                    tracing::debug!(partition = %row.partition, %error, "cannot record a reassignment step; retrying")
+                }
             }
         }
         Ok(StepProgress::Waiting { .. }) => {}
         Err(error) => {
-            tracing::debug!(partition = %row.partition, step = ?row.step, %error, "a step of a move is tried again")
+            tracing::debug!(partition = %row.partition, step = ?row.step, %error, "a reassignment step failed; retrying")
         }
     }
 }
 
-/// Asks the leader of the partition, here or on another node.
+/// Sends the request to the leader of the partition, on this node or another one.
 async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
     let partition = request.row.partition;
     let here = running(member, partition).is_some_and(|replica| replica.raft().status().role == Role::Leader);
@@ -118,7 +120,7 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
     }
     let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
     match client.take_step(crate::peers::within(STEP_TIMEOUT), *request).await {
-        Ok(answer) => answer,
+        Ok(response) => response,
         Err(error) => {
             member.rpc.forget(leader).await;
             Err(PeerFailure::Unknown(error.to_string()))
@@ -126,17 +128,17 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
     }
 }
 
-/// The replica of a partition that runs here.
+/// Returns the running replica of a partition on this node.
 fn running(member: &Member, partition: PartitionId) -> Option<Arc<PartitionReplica>> {
     let of_partition = |replica: &Arc<PartitionReplica>| replica.raft().group_id() == GroupId::Partition(partition);
-    // During a move this node may run two replicas of the partition: prefer the leader.
+    // During a reassignment this node may run two replicas of the partition: prefer the leader.
     let all = member.replicas.all_running();
     let mut groups: Vec<_> = all.iter().filter(|replica| of_partition(replica)).cloned().collect();
     groups.sort_by_key(|replica| replica.raft().status().role != Role::Leader);
     groups.into_iter().next()
 }
 
-/// Takes a step of a move as the leader of its partition, if the move is still at that step.
+/// Executes a reassignment step as the partition leader, if the reassignment is still at that step.
 pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
     let StepRequest { row, metadata_index } = request;
     let known = member.metadata.wait_applied(*metadata_index, METADATA_WAIT).await;
@@ -172,6 +174,6 @@ mod tests {
         let asked: Vec<u32> = due(moves.iter()).iter().map(|row| row.partition.index).collect();
         assert_eq!(asked, [11, 10, 0, 1, 2, 12]);
         let many: Vec<MoveRow> = (0..100).map(|index| row(index, MoveStep::Switching, 4)).collect();
-        assert_eq!(due(many.iter()).len(), 100, "what does not arrive is not held up");
+        assert_eq!(due(many.iter()).len(), 100, "steps that copy no data are not limited");
     }
 }

@@ -1,4 +1,5 @@
-//! Seals the cluster once all of its nodes speak with TLS: from then on they speak only with nodes whose keys the cluster knows.
+//! Enforces mutual TLS between nodes once all of them use TLS. From then on, nodes accept only peers whose keys are
+//! registered in the cluster.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +11,7 @@ use crate::{Member, metadata::leader_ticks::LeaderTicks, peer_keys::tls_migratio
 const INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Seals the cluster if it moves to TLS or has formed sealed. Runs on the metadata leader.
+/// Enforces mutual TLS if the cluster is migrating to TLS or was formed with it. Runs on the metadata leader.
 pub(crate) async fn seal_peers(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
@@ -28,10 +29,10 @@ pub(crate) async fn seal_peers(member: Arc<Member>) {
         let command = MetadataCommand::SetPeerSecurity { revision: Some(revision), security: PeerSecurity::Sealed };
         match member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await {
             Ok((MetadataReply::PeerSecuritySet, _)) => {
-                tracing::info!("the nodes speak only with TLS, and only with nodes whose keys the cluster knows");
+                tracing::info!("mutual TLS between nodes is now required: only nodes with registered keys can connect");
             }
-            // The next turn looks again.
-            other => tracing::debug!(?other, "the connections between the nodes were not sealed"),
+            // The next iteration checks again.
+            other => tracing::debug!(?other, "cannot require mutual TLS between nodes yet"),
         }
     }
 }
@@ -43,7 +44,8 @@ enum Next {
     SealOnceMoved,
 }
 
-/// `trusted` is what this node goes by: a cluster that formed with a secret is sealed before the metadata say so.
+/// `trusted` is the setting in effect on this node: a cluster formed with a secret requires mutual TLS before the
+/// metadata records that.
 fn next(state: &MetadataState, trusted: &PeersRow) -> Next {
     if state.allows_node_keys().is_err() || state.without_key().next().is_some() {
         return Next::Nothing;
@@ -80,6 +82,6 @@ mod tests {
         state.apply(&set(PeerSecurity::Moving), 4);
         assert_eq!(next(&state, &PeersRow::default()), Next::SealOnceMoved);
         state.apply(&set(PeerSecurity::Open), 5);
-        assert_eq!(next(&state, &formed), Next::Nothing, "it was opened again");
+        assert_eq!(next(&state, &formed), Next::Nothing, "mutual TLS was disabled again");
     }
 }

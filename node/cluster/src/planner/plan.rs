@@ -1,7 +1,8 @@
-//! Plans moves. The metadata leader does so until all replicas are where they should be and leaving nodes have none.
+//! Plans reassignments. The metadata leader does so until all replicas are placed correctly and leaving nodes have
+//! none.
 //!
-//! The goal is in the metadata (leaving nodes, replication factors, whether to balance replicas), so every later metadata leader
-//! has the same one.
+//! The goal is stored in the metadata (leaving nodes, replication factors, whether to rebalance), so every later
+//! metadata leader has the same one.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -9,7 +10,7 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{Change, Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, plan_at_most};
 use tokio::time::Instant;
 
-use super::{failed_moves::Arrivals, suspect_replicas::Doubts, system_topics};
+use super::{failed_moves::FailedMoves, suspect_replicas::SuspectReplicas, system_topics};
 use crate::{
     Member,
     metadata::leader_ticks::{LeaderTicks, Leadership},
@@ -17,21 +18,23 @@ use crate::{
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Between two plans while moves are under way: each of their steps changes the metadata, but needs no new plan.
+/// The interval between plans while reassignments are in progress. Each step changes the metadata, but needs no new
+/// plan.
 const PLAN_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a change of the metadata may take.
+/// The timeout for a metadata change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The basis of a plan: the end of the applied metadata, the live nodes, and the paused nodes, which get no new replicas.
+/// The basis of a plan: the end of the applied metadata, the live nodes, and the paused nodes, which get no new
+/// replicas.
 type Outlook = (u64, BTreeSet<NodeId>, BTreeSet<NodeId>);
 
-/// Plans and starts moves, while this node leads the metadata group.
+/// Plans and starts reassignments while this node leads the metadata group.
 pub(crate) async fn plan_moves(member: Arc<Member>) {
     let mut planned: Option<(Outlook, Instant)> = None;
-    // New replicas whose moves were cancelled at the switching step. Each is cancelled only once: if it votes already, its move
-    // goes on.
+    // New replicas whose reassignments were canceled at the switching step. Each is canceled only once: if it is
+    // already a voter, its reassignment continues.
     let mut asked_back: BTreeSet<ReplicaId> = BTreeSet::new();
-    let (mut doubts, mut arrivals) = (Doubts::default(), Arrivals::default());
+    let (mut suspects, mut failed_moves) = (SuspectReplicas::default(), FailedMoves::default());
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
         if ticks.tick(&member).await == Leadership::Gained {
@@ -40,12 +43,12 @@ pub(crate) async fn plan_moves(member: Arc<Member>) {
         let state = member.metadata.state();
         let moved: BTreeSet<ReplicaId> = state.moves().filter_map(|row| Some(row.add?.replica)).collect();
         asked_back.retain(|replica| moved.contains(replica));
-        let given_up = arrivals.given_up(&member, &state);
-        let replaced = doubts.replacements(&member, &state);
-        for command in due(&member, &state, &mut asked_back).into_iter().chain(given_up).chain(replaced) {
+        let cancellations = failed_moves.cancellations(&member, &state);
+        let replaced = suspects.replacements(&member, &state);
+        for command in due(&member, &state, &mut asked_back).into_iter().chain(cancellations).chain(replaced) {
             change(&member, &command).await;
         }
-        let (live, paused) = (member.live_nodes().into_iter().collect(), arrivals.paused());
+        let (live, paused) = (member.live_nodes().into_iter().collect(), failed_moves.paused());
         let outlook = (*member.metadata.applied_end().borrow(), live, paused.clone());
         let wait = |(before, at): &(Outlook, Instant)| {
             *before == outlook || state.moves().next().is_some() && at.elapsed() < PLAN_INTERVAL
@@ -53,19 +56,19 @@ pub(crate) async fn plan_moves(member: Arc<Member>) {
         if planned.as_ref().is_some_and(wait) {
             continue;
         }
-        if begin(&member, paused, arrivals.is_hopeful()).await {
+        if begin(&member, paused, failed_moves.awaits_paused()).await {
             planned = Some((outlook, Instant::now()));
         }
     }
 }
 
-/// Changes that need no plan: cancels moves to leaving nodes, forgets leaving nodes that have no replicas, raises the metadata
-/// level, and adjusts the cluster's own topics.
+/// Returns the changes that need no plan: canceling reassignments to leaving nodes, unregistering leaving nodes that
+/// have no replicas, raising the metadata level, and adjusting the internal topics.
 fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<ReplicaId>) -> Vec<MetadataCommand> {
     let is_leaving = |node: NodeId| state.node(node).is_some_and(|row| row.leaving.is_some());
     let taken_back = state.moves().filter(|row| match (row.step, row.add) {
         (MoveStep::Adding | MoveStep::CatchingUp, Some(add)) => is_leaving(add.node),
-        // If the leaving node is up, the move may finish: the replica is moved on from there.
+        // If the leaving node is up, the reassignment may finish: the replica is then reassigned again.
         (MoveStep::Switching, Some(add)) => {
             is_leaving(add.node) && !member.peer_statuses.is_up(add.node) && asked_back.insert(add.replica)
         }
@@ -87,79 +90,82 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
         .collect()
 }
 
-/// The command that raises the metadata level, if that is due.
+/// Returns the command that raises the metadata level, if that is due.
 pub(crate) fn raise_level(member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
     let level = state.level_within_reach().filter(|level| understood_by_all(member, state, *level))?;
     Some(MetadataCommand::RaiseLevel { level })
 }
 
-/// Whether all nodes are up and report that they understand a level. Their registration is not enough: a node that is down may come
-/// back as an older build.
+/// Returns true if all nodes are up and report that they support a level. Their registration is not enough: a node that
+/// is down may come back with an older build.
 fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool {
     let statuses = member.peer_statuses.up();
-    let says_so = |node: NodeId| {
-        let said = statuses.iter().find(|status| status.node == node).map(|status| status.levels);
+    let supports_level = |node: NodeId| {
+        let reported = statuses.iter().find(|status| status.node == node).map(|status| status.levels);
         let ours = (node == member.identity.node).then(|| member.replicas.environment().levels);
-        ours.or(said).is_some_and(|levels| levels.understands(level))
+        ours.or(reported).is_some_and(|levels| levels.understands(level))
     };
     let members = member.metadata.raft().members();
     let of_metadata = members.voters.values().chain(members.learners.values()).copied();
     let registered = state.nodes().filter(|row| row.leaving != Some(Leaving::Dead)).map(|row| row.id);
-    registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(says_so)
+    registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(supports_level)
 }
 
-/// The nodes that stay but are down. Replicas are not balanced until they are back, since all of it might have to be undone.
+/// Returns the nodes that are down and not leaving. Rebalancing waits for them, since it might otherwise have to be
+/// undone.
 pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
     let live = member.live_nodes();
     let awaited = state.nodes().filter(|row| row.leaving.is_none() && !live.contains(&row.id));
     awaited.map(|row| row.id).collect()
 }
 
-/// Plans and starts moves, none of them to a paused node; returns whether all went well. With `is_hopeful`, replicas do not count
-/// as balanced while nodes are paused.
-async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, is_hopeful: bool) -> bool {
+/// Plans and starts reassignments, none of them to a paused node, and returns true on success. With `awaits_paused`,
+/// replicas do not count as balanced while nodes are paused.
+async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bool) -> bool {
     let planning = member.clone();
     let plan = move || {
         let state = planning.metadata.state();
         let even = state.is_evening() && awaited(&planning, &state).is_empty();
-        let room = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
+        let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
         let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.live_nodes()));
         nodes.iter_mut().for_each(|load| load.takes_more &= !paused.contains(&load.node));
-        let mut changes: Vec<Change> = plan_at_most(&partitions, &nodes, goal, room);
-        // A new replica could not copy the log past damage that no other replica can mend.
+        let mut changes: Vec<Change> = plan_at_most(&partitions, &nodes, goal, capacity);
+        // A new replica could not copy the log past damage that no other replica can repair.
         if !changes.is_empty() {
             let damaged = planning.damaged_alone(&state);
             changes.retain(|change| !damaged.contains(&change.partition));
         }
-        // A partition has only one move at a time.
+        // A partition has only one reassignment at a time.
         changes.retain(|change| state.move_of(change.partition).is_none());
-        changes.truncate(room);
-        let is_complete = paused.is_empty() || !is_hopeful;
+        changes.truncate(capacity);
+        let is_complete = paused.is_empty() || !awaits_paused;
         let settled = even && changes.is_empty() && is_complete && state.moves().next().is_none();
         (changes, settled.then(|| state.nodes().map(|row| row.id).collect()))
     };
     let Ok((changes, settled)) = tokio::task::spawn_blocking(plan).await else { return false };
     match (settled, changes.is_empty()) {
-        (Some(nodes), _) => end_evening(member, &nodes).await,
+        (Some(nodes), _) => end_rebalance(member, &nodes).await,
         (None, true) => true,
         (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
     }
 }
 
-/// Ends the balancing, which is done for the nodes `planned`. A node that has joined since the plan was made still gets its share.
-async fn end_evening(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
+/// Ends the rebalance, which is complete for the nodes in `planned`. A node that has joined since the plan was made
+/// still gets its share.
+async fn end_rebalance(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
     let one_has_joined = || member.metadata.state().nodes().any(|row| !planned.contains(&row.id));
     if one_has_joined() {
         return true;
     }
     let has_ended = change(member, &MetadataCommand::SetEvening { evening: false }).await;
-    // Its entry may have come just before this one.
+    // The entry that adds a node may have been committed just before this one.
     if one_has_joined() { change(member, &MetadataCommand::SetEvening { evening: true }).await } else { has_ended }
 }
 
 impl Member {
-    /// The partitions whose only replica is damaged. They get no other replica until the records up to the damage are trimmed.
+    /// Returns the partitions whose only replica is damaged. They get no other replica until the records up to the
+    /// damage are trimmed.
     fn damaged_alone(&self, state: &MetadataState) -> BTreeSet<PartitionId> {
         let statuses = self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]);
         let damaged = statuses.flat_map(|status| {
@@ -173,15 +179,15 @@ impl Member {
 async fn change(member: &Arc<Member>, command: &MetadataCommand) -> bool {
     match member.execute(command, Instant::now() + CHANGE_TIMEOUT).await {
         Ok((MetadataReply::Refused(refusal), _)) => {
-            tracing::debug!(?command, %refusal, "a planned change was refused");
+            tracing::debug!(?command, %refusal, "a planned change was rejected");
             true
         }
         Ok((reply, _)) => {
-            tracing::info!(?reply, "changed the moves, topics or nodes of the cluster");
+            tracing::info!(?reply, "changed the reassignments, topics or nodes of the cluster");
             true
         }
         Err(error) => {
-            tracing::debug!(?command, %error, "a change is tried again");
+            tracing::debug!(?command, %error, "a planned change failed; retrying");
             false
         }
     }

@@ -1,4 +1,4 @@
-//! Finds removals of dead nodes that wait for an operator, because partitions have no replica elsewhere.
+//! Detects removals of dead nodes that need an operator, because some partitions have no replica elsewhere.
 //!
 //! The metadata leader reports them as one of its conditions.
 
@@ -9,7 +9,7 @@ use quorate_raft::Role;
 
 use crate::Member;
 
-/// The condition that the metadata leader reports if a removal waits.
+/// Returns the condition that the metadata leader reports if a removal is blocked.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
     let leads = member.metadata.raft().status().role == Role::Leader;
     leads.then(|| waits(&member.metadata.state())).flatten()
@@ -27,7 +27,7 @@ fn waits(state: &MetadataState) -> Option<Condition> {
     dead.find_map(|node| {
         let topic = &state.topics().find(|topic| is_lost(topic, node))?.name;
         let message = format!(
-            "it was given up as dead, and partitions of {topic} have no other replica: their records are lost with it, and its removal waits; if it can be started again, keep it (`quorate node remove {node} --cancel`), otherwise delete the topic"
+            "it was declared dead, but partitions of {topic} have no other replica, so its removal is blocked: their records would be lost with it; if the node can be restarted, keep it (`quorate node remove {node} --cancel`), otherwise delete the topic"
         );
         Some(Condition { node, kind: "removal_waits".to_owned(), unhealthy: true, message })
     })

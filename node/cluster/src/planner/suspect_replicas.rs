@@ -1,7 +1,7 @@
-//! Replaces replicas whose logs are in doubt by new ones on the same node. The metadata leader does so not too soon, not too often,
-//! and not if many replicas of a node are in doubt at once.
+//! Replaces replicas whose logs are suspect with new ones on the same node. The metadata leader does so after a delay,
+//! at a limited rate, and not if many replicas of a node are suspect at the same time.
 //!
-//! Not here: new replicas of a move that cannot be used (`arrivals.rs`).
+//! New replicas of a reassignment that cannot be used are handled in `failed_moves.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,27 +14,28 @@ use tokio::time::Instant;
 
 use crate::Member;
 
-/// A replica whose log is in doubt is replaced after so long.
+/// The delay before a replica with a suspect log is replaced.
 const REPLACE_AFTER: Duration = Duration::from_secs(10);
-/// How long a partition's replica on a node is not replaced again.
+/// The minimum interval between replacements of a partition's replica on the same node.
 const REPLACED_AGAIN_AFTER: Duration = Duration::from_secs(3600);
-/// None is replaced if more than [`DOUBTED_MAX`] replicas of a node are in doubt, and more than one in [`DOUBTED_SHARE_MAX`] of all
-/// it has.
-const DOUBTED_MAX: usize = 3;
-const DOUBTED_SHARE_MAX: usize = 10;
+/// No replica of a node is replaced if more than [`SUSPECTS_MAX`] of them are suspect, and these are more than one in
+/// [`SUSPECT_SHARE_MAX`] of all its replicas.
+const SUSPECTS_MAX: usize = 3;
+const SUSPECT_SHARE_MAX: usize = 10;
 
-/// The replicas whose logs are in doubt.
+/// The replicas whose logs are suspect.
 #[derive(Debug, Default)]
-pub(crate) struct Doubts {
+pub(crate) struct SuspectReplicas {
     since: BTreeMap<ReplicaId, Instant>,
-    /// When a replica was last replaced. A disk that damages each new replica must not fill up with them.
+    /// The time of each last replacement. A disk that damages every new replica must not fill up with them.
     replaced: BTreeMap<(NodeId, PartitionId), Instant>,
-    /// The nodes with too many replicas in doubt to replace any, which was logged.
+    /// The nodes with too many suspect replicas to replace any, for which a warning was logged.
     held: BTreeSet<NodeId>,
 }
 
-impl Doubts {
-    /// The command that replaces replicas which have been in doubt for a while, if the partition has another replica that leads.
+impl SuspectReplicas {
+    /// Returns the command that replaces replicas that have been suspect for a while, if another replica leads the
+    /// partition.
     pub(crate) fn replacements(&mut self, member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
         let statuses = member.peer_statuses.up();
         let of_others = statuses.iter().flat_map(|status| {
@@ -53,12 +54,12 @@ impl Doubts {
             }
             let of_node = doubted.iter().filter(|(other, _, _)| other == node).count();
             let all = state.replicas_of(*node);
-            let is_held = of_node > DOUBTED_MAX && of_node * DOUBTED_SHARE_MAX > all;
+            let is_held = of_node > SUSPECTS_MAX && of_node * SUSPECT_SHARE_MAX > all;
             if !is_held {
                 self.held.remove(node);
             } else if self.held.insert(*node) {
                 // Its disk is probably not mounted, or it runs the wrong build. New replicas do not help then.
-                tracing::warn!(%node, of_node, all, "many replicas of a node are in doubt at once; is its disk mounted, is it the right build? They are not replaced: restart the node or remove it");
+                tracing::warn!(%node, of_node, all, "not replacing the suspect replicas of a node because there are too many; check that its disk is mounted and that it runs the correct build, then restart or remove the node");
             }
             if is_held || state.move_of(*partition).is_some() {
                 continue;

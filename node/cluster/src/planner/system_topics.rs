@@ -1,8 +1,9 @@
-//! Creates the topic of the audit, and adjusts the replication factor of the cluster's own topics to the number of nodes, since no user
-//! does.
+//! Creates the audit topic, and adjusts the replication factor of the internal topics to the number of nodes, since no
+//! user manages them.
 //!
-//! Their partitions have as many replicas as there are nodes, up to [`limits::REPLICATION_FACTOR_DEFAULT`]. The metadata leader
-//! raises the factor when nodes join. If only these topics prevent the removal of a node, the removal lowers it first.
+//! Their partitions have as many replicas as there are nodes, up to [`limits::REPLICATION_FACTOR_DEFAULT`]. The
+//! metadata leader raises the factor when nodes join. If only these topics prevent the removal of a node, the removal
+//! lowers the factor first.
 
 use std::sync::Arc;
 
@@ -12,19 +13,20 @@ use tokio::time::Instant;
 
 use crate::{Member, metadata::execute::ExecuteError};
 
-/// How often a removal lowers the replication factor: the metadata leader may raise it again in between.
+/// The maximum number of times that a removal lowers the replication factor: the metadata leader may raise it again in
+/// between.
 const LOWERED_MAX: u32 = 5;
 
-/// The least replication factor of the cluster's own topics with so many nodes.
+/// Returns the minimum replication factor of the internal topics in a cluster of this size.
 pub fn replication_factor(nodes: usize) -> u32 {
     u32::try_from(nodes).unwrap_or(u32::MAX).clamp(1, limits::REPLICATION_FACTOR_DEFAULT)
 }
 
-/// Bytes of a segment of the audit: old records are deleted by whole segments.
+/// The segment size of the audit topic. Retention deletes whole segments.
 const AUDIT_SEGMENT_BYTES: u64 = 16 << 20;
 
-/// The commands that create the topic of the audit, once there is one, and adjust replication factors to the number of nodes in the
-/// metadata.
+/// Returns the commands that create the audit topic once auditing is enabled, and that adjust replication factors to
+/// the number of nodes in the metadata.
 pub(crate) fn due(state: &MetadataState, live: &[NodeId]) -> Vec<MetadataCommand> {
     let staying = state.staying();
     let altered = state.topics().filter(|topic| topic.name.is_system()).filter_map(|topic| {
@@ -38,7 +40,7 @@ pub(crate) fn due(state: &MetadataState, live: &[NodeId]) -> Vec<MetadataCommand
     let created = (!has_audit).then(|| MetadataCommand::CreateTopic {
         name: TopicName::audit(),
         config: TopicConfig {
-            // All records are in one order.
+            // A single partition keeps all records in order.
             partitions: 1,
             replication_factor: replication_factor(staying),
             segment_bytes: AUDIT_SEGMENT_BYTES,
@@ -55,12 +57,14 @@ fn set_factor(topic: &TopicRow, replication_factor: u32, live: &[NodeId]) -> Met
     MetadataCommand::AlterTopic { topic: topic.id, name: topic.name.clone(), alteration, live: live.to_vec() }
 }
 
-/// Marks a node as leaving the cluster, or as staying, by this command. If the cluster's own topics prevent that, they get fewer replicas.
+/// Executes a command that marks a node as leaving the cluster, or as staying. If the internal topics prevent that,
+/// their replication factor is lowered first.
 ///
-/// That takes two commands, which older builds know as well. If the second one never comes, [`due`] undoes the first.
+/// This uses two commands that older builds also support. If the second one is never executed, the metadata leader
+/// undoes the first.
 ///
 /// # Errors
-/// As [`Member::execute`]. A refusal is a reply.
+/// The same as [`Member::execute`]. A rejected command is returned as a reply, not as an error.
 pub async fn set_leaving(
     member: &Arc<Member>,
     command: &MetadataCommand,
@@ -73,8 +77,8 @@ pub async fn set_leaving(
         };
         let (own, others): (Vec<TopicName>, Vec<TopicName>) = topics.into_iter().partition(TopicName::is_system);
         if left == 0 || !others.is_empty() || own.is_empty() {
-            let refusal = MetadataRefusal::TooFewNodesLeft { node, left, topics: others };
-            return Ok((MetadataReply::Refused(refusal), index));
+            let rejection = MetadataRefusal::TooFewNodesLeft { node, left, topics: others };
+            return Ok((MetadataReply::Refused(rejection), index));
         }
         member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
         let (state, live) = (member.metadata.state(), member.live_nodes());
@@ -94,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster of so many nodes with the topic of the consumer groups and one of a user's.
+    /// A cluster of this size with the consumer groups topic and one user topic.
     fn cluster(nodes: u64, replication_factor: u32) -> MetadataState {
         let mut state = MetadataState::default();
         let address = Address::parse("localhost:1").unwrap();
@@ -110,7 +114,7 @@ mod tests {
         state
     }
 
-    /// The replication factors of the cluster's own topic and of the user's once nothing is due any more.
+    /// Applies all due commands, and returns the replication factors of the internal topic and of the user topic.
     fn settle(state: &mut MetadataState) -> (u32, u32) {
         for command in due(state, &[]) {
             let reply = state.apply(&command, 91).0;
@@ -126,7 +130,7 @@ mod tests {
         let mut state = cluster(2, 2);
         let level = LEVELS.max;
         state.apply(&MetadataCommand::RaiseLevel { level }, 91);
-        assert_eq!(due(&state, &[]), [], "an open cluster has none");
+        assert_eq!(due(&state, &[]), [], "a cluster without authentication has none");
         let change = UserChange::Create { user: Name::parse("anna").unwrap(), grants: Vec::new(), password: None };
         state.apply(&MetadataCommand::ChangeUsers(ChangeUsers { by: Identity::Owner, change }), 92);
         settle(&mut state);
@@ -138,7 +142,7 @@ mod tests {
     fn the_clusters_own_topics_follow_its_size_and_others_do_not() {
         assert_eq!(settle(&mut cluster(2, 1)), (2, 1));
         assert_eq!(settle(&mut cluster(5, 1)), (3, 1), "no more than the default");
-        assert_eq!(settle(&mut cluster(5, 4)), (4, 4), "but for whoever wants more");
+        assert_eq!(settle(&mut cluster(5, 4)), (4, 4), "unless a user has set more");
         // As after a recovery of the metadata.
         let mut state = cluster(3, 3);
         let lost = vec![NodeId(2), NodeId(3)];

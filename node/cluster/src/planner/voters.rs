@@ -1,5 +1,6 @@
-//! Keeps the members of the metadata group: its leader adds new nodes as learners, makes chosen ones voters, and removes nodes that
-//! are gone. It takes one step at a time, and each may be repeated. The next leader goes on from the members it finds.
+//! Maintains the membership of the metadata group: its leader adds new nodes as learners, promotes selected ones to
+//! voters, and removes nodes that are gone. It takes one idempotent step at a time. The next leader resumes from the
+//! membership that it finds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,10 +20,10 @@ use crate::{
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// A voter whose node was silent for so long is replaced by another node, if there is one.
+/// The time after which a voter on a silent node is replaced by another node, if there is one.
 const GONE_AFTER: Duration = Duration::from_secs(30);
 
-/// Keeps the members of the metadata group as they should be, while this node leads it.
+/// Maintains the membership of the metadata group while this node leads it.
 pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
     let mut leads_since = Instant::now();
     let mut ticks = LeaderTicks::new(INTERVAL);
@@ -38,24 +39,26 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
         let Some((step, replacement)) = next_step(&group.members(), &member.metadata.state(), heard) else { continue };
         match group.take_step(step, replacement).await {
             Ok(StepProgress::Done) => {
-                tracing::info!(?step, ?replacement, members = ?group.members(), "changed the members of the metadata group");
+                tracing::info!(?step, ?replacement, members = ?group.members(), "changed the membership of the metadata group");
             }
-            Ok(progress) => tracing::debug!(?step, ?replacement, ?progress, "a change of the metadata members goes on"),
+            Ok(progress) => {
+                tracing::debug!(?step, ?replacement, ?progress, "a metadata membership change is in progress")
+            }
             Err(error) => {
-                tracing::debug!(?step, ?replacement, %error, "a change of the metadata members is tried again")
+                tracing::debug!(?step, ?replacement, %error, "a metadata membership change failed; retrying")
             }
         }
     }
 }
 
-/// The next change of the members. `heard` tells whether a node has answered lately.
+/// Returns the next membership change. `heard` returns true if a node has responded recently.
 fn next_step(
     members: &GroupMembers,
     state: &MetadataState,
     heard: impl Fn(NodeId) -> bool,
 ) -> Option<(ReplacementStep, Replacement)> {
     if members.joint {
-        // A change is unfinished: its leader is gone, or reached no majority in time. Any step completes it.
+        // A change is unfinished: its leader is gone, or did not reach a majority in time. Any step completes it.
         return Some((ReplacementStep::Switch, Replacement { add: None, drop: None }));
     }
     let wanted = wanted(members, state);
@@ -102,8 +105,9 @@ fn next_step(
     switch(add, drop)
 }
 
-/// The nodes that should have a metadata replica, with its id: all registered nodes, except dead ones and leaving ones that have no
-/// other replicas. Members that have not registered yet have just formed the cluster, and stay.
+/// Returns the nodes that should have a metadata replica, with its id: all registered nodes, except dead ones and
+/// leaving ones that have no other replicas. Nodes in the group that have not registered yet have just formed the
+/// cluster, and stay.
 fn wanted(members: &GroupMembers, state: &MetadataState) -> BTreeMap<NodeId, ReplicaId> {
     let both = members.voters.iter().chain(&members.learners);
     let forming = both.filter(|(_, node)| state.node(**node).is_none() && !state.is_retired(**node));
@@ -125,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    /// Nodes as the metadata has them, and the members as the steps change them.
+    /// The nodes in the metadata, and the Raft membership that the steps change.
     struct Cluster {
         state: MetadataState,
         members: GroupMembers,
@@ -162,7 +166,7 @@ mod tests {
             self.apply(&MetadataCommand::SetLeaving { node: NodeId(id), leaving: Some(leaving) });
         }
 
-        /// Takes all steps there are; returns the voters and the learners.
+        /// Executes all pending steps, and returns the voters and the learners.
         fn settle(&mut self) -> (Vec<u64>, Vec<u64>) {
             for taken in 0.. {
                 let dead = &self.dead;

@@ -1,4 +1,4 @@
-//! The partition replicas on this node.
+//! The registry of the partition replicas on this node. The tasks in `replicas/` decide when to change it.
 
 pub(crate) mod schedule;
 mod statuses;
@@ -27,7 +27,9 @@ use self::{statuses::Statuses, ticks::Ticks};
 /// A running replica, of the metadata or of a partition.
 #[derive(Clone, Debug)]
 pub enum AnyReplica {
+    /// The replica of the metadata group.
     Metadata(Arc<MetadataReplica>),
+    /// A replica of a partition.
     Partition(Arc<PartitionReplica>),
 }
 
@@ -45,23 +47,23 @@ impl AnyReplica {
 pub enum Slot {
     /// Its log is being opened.
     Starting,
-    /// It runs.
+    /// It is running.
     Running(Arc<PartitionReplica>),
-    /// It was refused at start, and its files were left as they are.
+    /// It failed to start, and its files were left unchanged.
     Refused(StartFailure),
 }
 
-/// Why a replica is not started.
+/// The reason why a replica failed to start.
 #[derive(Clone, Debug)]
 pub struct StartFailure {
     pub(crate) reason: String,
-    /// Whether the content of its log is in doubt: then only a new replica can take its place.
+    /// True if the content of its log is suspect. Only a new replica can then replace it.
     pub(super) in_doubt: bool,
 }
 
 impl From<&ReplicaOpenError> for StartFailure {
     fn from(error: &ReplicaOpenError) -> Self {
-        // A log of another build, or one that cannot be read just now, may still be sound.
+        // A log written by another build, or one that is temporarily unreadable, may still be intact.
         let in_doubt = match error {
             ReplicaOpenError::Log(OpenError::Io { .. } | OpenError::Format { .. }) | ReplicaOpenError::Store(_) => {
                 false
@@ -83,10 +85,10 @@ pub struct Replicas {
     environment: Environment,
     records: ReplicaRecords,
     slots: RwLock<Slots>,
-    /// The running ones of the slots; `None` after a change. Locked after the slots.
+    /// A cache of the running replicas; `None` after a change. Lock it after `slots`.
     running: Mutex<Option<Running>>,
     started: AtomicBool,
-    served: Mutex<Vec<ReplicaId>>,
+    obsolete_tombstones: Mutex<Vec<ReplicaId>>,
     statuses: Mutex<Statuses>,
     ticks: Ticks,
 }
@@ -100,12 +102,13 @@ impl Replicas {
             slots: RwLock::default(),
             running: Mutex::default(),
             started: AtomicBool::new(false),
-            served: Mutex::default(),
+            obsolete_tombstones: Mutex::default(),
             statuses: Mutex::default(),
             ticks: Ticks::default(),
         }
     }
 
+    /// Returns the resources that all replicas of this node share.
     pub fn environment(&self) -> &Environment {
         &self.environment
     }
@@ -114,6 +117,7 @@ impl Replicas {
         &self.records
     }
 
+    /// Returns the state of a replica; `None` if it is not on this node.
     pub fn slot(&self, replica: ReplicaId) -> Option<Slot> {
         self.read().get(&replica).map(|(_, slot)| slot.clone())
     }
@@ -125,38 +129,39 @@ impl Replicas {
         }
     }
 
-    /// The partition of a replica.
+    /// Returns the partition of a replica.
     pub(crate) fn partition_of(&self, replica: ReplicaId) -> Option<PartitionId> {
         self.read().get(&replica).map(|(partition, _)| *partition)
     }
 
-    /// Notes that each replica found at the start of the node is opened or refused.
+    /// Records that each replica found at startup has been opened or has failed to start.
     pub(crate) fn set_started(&self) {
         self.started.store(true, Relaxed);
     }
 
+    /// Returns true once each replica found at startup has been opened or has failed to start.
     pub fn all_started(&self) -> bool {
         self.started.load(Relaxed)
     }
 
-    /// Whether a replica of one of these partitions is being opened.
+    /// Returns true if a replica of one of these partitions is being opened.
     pub(crate) fn opens_any(&self, partitions: &BTreeSet<PartitionId>) -> bool {
         self.read().values().any(|(of, slot)| matches!(slot, Slot::Starting) && partitions.contains(of))
     }
 
-    /// How many replicas are still being opened.
+    /// Returns the number of replicas that are still being opened.
     pub fn starting(&self) -> usize {
         self.read().values().filter(|(_, slot)| matches!(slot, Slot::Starting)).count()
     }
 
-    /// The replicas whose logs are in doubt.
+    /// Returns the replicas whose logs are suspect.
     pub(crate) fn in_doubt(&self) -> Vec<(PartitionId, ReplicaId)> {
         let slots = self.read();
-        let doubted = slots.iter().filter(|(_, (_, slot))| matches!(slot, Slot::Refused(refusal) if refusal.in_doubt));
+        let doubted = slots.iter().filter(|(_, (_, slot))| matches!(slot, Slot::Refused(failure) if failure.in_doubt));
         doubted.map(|(replica, (partition, _))| (*partition, *replica)).collect()
     }
 
-    /// Whether a replica was refused or has stopped.
+    /// Returns true if a replica failed to start or has stopped.
     pub(crate) fn has_failed(&self, replica: ReplicaId) -> bool {
         match self.slot(replica) {
             Some(Slot::Refused(_)) => true,
@@ -165,7 +170,7 @@ impl Replicas {
         }
     }
 
-    /// Whether a replica of this node leads a partition.
+    /// Returns true if a replica on this node leads the partition.
     pub(crate) fn leads(&self, partition: PartitionId) -> bool {
         let slots = self.read();
         let mut of_partition = slots.values().filter(|(of, _)| *of == partition);
@@ -173,7 +178,7 @@ impl Replicas {
             .any(|(_, slot)| matches!(slot, Slot::Running(replica) if replica.raft().status().role == Role::Leader))
     }
 
-    /// All running replicas, by id.
+    /// Returns all running replicas, sorted by id.
     pub fn all_running(&self) -> Running {
         let running = |(_, slot): &(PartitionId, Slot)| match slot {
             Slot::Running(replica) => Some(replica.clone()),
@@ -183,7 +188,7 @@ impl Replicas {
         self.running.lock().get_or_insert_with(|| slots.values().filter_map(running).collect()).clone()
     }
 
-    /// Opens a replica as its creation record says, or refuses it.
+    /// Opens a replica from its creation record, or marks it as failed.
     pub(crate) async fn start(&self, record: &ReplicaRecord) -> Slot {
         let GroupId::Partition(partition) = record.group else {
             let reason = "it is not a replica of a partition".to_owned();
@@ -193,7 +198,7 @@ impl Replicas {
         let slot = match PartitionReplica::open(&self.environment, record).await {
             Ok(replica) => Slot::Running(Arc::new(replica)),
             Err(error) => {
-                tracing::error!(replica = %record.replica, %partition, %error, "a replica is not started; its files are left as they are");
+                tracing::error!(replica = %record.replica, %partition, %error, "a replica is not started; its files are left unchanged");
                 Slot::Refused(StartFailure::from(&error))
             }
         };
@@ -202,7 +207,7 @@ impl Replicas {
                 *current = slot.clone();
                 false
             }
-            // It was deleted meanwhile.
+            // It was deleted in the meantime.
             None => true,
         });
         if unwanted && let Slot::Running(replica) = &slot {
@@ -211,13 +216,13 @@ impl Replicas {
         slot
     }
 
-    /// Starts a replica again that stopped because the disk was full.
+    /// Restarts a replica that stopped because the disk was full.
     pub(crate) async fn revive(&self, stopped: Arc<PartitionReplica>) {
         let replica = stopped.raft().id();
-        // No task may use the stopped replica while its log is opened again.
+        // No task may use the stopped replica while its log is reopened.
         self.set(replica, Slot::Starting);
         if !stopped.raft().shutdown().await {
-            // Its log is still in use: the next look tries again.
+            // Its log is still in use: the next check retries.
             self.set(replica, Slot::Running(stopped.clone()));
             return;
         }
@@ -226,24 +231,24 @@ impl Replicas {
         let record = tokio::task::spawn_blocking(move || records.get(id)).await;
         match record {
             Ok(Ok(Some(record))) => {
-                tracing::info!(%replica, "the disk has room again: a replica that stopped is started again");
+                tracing::info!(%replica, "disk space is available again; restarting a stopped replica");
                 self.start(&record).await;
             }
             other => {
-                tracing::error!(%replica, ?other, "the creation record of a stopped replica cannot be read");
-                let refusal = StartFailure { reason: "its creation record cannot be read".to_owned(), in_doubt: false };
-                self.set(replica, Slot::Refused(refusal));
+                tracing::error!(%replica, ?other, "cannot read the creation record of a stopped replica");
+                let failure = StartFailure { reason: "its creation record cannot be read".to_owned(), in_doubt: false };
+                self.set(replica, Slot::Refused(failure));
                 self.environment.space.postpone(replica, Shortage::Room);
             }
         }
     }
 
-    /// Stops a replica, so that nothing uses its files any more.
+    /// Stops a replica, so that its files are no longer in use.
     async fn stop(&self, replica: ReplicaId) -> Result<(), String> {
         match self.slot(replica) {
-            Some(Slot::Starting) => return Err("it is just being opened".to_owned()),
+            Some(Slot::Starting) => return Err("it is still being opened".to_owned()),
             Some(Slot::Running(replica)) if !replica.raft().shutdown().await => {
-                return Err("its disk does not take its last writes".to_owned());
+                return Err("its last writes to disk have not completed".to_owned());
             }
             Some(Slot::Running(_) | Slot::Refused(_)) | None => {}
         }
@@ -251,16 +256,16 @@ impl Replicas {
         Ok(())
     }
 
-    /// The replicas whose tombstones this node needs no more: they are deleted and will never be created again.
-    pub(crate) fn served(&self) -> Vec<ReplicaId> {
-        self.served.lock().clone()
+    /// Returns the replicas whose tombstones this node no longer needs: they are deleted and will never be recreated.
+    pub(crate) fn obsolete_tombstones(&self) -> Vec<ReplicaId> {
+        self.obsolete_tombstones.lock().clone()
     }
 
-    pub(crate) fn set_served(&self, replicas: Vec<ReplicaId>) {
-        *self.served.lock() = replicas;
+    pub(crate) fn set_obsolete_tombstones(&self, replicas: Vec<ReplicaId>) {
+        *self.obsolete_tombstones.lock() = replicas;
     }
 
-    /// Records why a replica that is assigned to this node does not run.
+    /// Records why a replica that is assigned to this node is not running.
     pub(crate) fn refuse(&self, replica: ReplicaId, partition: PartitionId, reason: String) {
         let refused = Slot::Refused(StartFailure { reason, in_doubt: false });
         self.change(replica, |slots| slots.insert(replica, (partition, refused)));
@@ -280,7 +285,7 @@ impl Replicas {
         tokio::task::spawn_blocking(delete).await.map_err(|error| error.to_string())?
     }
 
-    /// Stops a replica for good and leaves its files where they are. Only for replicas with a committed tombstone.
+    /// Stops a replica permanently and keeps its files. Only for replicas with a committed tombstone.
     pub(crate) async fn set_aside(&self, record: &ReplicaRecord) -> Result<(), String> {
         self.stop(record.replica).await?;
         let (records, directory) = (self.records.clone(), self.environment.replica_directory(record.log));
@@ -289,12 +294,12 @@ impl Replicas {
             .await
             .map_err(|error| error.to_string())?
             .map_err(|error| error.to_string())?;
-        tracing::warn!(replica = %record.replica, group = %record.group, directory = %directory.display(), "a replica was put aside: its files stay, nothing reads them; delete the directory when they are not needed");
+        tracing::warn!(replica = %record.replica, group = %record.group, directory = %directory.display(), "a replica was set aside: its files are kept but no longer used; delete the directory when you no longer need them");
         Ok(())
     }
 
     /// Gives a replica a new id, makes it the only voter of its partition, and starts it.
-    pub(crate) async fn go_on_alone(&self, known: &ReplicaRecord, new: (ReplicaId, NodeId)) -> Result<(), String> {
+    pub(crate) async fn recover_alone(&self, known: &ReplicaRecord, new: (ReplicaId, NodeId)) -> Result<(), String> {
         self.stop(known.replica).await?;
         let (environment, known) = (self.environment.clone(), known.clone());
         let renamed = tokio::task::spawn_blocking(move || go_on_alone(&environment, &known, new))
@@ -305,7 +310,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// The partition of a replica, and its state.
+    /// Returns the partition of a replica, and its state.
     pub(super) fn held(&self, replica: ReplicaId) -> Option<(PartitionId, Slot)> {
         self.read().get(&replica).cloned()
     }
@@ -322,12 +327,12 @@ impl Replicas {
         self.slots.read()
     }
 
-    /// Sets the state of a replica, unless it is gone.
+    /// Sets the state of a replica, unless it was removed.
     fn set(&self, replica: ReplicaId, now: Slot) {
         self.change(replica, |slots| _ = slots.entry(replica).and_modify(|(_, slot)| *slot = now));
     }
 
-    /// Changes the slot of a replica, and notes that it has changed.
+    /// Changes the slot of a replica, and notifies the watchers.
     fn change<T>(&self, replica: ReplicaId, change: impl FnOnce(&mut Slots) -> T) -> T {
         let mut slots = self.slots.write();
         let changed = change(&mut slots);

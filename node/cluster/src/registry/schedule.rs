@@ -1,8 +1,8 @@
-//! Which replicas a loop has to look at: those that have changed, and a few of the others.
+//! Selects the replicas that a background task must check: those that have changed, and a few of the others.
 //!
-//! With thousands of idle partitions, questions to each of them at every tick would take most of a node's processor time. So the
-//! replicas note their changes ([`Changes`](quorate_raft::Changes)). *No loop relies on that alone:* each replica also has its turn
-//! once in [`ROUND`], so a change that was not noted costs time and nothing else.
+//! With thousands of idle partitions, polling each one at every tick would use most of a node's CPU time. Replicas
+//! therefore report their changes ([`Changes`](quorate_raft::Changes)). *No task relies on that alone:* each replica is
+//! also checked once per [`ROUND`], so an unreported change only causes a delay.
 
 use std::{
     collections::BTreeSet,
@@ -14,46 +14,46 @@ use quorate_raft::Watcher;
 
 use super::Replicas;
 
-/// How long it takes until each replica has had its turn.
+/// The period in which every replica is checked once.
 const ROUND: Duration = Duration::from_secs(30);
 
-/// Turns that are spread evenly over a period.
+/// A round-robin schedule that spreads its items evenly over a period.
 #[derive(Debug)]
-pub(crate) struct Turns {
+pub(crate) struct RoundRobin {
     period: Duration,
     before: Option<Instant>,
-    /// The part of a turn that is left over from the last call.
-    begun: f64,
+    /// The fraction of an item carried over from the last call.
+    remainder: f64,
     next: usize,
 }
 
-impl Turns {
+impl RoundRobin {
     pub(crate) fn new(period: Duration) -> Self {
-        Self { period, before: None, begun: 0.0, next: 0 }
+        Self { period, before: None, remainder: 0.0, next: 0 }
     }
 
-    /// The positions, of `count`, whose turn has come since the last call; each of them once at most.
+    /// Returns the positions, out of `count`, that have become due since the last call; each at most once.
     pub(crate) fn take(&mut self, count: usize, now: Instant) -> impl Iterator<Item = usize> + use<> {
         let elapsed = self.before.replace(now).map_or(Duration::ZERO, |before| now.duration_since(before));
-        let due = self.begun + count as f64 * elapsed.as_secs_f64() / self.period.as_secs_f64();
-        self.begun = due.fract();
+        let due = self.remainder + count as f64 * elapsed.as_secs_f64() / self.period.as_secs_f64();
+        self.remainder = due.fract();
         let (from, due) = (self.next, (due as usize).min(count));
         self.next = (from + due) % count.max(1);
         (from..from + due).map(move |at| at % count)
     }
 }
 
-/// The replicas that a loop has to look at.
+/// The replicas that a task must check.
 #[derive(Debug)]
-pub(crate) struct Looks {
-    /// Those that have changed.
+pub(crate) struct DueReplicas {
+    /// The replicas that have changed.
     pub(crate) changed: BTreeSet<ReplicaId>,
-    /// Those whose turn it is.
+    /// The replicas that are due for their periodic check.
     pub(crate) others: Vec<ReplicaId>,
 }
 
-impl Looks {
-    /// All of them.
+impl DueReplicas {
+    /// Returns both sets combined.
     pub(crate) fn all(self) -> BTreeSet<ReplicaId> {
         let Self { mut changed, others } = self;
         changed.extend(others);
@@ -61,22 +61,22 @@ impl Looks {
     }
 }
 
-/// What one loop has seen so far.
+/// The check schedule of one task.
 #[derive(Debug)]
 pub(crate) struct Due {
     watcher: Watcher,
-    turns: Turns,
-    /// [`LogEngine::troubles`](quorate_log_engine::LogEngine::troubles) at the last look.
+    turns: RoundRobin,
+    /// [`LogEngine::troubles`](quorate_log_engine::LogEngine::troubles) at the last check.
     troubles: u64,
 }
 
 impl Due {
     pub(crate) fn new(watcher: Watcher) -> Self {
-        Self { watcher, turns: Turns::new(ROUND), troubles: 0 }
+        Self { watcher, turns: RoundRobin::new(ROUND), troubles: 0 }
     }
 
-    /// The replicas to look at now; some of them may be gone.
-    pub(crate) fn take(&mut self, replicas: &Replicas, now: Instant) -> Looks {
+    /// Returns the replicas to check now. Some of them may have been removed.
+    pub(crate) fn take(&mut self, replicas: &Replicas, now: Instant) -> DueReplicas {
         let environment = replicas.environment();
         let troubles = environment.engine.troubles();
         let changed = environment.changes.take(self.watcher);
@@ -85,10 +85,10 @@ impl Due {
         let id = |at: usize| running[at].raft().id();
         let others = match std::mem::replace(&mut self.troubles, troubles) == troubles {
             true => turns.map(id).collect(),
-            // A log has failed or was found damaged. Logs do not say which one it was.
+            // A log has failed or was found damaged. The engine does not report which one.
             false => (0..running.len()).map(id).collect(),
         };
-        Looks { changed, others }
+        DueReplicas { changed, others }
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn each_has_its_turn_once_in_a_period() {
-        let (mut turns, began) = (Turns::new(ROUND), Instant::now());
+        let (mut turns, began) = (RoundRobin::new(ROUND), Instant::now());
         assert_eq!(turns.take(1_000, began).count(), 0);
         let mut looks = vec![0; 1_000];
         for tick in 1..=40 {
@@ -106,8 +106,12 @@ mod tests {
             assert!((24..=26).contains(&due.len()), "{}", due.len());
             due.into_iter().for_each(|at| looks[at] += 1);
         }
-        assert!(looks.iter().filter(|looks| **looks == 1).count() >= 999, "but for a rounded one");
-        assert_eq!(turns.take(3, began + 10 * ROUND).collect::<BTreeSet<_>>().len(), 3, "after a long pause once, too");
+        assert!(looks.iter().filter(|looks| **looks == 1).count() >= 999, "except one lost to rounding");
+        assert_eq!(
+            turns.take(3, began + 10 * ROUND).collect::<BTreeSet<_>>().len(),
+            3,
+            "once, even after a long pause"
+        );
         assert_eq!(turns.take(0, began + 20 * ROUND).count(), 0);
     }
 }

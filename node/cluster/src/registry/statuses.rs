@@ -1,4 +1,4 @@
-//! The statuses of this node's replicas, for the other nodes and for this node's own loops. Only what has changed is asked again.
+//! The statuses of this node's replicas, for other nodes and for local tasks. Only changed replicas are queried again.
 
 use std::{sync::Arc, time::Instant};
 
@@ -23,7 +23,8 @@ impl Default for Statuses {
 }
 
 impl Replicas {
-    /// The present statuses of all replicas, by id. While nothing changes, these are the same in memory, too.
+    /// Returns the current statuses of all replicas, sorted by id. While nothing changes, the same allocation is
+    /// returned.
     pub fn statuses(&self) -> Arc<Vec<ReplicaStatus>> {
         let mut statuses = self.known_statuses();
         for replica in statuses.due.take(self, Instant::now()).all() {
@@ -32,41 +33,41 @@ impl Replicas {
         statuses.known.clone()
     }
 
-    /// The running replicas whose status is as described.
+    /// Returns the running replicas whose status matches.
     fn running_with(&self, is_wanted: impl Fn(&ReplicaStatus) -> bool) -> Vec<Arc<PartitionReplica>> {
         let statuses = self.statuses();
         let wanted = statuses.iter().filter(|status| is_wanted(status));
         wanted.filter_map(|status| self.running(status.replica)).collect()
     }
 
-    /// The replicas that lead.
+    /// Returns the leader replicas.
     pub(crate) fn leading(&self) -> Vec<Arc<PartitionReplica>> {
         self.running_with(|status| status.role == ReplicaRole::Leader)
     }
 
-    /// The replicas with damaged logs.
+    /// Returns the replicas with damaged logs.
     pub(crate) fn damaged(&self) -> Vec<Arc<PartitionReplica>> {
         let mut damaged = self.running_with(|status| status.failure.is_some());
         damaged.retain(|replica| replica.raft().status().damage.is_some());
         damaged
     }
 
-    /// The replicas that have stopped for lack of disk space or open files.
-    pub(crate) fn without_room(&self) -> Vec<Arc<PartitionReplica>> {
+    /// Returns the replicas that have stopped for lack of disk space or file descriptors.
+    pub(crate) fn out_of_space(&self) -> Vec<Arc<PartitionReplica>> {
         let mut stopped = self.running_with(|status| status.role == ReplicaRole::Failed);
         stopped.retain(|replica| replica.raft().status().storage_full);
         stopped
     }
 
-    /// The present status of a replica; `None` if it is gone.
+    /// Returns the current status of a replica; `None` if it was removed.
     fn status(&self, replica: ReplicaId) -> Option<ReplicaStatus> {
         let (partition, slot) = self.held(replica)?;
         Some(ReplicaStatus { settled_offset: self.settled_offset(replica), ..status(replica, partition, &slot) })
     }
 }
 
-/// Puts the present status of a replica in the place of the last one. Without a difference nothing is written: others may hold the
-/// statuses, and a write would copy them all.
+/// Replaces the cached status of a replica. An unchanged status is not written: the list may be shared, and a write
+/// would copy all of it.
 fn renew(known: &mut Arc<Vec<ReplicaStatus>>, replica: ReplicaId, now: Option<ReplicaStatus>) {
     match (known.binary_search_by_key(&replica, |known| known.replica), now) {
         (Ok(at), Some(now)) if known[at] == now => {}
@@ -135,16 +136,16 @@ mod tests {
         for replica in [3, 1, 2] {
             renew(&mut known, ReplicaId(replica), starting(replica));
         }
-        let said = known.clone();
+        let before = known.clone();
         renew(&mut known, ReplicaId(2), starting(2));
         renew(&mut known, ReplicaId(4), None);
-        assert!(Arc::ptr_eq(&said, &known));
+        assert!(Arc::ptr_eq(&before, &known));
         let now = ReplicaStatus { high_watermark: 7, ..known[1].clone() };
         renew(&mut known, ReplicaId(2), Some(now));
         renew(&mut known, ReplicaId(1), None);
         let ends = |statuses: &[ReplicaStatus]| -> Vec<_> {
             statuses.iter().map(|status| (status.replica.0, status.high_watermark)).collect()
         };
-        assert_eq!((ends(&said), ends(&known)), (vec![(1, 0), (2, 0), (3, 0)], vec![(2, 7), (3, 0)]));
+        assert_eq!((ends(&before), ends(&known)), (vec![(1, 0), (2, 0), (3, 0)], vec![(2, 7), (3, 0)]));
     }
 }

@@ -1,4 +1,4 @@
-//! Many idle replicas, and which of them the loops look at.
+//! Tests that background tasks skip idle replicas and notice every change.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
@@ -20,19 +20,19 @@ use quorate_raft::{
 use super::{Replicas, Slot, schedule::Due};
 
 const IDLE: u64 = 1_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Each replica is alone in its Raft group, so there is nobody to talk to.
+/// A transport without peers: each replica is alone in its Raft group.
 #[derive(Debug)]
-struct Nobody;
+struct NoPeers;
 
-impl PeerTransport for Nobody {
+impl PeerTransport for NoPeers {
     fn open_session(&self, _: Route, _: Lane) -> BoxFuture<'_, Result<Session, PeerUnreachable>> {
-        Box::pin(async { Err(PeerUnreachable("nobody is there".to_owned())) })
+        Box::pin(async { Err(PeerUnreachable("no peers".to_owned())) })
     }
 
     fn call(&self, _: Route, _: Bytes, _: Duration) -> BoxFuture<'_, Result<Bytes, PeerUnreachable>> {
-        Box::pin(async { Err(PeerUnreachable("nobody is there".to_owned())) })
+        Box::pin(async { Err(PeerUnreachable("no peers".to_owned())) })
     }
 }
 
@@ -47,7 +47,7 @@ fn environment() -> Environment {
         catch_up: CatchUp::new(0),
         space: DiskSpace::new(0),
         changes: Changes::default(),
-        transport: Arc::new(Nobody),
+        transport: Arc::new(NoPeers),
         clock: Arc::new(SystemClock),
         raft: RaftConfig::default(),
         elections: Elections::Node,
@@ -55,7 +55,7 @@ fn environment() -> Environment {
     }
 }
 
-/// Starts a replica and makes it lead.
+/// Starts a replica and makes it the leader.
 async fn lead(replicas: &Replicas, id: u64) {
     let replica = ReplicaId(id);
     let record = ReplicaRecord {
@@ -73,12 +73,12 @@ async fn lead(replicas: &Replicas, id: u64) {
 
 /// Waits until the replica has changed for this watcher.
 async fn changed(replicas: &Replicas, watcher: Watcher, replica: ReplicaId) {
-    let noted = async {
+    let reported = async {
         while !replicas.environment().changes.take(watcher).contains(&replica) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, noted).await.unwrap();
+    tokio::time::timeout(TIMEOUT, reported).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,7 +90,7 @@ async fn a_loop_leaves_idle_replicas_alone_and_hears_of_each_change() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, all_lead).await.unwrap();
+    tokio::time::timeout(TIMEOUT, all_lead).await.unwrap();
     let watchers = [Watcher::Status, Watcher::Upkeep, Watcher::Elections];
     let changes = &replicas.environment().changes;
     let is_quiet = || watchers.map(|watcher| changes.take(watcher).is_empty()) == [true; 3];
@@ -102,13 +102,13 @@ async fn a_loop_leaves_idle_replicas_alone_and_hears_of_each_change() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, quiet).await.unwrap();
+    tokio::time::timeout(TIMEOUT, quiet).await.unwrap();
 
     let now = Instant::now();
     for watcher in watchers {
         let mut due = Due::new(watcher);
         assert!(due.take(&replicas, now).all().is_empty());
-        // In one second. Each loop used to ask all of them, up to 20 times.
+        // One second covers a thirtieth of the replicas.
         let looks = due.take(&replicas, now + Duration::from_secs(1));
         assert_eq!((looks.changed.len(), looks.others.len()), (0, IDLE as usize / 30), "{watcher:?}");
     }

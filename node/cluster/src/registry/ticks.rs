@@ -1,4 +1,4 @@
-//! The regular work of this node's replicas: durable marks, trimmed segments, and how far each log is committed.
+//! The periodic work of this node's replicas: durable marks, trimmed segments, and the commit position of each log.
 
 use std::{
     collections::BTreeMap,
@@ -12,17 +12,17 @@ use quorate_raft::{KvError, MetadataReplica, PartitionReplica, Watcher};
 
 use super::{Replicas, schedule::Due};
 
-/// How many ticks a replica gets after a change: a later one goes on with what an earlier one has begun in the background.
+/// The number of ticks that a replica gets after a change: later ticks continue the background work of earlier ones.
 const AFTER_CHANGE: u8 = 4;
 
-/// What the ticks remember of the replicas.
+/// The per-replica state that is kept between ticks.
 #[derive(Debug)]
 pub(crate) struct Ticks {
-    /// How many more ticks each changed replica gets. Locked for a whole tick.
+    /// The remaining ticks of each changed replica. Locked for a whole tick.
     waiting: Mutex<(Due, BTreeMap<ReplicaId, u8>)>,
     /// The high watermarks of each replica at its last tick and at the one before.
     settled: Mutex<BTreeMap<ReplicaId, [u64; 2]>>,
-    /// Whether something may be written that was not flushed.
+    /// True if the store may contain unflushed writes.
     unflushed: AtomicBool,
 }
 
@@ -34,7 +34,7 @@ impl Default for Ticks {
 }
 
 impl Replicas {
-    /// The once-a-second work of all replicas that have changed, followed by one flush of the store. Blocks.
+    /// Runs the once-per-second work of all replicas that have changed, then flushes the store once. Blocks.
     pub(crate) fn tick(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
         let mut waiting = self.ticks().waiting.lock();
         let (due, waiting) = &mut *waiting;
@@ -53,14 +53,15 @@ impl Replicas {
         flushed
     }
 
-    /// As [`Replicas::tick`], for all replicas, whether they have changed or not.
+    /// Runs the periodic work of all replicas, whether they have changed or not, then flushes the store once. Blocks.
     pub fn tick_all(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
         let all = self.all_running();
         self.ticks().waiting.lock().1.extend(all.iter().map(|replica| (replica.raft().id(), AFTER_CHANGE)));
         self.tick(metadata)
     }
 
-    /// Ticks these replicas; returns whether one of them wrote to the store. After an error all of them wait for the next tick.
+    /// Ticks these replicas, and returns true if one of them wrote to the store. After an error, all of them wait for
+    /// the next tick.
     fn tick_each(&self, waiting: &mut BTreeMap<ReplicaId, u8>) -> Result<bool, KvError> {
         let mut written = false;
         for replica in waiting.keys() {
@@ -91,7 +92,7 @@ impl Replicas {
         }
     }
 
-    /// The high watermark of a replica a second or two ago.
+    /// Returns the high watermark that a replica had one to two seconds ago.
     pub(super) fn settled_offset(&self, replica: ReplicaId) -> u64 {
         self.ticks().settled.lock().get(&replica).map_or(0, |[_, before]| *before)
     }

@@ -1,4 +1,4 @@
-//! Periodic work on this node's replicas: retention, the space on the disk, repair of damaged logs.
+//! Periodic work on this node's replicas: retention, disk space monitoring, and the repair of damaged logs.
 
 use std::{
     sync::Arc,
@@ -11,21 +11,21 @@ use tokio::runtime::Handle;
 
 use crate::{Member, peers::Expulsion, registry::AnyReplica, timer::every};
 
-/// Between two looks at the free disk space. Batches written in between are counted.
+/// The interval between checks of the free disk space. Batches written in between are accounted for.
 const SPACE_INTERVAL: Duration = Duration::from_millis(500);
-/// Between two tries to start replicas again that stopped on a full disk.
+/// The interval between attempts to restart replicas that stopped on a full disk.
 const REVIVAL_INTERVAL: Duration = Duration::from_secs(10);
-/// Between two looks for damaged replicas.
-const MEND_INTERVAL: Duration = Duration::from_secs(1);
-/// Bytes a second that are fetched from peers to mend damaged logs.
-const MEND_BYTES_PER_SECOND: u64 = 64 << 20;
-/// Partitions checked for old records at the same time.
+/// The interval between checks for damaged replicas.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
+/// The rate limit for data fetched from peers to repair damaged logs.
+const REPAIR_BYTES_PER_SECOND: u64 = 64 << 20;
+/// The number of partitions checked for expired records concurrently.
 const RETAINED_AT_ONCE: usize = 16;
 
-/// Deletes records past their retention, and forgets idle producers, in the partitions that this node leads. All replicas, also
-/// followers, finish their segments in time for that: only whole segments are deleted.
+/// Deletes records past their retention, and expires idle producers, in the partitions that this node leads. All
+/// replicas, including followers, seal their segments in time for that, because only whole segments are deleted.
 pub(crate) async fn delete_old_records(member: Arc<Member>) {
-    // One look finishes a segment, the next one finds it too old: both fit into one check interval.
+    // One pass seals a segment and the next finds it expired: both fit into one check interval.
     let mut ticks = every(member.config.retention.check_interval / 2);
     loop {
         for expires in [true, false] {
@@ -49,30 +49,30 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) 
             tracing::info!(%partition, log_start_offset, "deleted records past their retention")
         }
         Ok(None) => {}
-        Err(error) => tracing::debug!(%partition, %error, "retention is tried again"),
+        Err(error) => tracing::debug!(%partition, %error, "cannot apply retention; retrying"),
     }
     if !expires {
         return;
     }
     match replica.expire_producers(member.config.retention.producer_expiry).await {
         Ok(0) => {}
-        Ok(count) => tracing::info!(%partition, count, "forgot idle producers"),
-        Err(error) => tracing::debug!(%partition, %error, "the expiry of producers is tried again"),
+        Ok(count) => tracing::info!(%partition, count, "expired idle producers"),
+        Err(error) => tracing::debug!(%partition, %error, "cannot expire idle producers; retrying"),
     }
 }
 
-/// Watches the free disk space, and starts replicas again that stopped on a full disk.
+/// Monitors the free disk space, and restarts replicas that stopped on a full disk.
 pub(crate) async fn watch_space(member: Arc<Member>) {
     let mut last_revival = Instant::now();
     let mut ticks = every(SPACE_INTERVAL);
     loop {
         ticks.tick().await;
         let environment = member.replicas.environment().clone();
-        let look = move || environment.vfs.available_bytes(&environment.directory);
-        let available = match tokio::task::spawn_blocking(look).await {
+        let measure = move || environment.vfs.available_bytes(&environment.directory);
+        let available = match tokio::task::spawn_blocking(measure).await {
             Ok(Ok(available)) => available,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "the free disk space cannot be read");
+                tracing::warn!(%error, "cannot determine the free disk space");
                 continue;
             }
             Err(_) => return,
@@ -82,9 +82,9 @@ pub(crate) async fn watch_space(member: Arc<Member>) {
             Some(true) => tracing::error!(
                 available,
                 reserve,
-                "the disk is nearly full: no records are taken; make room, or trim topics"
+                "the disk is nearly full: appends are rejected; free up space, or trim topics"
             ),
-            Some(false) => tracing::info!(available, reserve, "there is room on the disk again"),
+            Some(false) => tracing::info!(available, reserve, "disk space is available again"),
             None => {}
         }
         if last_revival.elapsed() >= REVIVAL_INTERVAL {
@@ -94,19 +94,19 @@ pub(crate) async fn watch_space(member: Arc<Member>) {
     }
 }
 
-/// Starts replicas again that stopped on a full disk, once it has room.
+/// Restarts replicas that stopped on a full disk, once space is available.
 async fn revive(member: &Member) {
     if member.space.is_low() {
         return;
     }
-    for replica in member.replicas.without_room() {
+    for replica in member.replicas.out_of_space() {
         member.replicas.revive(replica).await;
     }
 }
 
-/// Mends damaged logs from their peers, one after the other.
+/// Repairs damaged logs from their peers, one at a time.
 pub(crate) async fn repair_damage(member: Arc<Member>) {
-    let mut ticks = every(MEND_INTERVAL);
+    let mut ticks = every(REPAIR_INTERVAL);
     loop {
         ticks.tick().await;
         let mut damaged: Vec<_> = member.replicas.damaged().into_iter().map(AnyReplica::Partition).collect();
@@ -114,15 +114,15 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
         damaged.extend(is_damaged.then(|| AnyReplica::Metadata(member.metadata.clone())));
         for replica in damaged {
             let runtime = Handle::current();
-            let mend = move || {
-                let (begun, mut fetched) = (Instant::now(), 0);
+            let repair = move || {
+                let (started, mut fetched) = (Instant::now(), 0);
                 replica.raft().mend(&runtime, &mut |bytes| {
                     fetched += bytes;
-                    let due = Duration::from_secs_f64(fetched as f64 / MEND_BYTES_PER_SECOND as f64);
-                    std::thread::sleep(due.saturating_sub(begun.elapsed()));
+                    let due = Duration::from_secs_f64(fetched as f64 / REPAIR_BYTES_PER_SECOND as f64);
+                    std::thread::sleep(due.saturating_sub(started.elapsed()));
                 })
             };
-            if tokio::task::spawn_blocking(mend).await.is_err() {
+            if tokio::task::spawn_blocking(repair).await.is_err() {
                 return;
             }
         }
@@ -131,8 +131,8 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
 
 const MARK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Once a second: marks idle logs as durable, gives up trimmed segments, and saves how far each log is committed. Stops the node if
-/// its build does not understand the metadata.
+/// Once per second: marks idle logs as durable, releases trimmed segments, and saves the commit position of each log.
+/// Stops the node if its build does not support the metadata.
 pub(crate) async fn write_committed_marks(member: Arc<Member>) {
     let mut ticks = every(MARK_INTERVAL);
     loop {
@@ -143,7 +143,7 @@ pub(crate) async fn write_committed_marks(member: Arc<Member>) {
             member.directory.expel(Expulsion::NotUnderstood(reason.to_owned()));
         }
         if let Ok(Err(error)) = ticked {
-            tracing::error!(%error, "the committed marks could not be written");
+            tracing::error!(%error, "cannot write the committed marks");
         }
     }
 }

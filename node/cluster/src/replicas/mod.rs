@@ -1,4 +1,5 @@
-//! The replicas that this node holds: made, started, looked after and deleted as the metadata say.
+//! The tasks that create, start, maintain and delete this node's replicas according to the metadata. The replicas
+//! themselves are in `registry/`.
 
 pub(crate) mod maintenance;
 pub(crate) mod orphan_learners;

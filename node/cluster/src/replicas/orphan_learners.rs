@@ -1,5 +1,5 @@
-//! Removes learners that belong to no move any more. They appear if a request to add a learner still waits for a majority when its
-//! move is cancelled.
+//! Removes learners that no longer belong to a reassignment. They appear if a request to add a learner is still waiting
+//! for a majority when its reassignment is canceled.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,6 +29,6 @@ async fn remove(state: &MetadataState, replica: &PartitionReplica) {
     for (learner, node) in learners.filter(|(learner, _)| state.is_no_replica_of(*learner, partition)) {
         let replacement = Replacement { add: Some((learner, node)), drop: None };
         let removed = replica.raft().take_step(ReplacementStep::TakeBack, replacement).await;
-        tracing::info!(%partition, replica = %learner, ?removed, "removes a learner that belongs to no move any more");
+        tracing::info!(%partition, replica = %learner, ?removed, "removing a learner that no longer belongs to a reassignment");
     }
 }

@@ -1,8 +1,8 @@
-//! Brings this node's replicas in line with the metadata: creates those assigned to it, deletes those with a tombstone, and
-//! recovers partitions from a surviving replica where an operator decided that.
+//! Reconciles this node's replicas with the metadata: creates those assigned to it, deletes those with a tombstone, and
+//! recovers partitions from a surviving replica when an operator has requested that.
 //!
 //! *Architecture invariant:* data is deleted only on a committed tombstone that names the replica, never because the
-//! local metadata does not know it.
+//! replica is missing from the local metadata.
 
 use std::{
     collections::BTreeSet,
@@ -18,26 +18,26 @@ use quorate_raft::{Members, PartitionReplica, ReplicaPhase, ReplicaRecord};
 
 use crate::{Member, metadata::sync, registry::Slot};
 
-/// Replicas opened at the same time.
+/// The number of replicas opened concurrently.
 const OPENED_AT_ONCE: usize = 4;
-/// New replicas created at the same time. They wait for the disk, and syncs that come together cost little more than one.
+/// The number of replicas created concurrently. Creation is disk-bound, and concurrent syncs cost little more than one.
 const CREATED_AT_ONCE: usize = 32;
-/// After a failure.
+/// The delay after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How much longer each further replica of a new partition waits before it begins the Raft group itself.
-const BEGIN_STAGGER: Duration = Duration::from_millis(1500);
+/// The additional delay, per rank, before a replica of a new partition initializes the Raft group itself.
+const INITIALIZE_STAGGER: Duration = Duration::from_millis(1500);
 
-/// Starts all replicas that this node holds, and then follows the metadata.
+/// Starts all replicas on this node, and then follows the metadata.
 ///
-/// First it waits until its metadata are up to date. Otherwise replicas that were replaced while their nodes were down could start
-/// again and elect a leader among themselves.
+/// It first waits until the local metadata is up to date. Otherwise replicas that were replaced while their nodes were
+/// down could restart and elect a leader among themselves.
 pub(crate) async fn reconcile(member: Arc<Member>) {
     member.is_current.store(sync::confirm(&member).await, Relaxed);
     let records = loop {
         let records = member.replicas.records().clone();
         match tokio::task::spawn_blocking(move || records.all()).await {
             Ok(Ok(records)) => break records,
-            Ok(Err(error)) => tracing::error!(%error, "the creation records cannot be read"),
+            Ok(Err(error)) => tracing::error!(%error, "cannot read the creation records"),
             Err(_) => return,
         }
         tokio::time::sleep(RETRY_PAUSE).await;
@@ -62,7 +62,7 @@ pub(crate) async fn reconcile(member: Arc<Member>) {
         if applied.changed().await.is_err() {
             return;
         }
-        // Only a metadata leader of now commits anything.
+        // Only a current metadata leader can commit entries.
         member.is_current.store(true, Relaxed);
     }
 }
@@ -73,17 +73,18 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
     let Ok(Ok(records)) = tokio::task::spawn_blocking(move || records.all()).await else { return false };
     let mut done = true;
     let here = records.iter().filter(|record| record.phase != ReplicaPhase::SetAside);
-    let given_up: Vec<_> = here.filter_map(|record| Some((record, state.tombstone(record.replica)?))).collect();
-    if !given_up.is_empty() {
-        // The tombstones must be on stable storage first. Otherwise, after a crash, half-deleted files could be taken for a
-        // replica.
+    let removed: Vec<_> = here.filter_map(|record| Some((record, state.tombstone(record.replica)?))).collect();
+    if !removed.is_empty() {
+        // The tombstones must be on stable storage first. Otherwise, after a crash, half-deleted files could be
+        // mistaken for a replica.
         let store = member.replicas.environment().store.clone();
         if !matches!(tokio::task::spawn_blocking(move || store.flush()).await, Ok(Ok(()))) {
             return false;
         }
     }
-    for (record, tombstone) in given_up {
-        // The files of a damaged replica are kept. A replica that only lacked disk space or an open file is not damaged.
+    for (record, tombstone) in removed {
+        // The files of a damaged replica are kept. A replica that only lacked disk space or an open file is not
+        // damaged.
         let is_refused = matches!(member.replicas.slot(record.replica), Some(Slot::Refused(_)))
             && !member.space.postponed().contains_key(&record.replica);
         let gone = match tombstone.keep_files || is_refused {
@@ -91,9 +92,9 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
             false => member.replicas.delete(record).await,
         };
         match gone {
-            Ok(()) => tracing::info!(replica = %record.replica, group = %record.group, "gave up a replica"),
+            Ok(()) => tracing::info!(replica = %record.replica, group = %record.group, "removed a replica"),
             Err(error) => {
-                tracing::error!(replica = %record.replica, error, "a replica could not be given up");
+                tracing::error!(replica = %record.replica, error, "cannot remove a replica");
                 done = false;
             }
         }
@@ -103,17 +104,18 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
     let mut recovered = Vec::new();
     for topic in state.topics() {
         for (index, replicas) in (0..).zip(&topic.partitions) {
-            // Only the replicas that a partition was created with may begin its Raft group.
+            // Only the replicas that a partition was created with may initialize its Raft group.
             let first_members = || match topic.moved.contains(&index) {
                 true => Members::new(),
                 false => replicas.iter().map(|placed| (placed.replica, placed.node)).collect(),
             };
             let ours = replicas.iter().filter(|placed| placed.node == member.identity.node);
             let ours = ours.filter(|placed| !held.contains(&placed.replica));
-            let (going_on, new): (Vec<_>, Vec<_>) =
+            let (recovering, new): (Vec<_>, Vec<_>) =
                 ours.partition(|placed| state.recovery_of(placed.replica).is_some());
-            recovered
-                .extend(going_on.iter().filter_map(|placed: &&Assignment| state.recovery_of(placed.replica).cloned()));
+            recovered.extend(
+                recovering.iter().filter_map(|placed: &&Assignment| state.recovery_of(placed.replica).cloned()),
+            );
             missing.extend(new.into_iter().map(|placed| ReplicaRecord {
                 replica: placed.replica,
                 log: placed.replica,
@@ -125,9 +127,8 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
         }
     }
     missing.extend(joining(member, &state).filter(|record| !held.contains(&record.replica)));
-    for gone_on in recovered.chunks(OPENED_AT_ONCE) {
-        done &=
-            join_all(gone_on.iter().map(|row| go_on(member, &records, row))).await.into_iter().all(|gone_on| gone_on);
+    for chunk in recovered.chunks(OPENED_AT_ONCE) {
+        done &= join_all(chunk.iter().map(|row| recover(member, &records, row))).await.into_iter().all(|done| done);
     }
     let start_wanted = async |record: ReplicaRecord| {
         // The replica may have been removed since this pass began.
@@ -144,41 +145,45 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
         if let Ok(Ok(records)) = tokio::task::spawn_blocking(move || known.all()).await {
             let live = records.iter().filter(|record| record.phase != ReplicaPhase::SetAside);
             let live: BTreeSet<ReplicaId> = live.map(|record| record.replica).collect();
-            let served = state.tombstones_of(member.identity.node).map(|tombstone| tombstone.replica);
-            member.replicas.set_served(served.filter(|replica| !live.contains(replica)).collect());
+            let obsolete_tombstones = state.tombstones_of(member.identity.node).map(|tombstone| tombstone.replica);
+            member
+                .replicas
+                .set_obsolete_tombstones(obsolete_tombstones.filter(|replica| !live.contains(replica)).collect());
         }
     }
     done
 }
 
-/// Recovers a partition from its surviving replica on this node; returns whether that is done. If the survivor is missing, no empty
-/// replica takes its place.
-async fn go_on(member: &Arc<Member>, records: &[ReplicaRecord], row: &RecoveryRow) -> bool {
+/// Recovers a partition from its surviving replica on this node, and returns true when done. If the survivor is
+/// missing, it is not replaced by an empty replica.
+async fn recover(member: &Arc<Member>, records: &[ReplicaRecord], row: &RecoveryRow) -> bool {
     let (partition, survivor) = (row.decided.partition, row.decided.survivor);
     let Some(record) = records.iter().find(|record| record.replica == survivor) else {
-        let reason = format!("replica {survivor}, from which the partition is to be recovered, is not here any more");
+        let reason =
+            format!("replica {survivor}, from which the partition is to be recovered, is no longer on this node");
         tracing::error!(%partition, reason);
         member.replicas.refuse(row.to.replica, partition, reason);
         return true;
     };
-    match member.replicas.go_on_alone(record, (row.to.replica, row.to.node)).await {
+    match member.replicas.recover_alone(record, (row.to.replica, row.to.node)).await {
         Ok(()) => {
-            tracing::warn!(%partition, replica = %row.to.replica, log_end_offset = row.decided.log_end_offset, high_watermark = row.decided.high_watermark, lost = row.lost.len(), "a partition goes on from this node's replica alone, as was decided: records that only the lost replicas had are lost");
+            tracing::warn!(%partition, replica = %row.to.replica, log_end_offset = row.decided.log_end_offset, high_watermark = row.decided.high_watermark, lost = row.lost.len(), "recovered a partition from this node's replica alone, as requested; records that only the lost replicas had are lost");
             true
         }
         Err(error) => {
-            tracing::error!(%partition, replica = %survivor, error, "a partition cannot be recovered from its replica yet");
+            tracing::error!(%partition, replica = %survivor, error, "cannot recover a partition from its replica yet");
             let reason = format!("the partition cannot be recovered from replica {survivor} yet: {error}");
             member.replicas.refuse(row.to.replica, partition, reason);
-            // The store may have saved the new replica's record before the disk was full. Then only the start is left, which is
-            // tried again.
+            // The store may have saved the new replica's record before the disk filled up. In that case only the start
+            // remains, which is retried.
             member.space.postpone(row.to.replica, Shortage::Room);
             false
         }
     }
 }
 
-/// The replicas that moves bring to this node. Their Raft groups exist already, so they have no first members.
+/// Returns the replicas that reassignments add to this node. Their Raft groups already exist, so they have no initial
+/// members.
 fn joining<'a>(member: &'a Member, state: &'a MetadataState) -> impl Iterator<Item = ReplicaRecord> + 'a {
     let here =
         |row: &MoveRow| row.add.filter(|add| add.node == member.identity.node && row.step != MoveStep::TakingBack);
@@ -197,13 +202,14 @@ fn joining<'a>(member: &'a Member, state: &'a MetadataState) -> impl Iterator<It
 
 async fn start(member: &Arc<Member>, record: ReplicaRecord) {
     if let Slot::Running(replica) = member.replicas.start(&record).await {
-        tokio::spawn(begin(member.clone(), replica, record));
+        tokio::spawn(initialize_group(member.clone(), replica, record));
     }
 }
 
-/// Begins the Raft group of a new partition. The preferred leader does so at once. Its node may be down, so the other replicas
-/// follow one after the other if the group has not begun by then. All use the same members, so it does no harm if two begin it.
-async fn begin(member: Arc<Member>, replica: Arc<PartitionReplica>, record: ReplicaRecord) {
+/// Initializes the Raft group of a new partition. The preferred leader does so immediately. Its node may be down, so
+/// the other replicas follow one at a time if the group is still uninitialized. All use the same members, so
+/// initializing it twice is harmless.
+async fn initialize_group(member: Arc<Member>, replica: Arc<PartitionReplica>, record: ReplicaRecord) {
     let GroupId::Partition(partition) = record.group else { return };
     if record.first_members.is_empty() {
         // It joins an existing Raft group.
@@ -220,7 +226,7 @@ async fn begin(member: Arc<Member>, replica: Arc<PartitionReplica>, record: Repl
         let placed = state.topic(partition.topic).and_then(|topic| topic.partitions.get(partition.index as usize));
         let rank = placed.and_then(|placed| placed.iter().position(|placed| placed.replica == record.replica));
         if let Some(rank) = rank {
-            tokio::time::sleep(BEGIN_STAGGER * u32::try_from(rank).unwrap_or(u32::MAX)).await;
+            tokio::time::sleep(INITIALIZE_STAGGER * u32::try_from(rank).unwrap_or(u32::MAX)).await;
             if member.replicas.running(record.replica).is_none() {
                 return;
             }
@@ -228,13 +234,13 @@ async fn begin(member: Arc<Member>, replica: Arc<PartitionReplica>, record: Repl
                 return;
             }
             if let Err(error) = replica.raft().initialize(&record.first_members).await {
-                tracing::error!(replica = %record.replica, %error, "the Raft group of a partition cannot begin");
+                tracing::error!(replica = %record.replica, %error, "cannot initialize the Raft group of a partition");
             }
             // No other replica stands for election for a while.
             replica.raft().stand(&replica.raft().ballot()).await;
             return;
         }
-        // This node's metadata are older than the record: wait for newer ones.
+        // This node's metadata is older than the record: wait for it to catch up.
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

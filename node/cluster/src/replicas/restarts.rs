@@ -1,7 +1,7 @@
-//! Starts partition replicas that could not start for lack of disk space or open files, and the metadata replica if it stopped for
-//! that.
+//! Starts partition replicas that could not start for lack of disk space or file descriptors, and restarts the metadata
+//! replica if it stopped for the same reason.
 //!
-//! Not here: partition replicas that stopped on a full disk (`upkeep.rs`).
+//! Partition replicas that stopped on a full disk are handled in `maintenance.rs`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,42 +11,42 @@ use quorate_raft::{PartitionReplica, ReplicaRecord};
 
 use crate::{Member, open_files, registry::Slot, timer::every};
 
-/// Between two tries.
+/// The interval between attempts.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-/// Tries to start such replicas every [`INTERVAL`] while the disk has room.
+/// Tries to start such replicas every [`INTERVAL`] while the disk has free space.
 pub(crate) async fn restart_after_shortages(member: Arc<Member>) {
-    let mut said = false;
+    let mut warned = false;
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
         let few_files = open_files::condition(&member);
-        if let Some(condition) = few_files.as_ref().filter(|_| !said) {
-            tracing::warn!(reason = condition.message, "this node can run out of open files");
+        if let Some(condition) = few_files.as_ref().filter(|_| !warned) {
+            tracing::warn!(reason = condition.message, "this node may run out of file descriptors");
         }
-        said = few_files.is_some();
-        let stopped = member.replicas.without_room().len() as u64;
+        warned = few_files.is_some();
+        let stopped = member.replicas.out_of_space().len() as u64;
         member.space.saw_stopped(stopped + u64::from(member.metadata.raft().status().storage_full));
         if !member.space.has_some() {
             continue;
         }
         match member.metadata.revive().await {
-            Ok(true) => tracing::info!("there is room again: the metadata replica goes on"),
+            Ok(true) => tracing::info!("disk space is available again; restarted the metadata replica"),
             Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "the metadata replica is started again later"),
+            Err(error) => tracing::warn!(%error, "cannot restart the metadata replica; retrying"),
         }
         let is_low = member.space.is_low();
         let postponed = member.space.postponed().into_iter();
         for (replica, _) in postponed.filter(|(_, shortage)| !is_low || *shortage == Shortage::Files) {
             if !start(&member, replica).await {
-                // The other replicas lack the same.
+                // The other replicas would fail for the same reason.
                 break;
             }
         }
     }
 }
 
-/// Starts a replica that could not start before; returns whether it lacks nothing any more.
+/// Starts a replica that could not start before. Returns true if it is no longer waiting for resources.
 async fn start(member: &Arc<Member>, replica: ReplicaId) -> bool {
     let records = member.replicas.records().clone();
     let Ok(Ok(record)) = tokio::task::spawn_blocking(move || records.get(replica)).await else { return false };
@@ -62,20 +62,22 @@ async fn start(member: &Arc<Member>, replica: ReplicaId) -> bool {
         return true;
     };
     if let Slot::Running(started) = member.replicas.start(&record).await {
-        tracing::info!(%replica, "a replica that had no room or no open file is started");
-        tokio::spawn(begin(started, record));
+        tracing::info!(%replica, "started a replica that was waiting for disk space or file descriptors");
+        tokio::spawn(initialize_group(started, record));
     }
     !member.space.postponed().contains_key(&replica)
 }
 
-/// Begins the Raft group of a new partition, unless another replica has. All of them begin it with the same members.
-async fn begin(replica: Arc<PartitionReplica>, record: ReplicaRecord) {
+/// Initializes the Raft group of a new partition, unless another replica already has. All use the same members.
+async fn initialize_group(replica: Arc<PartitionReplica>, record: ReplicaRecord) {
     let replica = replica.raft();
     if record.first_members.is_empty() || !matches!(replica.is_initialized().await, Ok(false)) {
         return;
     }
     match replica.initialize(&record.first_members).await {
         Ok(()) => _ = replica.stand(&replica.ballot()).await,
-        Err(error) => tracing::error!(replica = %record.replica, %error, "the Raft group of a partition cannot begin"),
+        Err(error) => {
+            tracing::error!(replica = %record.replica, %error, "cannot initialize the Raft group of a partition")
+        }
     }
 }

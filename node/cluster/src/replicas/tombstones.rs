@@ -1,9 +1,9 @@
 //! Removes tombstones from the metadata once their node has deleted the replicas.
 //!
-//! *Safety.* A replica with a forgotten tombstone must never be created again on its node. Only the reconciler decides which
-//! tombstones are served: those in the metadata of a pass whose replicas have no creation record at its end. Later passes use the
-//! same metadata or newer ones, which assign the replica nowhere. This node has the tombstone on stable storage before it asks to
-//! forget it.
+//! *Safety.* A replica whose tombstone was removed must never be recreated on its node. Only the reconciler decides
+//! which tombstones are obsolete: those in the metadata of a pass whose replicas have no creation record at its end.
+//! Later passes use the same or newer metadata, which does not assign the replica to any node. This node has the
+//! tombstone on stable storage before it requests its removal.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,37 +16,37 @@ use crate::{Member, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How long the metadata group may take.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for the metadata command.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks the metadata group to forget the tombstones of this node that have served their purpose.
+/// Periodically asks the metadata group to remove the obsolete tombstones of this node.
 pub(crate) async fn forget_tombstones(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
         let looking = member.clone();
-        match tokio::task::spawn_blocking(move || served(&looking)).await {
+        match tokio::task::spawn_blocking(move || obsolete_tombstones(&looking)).await {
             Ok(Ok(replicas)) if replicas.is_empty() => {}
             Ok(Ok(replicas)) => {
                 let command = MetadataCommand::ForgetTombstones { node: member.identity.node, replicas };
-                if let Err(error) = member.execute(&command, Instant::now() + PATIENCE).await {
-                    tracing::debug!(%error, "tombstones are forgotten later");
+                if let Err(error) = member.execute(&command, Instant::now() + TIMEOUT).await {
+                    tracing::debug!(%error, "cannot remove obsolete tombstones; retrying");
                 }
             }
-            Ok(Err(error)) => tracing::error!(%error, "the creation records cannot be read"),
+            Ok(Err(error)) => tracing::error!(%error, "cannot read the creation records"),
             Err(_) => return,
         }
     }
 }
 
-/// The replicas of this node with tombstones that have served their purpose. Blocks.
-fn served(member: &Member) -> Result<Vec<ReplicaId>, KvError> {
+/// Returns the replicas of this node whose tombstones are obsolete. Blocks.
+fn obsolete_tombstones(member: &Member) -> Result<Vec<ReplicaId>, KvError> {
     let state = member.metadata.state();
-    let mut replicas = member.replicas.served();
+    let mut replicas = member.replicas.obsolete_tombstones();
     replicas.retain(|replica| state.tombstone(*replica).is_some());
     replicas.truncate(TOMBSTONES_PER_COMMAND_MAX);
     if !replicas.is_empty() {
-        // This node's own copy of the tombstones, before the cluster forgets them.
+        // Make this node's copy of the tombstones durable before the cluster removes them.
         member.replicas.environment().store.flush()?;
     }
     Ok(replicas)

@@ -1,16 +1,17 @@
-//! Decides which time counts when the clocks of the nodes differ. Pure functions, which read no clock themselves.
+//! Determines the cluster time when the clocks of the nodes differ. These functions are pure: they read no clock.
 
 use quorate_raft::CLOCKS_APART_MAX_MS;
 
-/// How long after a jump the only clock of a cluster must keep to its new time before it counts, in milliseconds.
-const STANDS_AFTER_MS: i64 = 3_600_000;
+/// The time for which the clock of a single-node cluster must be stable after a jump before it is trusted, in
+/// milliseconds.
+const STABLE_AFTER_MS: i64 = 3_600_000;
 
-/// The time on the clock of one node now, as estimated by this node.
+/// The current time on one node's clock, as estimated by this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reading {
     /// Milliseconds since 1970.
     pub(super) time_ms: i64,
-    /// The estimate may be off by so much in either direction.
+    /// The maximum error of the estimate, in either direction.
     pub(super) uncertainty_ms: i64,
 }
 
@@ -19,18 +20,19 @@ pub(crate) struct Reading {
 pub(crate) enum Comparison {
     /// A majority of all clocks agrees; this is the slowest of them, in milliseconds since 1970.
     Shared(i64),
-    /// Fewer clocks than a majority are known: nodes are down, have just started, or run a build that does not report its time.
+    /// Fewer clocks than a majority are known: nodes are down, have just started, or run a build that does not report
+    /// its time.
     TooFew,
     /// Enough clocks are known, but no majority of them agrees.
     Apart,
-    /// The only clock of the cluster has jumped by so many milliseconds, and may be wrong now.
+    /// The clock of a single-node cluster has jumped by this many milliseconds, and may now be wrong.
     Jumped(i64),
 }
 
-/// Compares the known clocks of a cluster of so many nodes.
+/// Compares the known clocks of a cluster that has `nodes` nodes.
 ///
-/// If several majorities agree, the one with the closest clocks counts, and of its clocks the slowest: what is too old by that
-/// clock is too old by all of them.
+/// If several majorities agree, the one with the closest clocks is chosen, and its slowest clock is used: a record that
+/// has expired by that clock has expired by all of them.
 pub(crate) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
     let majority = nodes / 2 + 1;
     if readings.len() < majority {
@@ -49,25 +51,25 @@ pub(crate) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
     }
 }
 
-/// The clock of the only node of a cluster. It can only be compared with the monotonic clock, which shows whether it jumps.
+/// The clock of a single-node cluster. It can only be compared with the monotonic clock, which reveals jumps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoneClock {
-    /// By how much it was ahead of the monotonic clock when it last counted.
+    /// Its offset from the monotonic clock when it was last trusted.
     counts: Option<i64>,
-    /// The same after a jump, and when that was on the monotonic clock.
+    /// Its offset after a jump, and the monotonic time of the jump.
     jumped: Option<(i64, i64)>,
 }
 
 impl LoneClock {
-    /// The clock of a node that starts, with the last time it believed: the clock may have been set wrong while the node was
-    /// stopped.
-    pub(super) fn after(believed_ms: Option<i64>) -> Self {
-        Self { counts: believed_ms, jumped: None }
+    /// Creates the clock of a starting node from its last trusted time: the clock may have been set incorrectly while
+    /// the node was stopped.
+    pub(super) fn after(trusted_ms: Option<i64>) -> Self {
+        Self { counts: trusted_ms, jumped: None }
     }
 
-    /// Judges the clock now; `gone_ms` is the monotonic time. The clock is believed at first and may be corrected in small steps.
-    /// After a jump it counts again once it has kept to its new time for an hour.
-    pub(super) fn look(&mut self, time_ms: i64, gone_ms: i64) -> Comparison {
+    /// Checks the clock; `gone_ms` is the monotonic time. The clock is trusted initially, and may be corrected in small
+    /// steps. After a jump, it is trusted again once it has been stable for an hour.
+    pub(super) fn check(&mut self, time_ms: i64, gone_ms: i64) -> Comparison {
         let ahead_ms = time_ms.saturating_sub(gone_ms);
         let is_near = |other: i64| other.saturating_sub(ahead_ms).saturating_abs() <= CLOCKS_APART_MAX_MS;
         let jumped = match self.counts {
@@ -79,7 +81,7 @@ impl LoneClock {
             return Comparison::Shared(time_ms);
         };
         let since_ms = before.map_or(gone_ms, |(_, since_ms)| since_ms);
-        if gone_ms - since_ms >= STANDS_AFTER_MS {
+        if gone_ms - since_ms >= STABLE_AFTER_MS {
             (self.counts, self.jumped) = (Some(ahead_ms), None);
             return Comparison::Shared(time_ms);
         }
@@ -113,7 +115,7 @@ mod tests {
 
     #[test]
     fn without_a_majority_there_is_no_time() {
-        assert_eq!(of(&[0], 3), Comparison::TooFew, "one of three is up, or the only one that tells");
+        assert_eq!(of(&[0], 3), Comparison::TooFew, "one of three is up, or only one reports its time");
         assert_eq!(of(&[0, 10], 4), Comparison::TooFew);
         assert_eq!(of(&[], 1), Comparison::TooFew);
         assert_eq!(of(&[0, DAY], 3), Comparison::Apart, "two of three are up, and one of them is wrong");
@@ -123,7 +125,7 @@ mod tests {
 
     #[test]
     fn clocks_that_nobody_has_set_for_long_still_share_a_time() {
-        assert_eq!(of(&[0, 2 * MINUTE], 3), Comparison::Shared(NOW), "what is too old is so for both");
+        assert_eq!(of(&[0, 2 * MINUTE], 3), Comparison::Shared(NOW), "the slower clock decides");
         assert_eq!(of(&[0, 4 * MINUTE, 7 * MINUTE], 3), Comparison::Shared(NOW + 4 * MINUTE));
     }
 
@@ -137,27 +139,27 @@ mod tests {
 
     #[test]
     fn the_only_clock_is_not_believed_at_once_when_a_node_starts_far_from_its_last_time() {
-        let look = |ahead_ms: i64, gone_ms| LoneClock::after(Some(NOW)).look(NOW + ahead_ms + gone_ms, gone_ms);
-        assert_eq!(look(MINUTE, 10), Comparison::Shared(NOW + MINUTE + 10), "it was restarted");
-        assert_eq!(look(8 * DAY, 10), Comparison::Jumped(8 * DAY), "it begins with a wrong time, or was off for long");
-        assert_eq!(LoneClock::after(None).look(NOW, 10), Comparison::Shared(NOW));
+        let check = |ahead_ms: i64, gone_ms| LoneClock::after(Some(NOW)).check(NOW + ahead_ms + gone_ms, gone_ms);
+        assert_eq!(check(MINUTE, 10), Comparison::Shared(NOW + MINUTE + 10), "it was restarted");
+        assert_eq!(check(8 * DAY, 10), Comparison::Jumped(8 * DAY), "a wrong clock at startup, or a long downtime");
+        assert_eq!(LoneClock::after(None).check(NOW, 10), Comparison::Shared(NOW));
     }
 
     #[test]
     fn the_only_clock_counts_again_when_it_has_stood_by_a_jump_for_an_hour() {
         let mut clock = LoneClock::default();
-        let mut look = |ahead_ms: i64, gone_ms: i64| clock.look(NOW + gone_ms + ahead_ms, gone_ms);
-        assert_eq!(look(0, 0), Comparison::Shared(NOW));
-        assert_eq!(look(MINUTE, 1_000), Comparison::Shared(NOW + 1_000 + MINUTE), "it was set right");
-        assert_eq!(look(8 * DAY, 2_000), Comparison::Jumped(8 * DAY - MINUTE));
-        assert_eq!(look(MINUTE, 7_000), Comparison::Shared(NOW + 7_000 + MINUTE), "it was wrong for 5 s");
-        assert_eq!(look(8 * DAY, 10_000), Comparison::Jumped(8 * DAY - MINUTE));
-        assert_eq!(look(9 * DAY, 20_000), Comparison::Jumped(9 * DAY - MINUTE), "and again");
-        assert_eq!(look(9 * DAY, 20_000 + STANDS_AFTER_MS - 1), Comparison::Jumped(9 * DAY - MINUTE));
+        let mut check = |ahead_ms: i64, gone_ms: i64| clock.check(NOW + gone_ms + ahead_ms, gone_ms);
+        assert_eq!(check(0, 0), Comparison::Shared(NOW));
+        assert_eq!(check(MINUTE, 1_000), Comparison::Shared(NOW + 1_000 + MINUTE), "it was corrected");
+        assert_eq!(check(8 * DAY, 2_000), Comparison::Jumped(8 * DAY - MINUTE));
+        assert_eq!(check(MINUTE, 7_000), Comparison::Shared(NOW + 7_000 + MINUTE), "it was wrong for 5 s");
+        assert_eq!(check(8 * DAY, 10_000), Comparison::Jumped(8 * DAY - MINUTE));
+        assert_eq!(check(9 * DAY, 20_000), Comparison::Jumped(9 * DAY - MINUTE), "and again");
+        assert_eq!(check(9 * DAY, 20_000 + STABLE_AFTER_MS - 1), Comparison::Jumped(9 * DAY - MINUTE));
         assert_eq!(
-            look(9 * DAY, 20_000 + STANDS_AFTER_MS),
-            Comparison::Shared(NOW + 20_000 + STANDS_AFTER_MS + 9 * DAY)
+            check(9 * DAY, 20_000 + STABLE_AFTER_MS),
+            Comparison::Shared(NOW + 20_000 + STABLE_AFTER_MS + 9 * DAY)
         );
-        assert_eq!(look(0, 30_000 + STANDS_AFTER_MS), Comparison::Jumped(-9 * DAY));
+        assert_eq!(check(0, 30_000 + STABLE_AFTER_MS), Comparison::Jumped(-9 * DAY));
     }
 }

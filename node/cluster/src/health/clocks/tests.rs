@@ -8,7 +8,7 @@ use crate::peers::NodeReport;
 const NOW: i64 = 1_800_000_000_000;
 const DAY: i64 = 86_400_000;
 
-/// A clock that stands still where it is set.
+/// A clock that stays at the time to which it is set.
 #[derive(Debug)]
 struct SetClock(AtomicI64);
 
@@ -18,10 +18,10 @@ impl WallClock for SetClock {
     }
 }
 
-fn says(clock_ms: i64, shared_since_ms: Option<i64>) -> Reported {
+fn report(clock_ms: i64, shared_since_ms: Option<i64>) -> Reported {
     let now = Instant::now();
     let report = NodeReport { clock_ms, shared_since_ms, conditions: Vec::new() };
-    Reported { asked: now, came: now, report: Arc::new(report) }
+    Reported { requested: now, received: now, report: Arc::new(report) }
 }
 
 fn clock(own_ms: i64) -> (Arc<SetClock>, SharedClock) {
@@ -30,7 +30,7 @@ fn clock(own_ms: i64) -> (Arc<SetClock>, SharedClock) {
     (own.clone(), SharedClock::new(own, &store))
 }
 
-/// Whether a time is the expected one, or later by at most what a slow machine may take.
+/// Returns true if a time is the expected one, allowing for the delays of a slow machine.
 fn is_about(time_ms: i64, expected_ms: i64) -> bool {
     (expected_ms..expected_ms + 60_000).contains(&time_ms)
 }
@@ -39,30 +39,31 @@ fn is_about(time_ms: i64, expected_ms: i64) -> bool {
 fn a_node_goes_by_the_time_of_the_others_and_says_that_its_clock_is_off() {
     let (own, clock) = clock(NOW + 8 * DAY);
     assert_eq!((clock.agreed(), clock.now_ms()), (None, NOW + 8 * DAY), "it has just started");
-    clock.compare(&[says(NOW, None)], 3);
-    assert_eq!(clock.agreed(), None, "the other one is right or wrong");
-    assert!(clock.complaint().unwrap().contains("no majority"));
-    clock.compare(&[says(NOW, None), says(NOW + 5, None)], 3);
+    clock.compare(&[report(NOW, None)], 3);
+    assert_eq!(clock.agreed(), None, "either clock could be the wrong one");
+    assert!(clock.warning().unwrap().contains("no majority"));
+    clock.compare(&[report(NOW, None), report(NOW + 5, None)], 3);
     assert!(is_about(clock.agreed().unwrap().now_ms, NOW) && is_about(clock.now_ms(), NOW));
-    let complaint = clock.complaint().unwrap();
-    assert!(complaint.starts_with("its clock is 8 days ahead of the time that most nodes share"), "{complaint}");
+    let warning = clock.warning().unwrap();
+    assert!(warning.starts_with("its clock is 8 days ahead of the majority of the nodes"), "{warning}");
     assert!(clock.ahead_ms().is_some_and(|ahead_ms| is_about(8 * DAY, ahead_ms)));
-    // It is set.
+    // The clock is corrected.
     own.0.store(NOW, Relaxed);
-    clock.compare(&[says(NOW, None), says(NOW + 5, None)], 3);
-    assert_eq!(clock.complaint(), None);
-    // The others are down, or run a build that does not report its time: nothing is deleted, and the shared time goes on.
+    clock.compare(&[report(NOW, None), report(NOW + 5, None)], 3);
+    assert_eq!(clock.warning(), None);
+    // The other nodes are down, or run a build that does not report its time: nothing is deleted, and the cluster time
+    // keeps advancing.
     own.0.store(NOW - DAY, Relaxed);
     clock.compare(&[], 3);
-    assert_eq!((clock.agreed(), clock.complaint(), clock.ahead_ms()), (None, None, None));
+    assert_eq!((clock.agreed(), clock.warning(), clock.ahead_ms()), (None, None, None));
     assert!(is_about(clock.now_ms(), NOW));
 }
 
 #[test]
 fn an_answer_that_took_long_is_not_heeded() {
     let (_, clock) = clock(NOW);
-    let mut late = says(NOW, None);
-    late.came += ANSWER_TIME_MAX + Duration::from_millis(1);
+    let mut late = report(NOW, None);
+    late.received += RESPONSE_TIME_MAX + Duration::from_millis(1);
     clock.compare(&[late], 2);
     assert_eq!(clock.agreed(), None);
 }
@@ -74,8 +75,8 @@ fn a_node_that_joins_takes_over_since_when_there_is_a_shared_time() {
         clock.compare(reports, 3);
         clock.agreed().map(|time| time.since_ms)
     };
-    assert_eq!(since(&[says(NOW, None), says(NOW, None)]), Some(NOW));
-    assert_eq!(since(&[says(NOW, Some(NOW - DAY)), says(NOW, Some(NOW - 2 * DAY))]), Some(NOW - 2 * DAY));
+    assert_eq!(since(&[report(NOW, None), report(NOW, None)]), Some(NOW));
+    assert_eq!(since(&[report(NOW, Some(NOW - DAY)), report(NOW, Some(NOW - 2 * DAY))]), Some(NOW - 2 * DAY));
 }
 
 #[test]
@@ -83,8 +84,8 @@ fn the_only_clock_of_a_cluster_deletes_nothing_after_a_jump() {
     let (own, clock) = clock(NOW);
     clock.compare(&[], 1);
     own.0.store(NOW + 8 * DAY, Relaxed);
-    assert!(is_about(clock.agreed().unwrap().now_ms, NOW), "nor before that is noticed");
+    assert!(is_about(clock.agreed().unwrap().now_ms, NOW), "even before the jump is detected");
     clock.compare(&[], 1);
     assert_eq!((clock.agreed(), clock.now_ms()), (None, NOW + 8 * DAY));
-    assert!(clock.complaint().unwrap().starts_with("its clock has jumped by"));
+    assert!(clock.warning().unwrap().starts_with("its clock has jumped by"));
 }

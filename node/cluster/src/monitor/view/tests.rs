@@ -8,11 +8,12 @@ use quorate_protocol::encoded_size;
 
 use super::*;
 
-/// As many as a partition may have replicas.
+/// The maximum number of replicas of a partition.
 const NODES: u64 = limits::REPLICATION_FACTOR_MAX as u64;
 const TOPICS: usize = limits::PARTITIONS_MAX / limits::PARTITIONS_PER_TOPIC_MAX as usize;
 
-/// The metadata of a cluster with the maximum number of partitions, in topics of the maximum size with the longest names.
+/// The metadata of a cluster with the maximum number of partitions, in topics of the maximum size with the longest
+/// names.
 static FULL: LazyLock<MetadataState> = LazyLock::new(|| {
     let mut state = MetadataState::default();
     let mut index = 0;
@@ -41,7 +42,7 @@ static FULL: LazyLock<MetadataState> = LazyLock::new(|| {
     state
 });
 
-/// A snapshot in which all replicas are damaged, with reasons of the greatest length.
+/// Builds a snapshot in which all replicas are damaged, with reasons of the maximum length.
 fn snapshot(state: &MetadataState) -> Snapshot {
     let why = "x".repeat(2 * DETAIL_BYTES_MAX);
     let statuses = state.topics().take(2).flat_map(|topic| {
@@ -103,6 +104,6 @@ fn the_metadata_of_the_largest_cluster_fit_into_a_message_between_nodes() {
     let topics = FULL.topics().map(|topic| encoded_size(&Row::Topic(topic.clone())).unwrap());
     let size: u64 = topics.sum();
     println!("{size} bytes");
-    // The rest is for nodes, moves, and replicas that are gone.
+    // The rest is for nodes, reassignments and tombstones.
     assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 / 2, "{size}");
 }
