@@ -62,8 +62,8 @@ impl Broker {
         })
     }
 
-    /// Starts the background tasks of this layer, both of which write to the audit topic: one for the events of this node's clients,
-    /// and one, on the metadata leader only, for metadata changes.
+    /// Starts the background tasks of this layer, both of which write to the audit topic: one for the events of this
+    /// node's clients, and one, on the metadata leader only, for metadata changes.
     pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
         tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
         tasks.spawn(audit::write_metadata_changes(member.clone()));

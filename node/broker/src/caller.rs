@@ -1,4 +1,4 @@
-//! Who asks: what the connection of a client has shown so far.
+//! The address, transport security and identity of a client.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -8,45 +8,48 @@ use quorate_node_cluster::{Cluster, Member};
 /// The client at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Where the connection comes from.
+    /// The source address of the connection.
     pub from: SocketAddr,
-    /// What protects the connection.
+    /// The transport security of the connection.
     pub channel: Channel,
-    /// Who the client has proved to be.
+    /// The authenticated identity of the client.
     pub who: Identity,
 }
 
-/// What protects a connection.
+/// The transport security of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Channel {
-    /// Nothing: everybody on the way can read and change it.
+    /// Plaintext: anyone on the network path can read and modify the traffic.
     Plain,
-    /// TLS. A login is bound to these bytes (`tls-exporter`, RFC 9266), which are different in each connection.
-    Tls { binding: [u8; 32] },
+    /// TLS.
+    Tls {
+        /// The channel binding for logins (`tls-exporter`, RFC 9266), which is unique to the connection.
+        binding: [u8; 32],
+    },
 }
 
 impl Caller {
-    /// A client that has shown nothing yet.
+    /// Creates an unauthenticated caller on a plaintext connection.
     pub fn anonymous(from: SocketAddr) -> Self {
         Self { from, channel: Channel::Plain, who: Identity::Anonymous }
     }
 
-    /// Whether nobody on the way could see a login or take over what follows it.
+    /// Returns true if a login can be neither observed nor hijacked on the network.
     pub fn may_log_in(&self) -> bool {
         self.channel != Channel::Plain || self.is_local()
     }
 
-    /// Whether the client is on the machine of the node.
+    /// Returns true if the client is on the same machine as the node.
     pub fn is_local(&self) -> bool {
         self.from.ip().to_canonical().is_loopback()
     }
 
-    /// The node as a member of its cluster, once it can tell what this client may do.
+    /// Returns this node as a cluster member, once it can determine this client's permissions.
     pub fn member<'a>(&self, cluster: &'a Cluster) -> Option<&'a Arc<Member>> {
         let member = cluster.member()?;
-        // Until this node is registered, its metadata may know no node at all.
+        // Until this node is registered, its metadata may contain no nodes at all.
         let is_registered = member.metadata.state().node(member.identity.node).is_some();
-        // Who owns the data directory is administrator, whoever the users are.
+        // The owner of the data directory is an administrator, regardless of the users in the metadata.
         let knows_client = member.knows_users() || self.who == Identity::Owner;
         (is_registered && knows_client).then_some(member)
     }

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_append_belongs_to_the_first_bound_that_it_keeps() {
+    fn an_append_is_counted_in_the_first_bucket_that_contains_it() {
         let buckets = [0, 1, 2, 3, 30_000, 30_001].map(|ms| bucket(Duration::from_millis(ms)));
         assert_eq!(buckets, [0, 0, 1, 2, 13, 14]);
     }

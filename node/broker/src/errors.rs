@@ -1,4 +1,4 @@
-//! Turns internal errors into answers to clients.
+//! Conversion of internal errors into error responses for clients.
 
 use quorate_cluster_config::{
     PartitionId, SYSTEM_STREAM, TopicName,
@@ -17,13 +17,14 @@ pub(crate) fn not_ready() -> ApiError {
 pub(crate) fn system_topic(name: &TopicName) -> ApiError {
     let and_retention = if *name == TopicName::audit() { " and retention" } else { "" };
     let message = format!(
-        "topic {name} is the cluster's own: only its replication factor{and_retention} can be changed; use another stream than {SYSTEM_STREAM}"
+        "topic {name} is a system topic: only its replication factor{and_retention} can be changed; use a stream \
+         other than {SYSTEM_STREAM}"
     );
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 pub(crate) fn timeout(what: &str) -> ApiError {
-    ApiError::new(ErrorCode::Timeout, format!("{what} took too long; whether it took effect is unknown"))
+    ApiError::new(ErrorCode::Timeout, format!("{what} timed out; it may or may not have taken effect"))
 }
 
 pub(crate) fn of_proposal(partition: PartitionId, error: &ProposeError) -> ApiError {
@@ -65,22 +66,22 @@ pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError
         ),
         Outcome::UnknownProducer => ApiError::new(
             ErrorCode::UnknownProducer,
-            format!("partition {index}: the producer is not known and does not begin with sequence 0"),
+            format!("partition {index}: the producer is unknown and its batch does not start at sequence 0"),
         ),
         Outcome::TooManyProducers => ApiError::new(
             ErrorCode::TooManyProducers,
             format!(
-                "partition {index} remembers {PRODUCERS_PER_PARTITION_MAX} producers, its maximum, and may forget none yet: each \
-                 may send again what it sent within the last {} minutes; use one producer for many records and close it at the \
-                 end, or one that is not idempotent",
+                "partition {index} is tracking its maximum of {PRODUCERS_PER_PARTITION_MAX} producers and cannot \
+                 evict any yet, because each may retry batches from the last {} minutes; reuse one producer for many \
+                 records and close it when done, or use a producer that is not idempotent",
                 DELIVERY_TIMEOUT_MAX.as_secs() / 60
             ),
         ),
         Outcome::KeyReused { base_offset } => ApiError::new(
             ErrorCode::KeyReused,
             format!(
-                "partition {index} has other records under this idempotency key, from offset {base_offset} on; repeat those, or take \
-                 another key"
+                "partition {index} has different records under this idempotency key, starting at offset \
+                 {base_offset}; resend the same records, or use another key"
             ),
         ),
         Outcome::EndOffsetMismatch { end_offset } => ApiError::new(
@@ -98,11 +99,12 @@ pub(crate) fn of_batch(error: &BatchError) -> ApiError {
         BatchError::TooLarge { .. } | BatchError::TooManyRecords { .. } => ErrorCode::TooLarge,
         _ => ErrorCode::CorruptBatch,
     };
-    ApiError::new(code, format!("the record batch was refused: {error}"))
+    ApiError::new(code, format!("the record batch was rejected: {error}"))
 }
 
-pub fn of_refusal(refusal: &MetadataRefusal) -> ApiError {
-    let code = match refusal {
+/// Converts the rejection of a metadata command.
+pub fn of_refusal(rejection: &MetadataRefusal) -> ApiError {
+    let code = match rejection {
         MetadataRefusal::TopicExists(_) => ErrorCode::TopicExists,
         MetadataRefusal::UnknownTopic(_) => ErrorCode::UnknownTopic,
         MetadataRefusal::UnknownNode(_) => ErrorCode::UnknownNode,
@@ -118,7 +120,7 @@ pub fn of_refusal(refusal: &MetadataRefusal) -> ApiError {
         | MetadataRefusal::MoveTooFar(_)
         | MetadataRefusal::Invalid(_) => ErrorCode::InvalidRequest,
     };
-    ApiError::new(code, refusal.to_string())
+    ApiError::new(code, rejection.to_string())
 }
 
 pub(crate) fn of_execution(error: &ExecuteError) -> ApiError {

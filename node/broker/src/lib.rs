@@ -1,14 +1,14 @@
-//! The broker layer of a node: everything that a client can request, independent of the wire protocol.
+//! The broker layer of a node: all client operations, independent of the wire protocol.
 //!
-//! [`Broker`] is the state that all clients of a node share, and [`ClientSession`](session::ClientSession) the state of one
-//! connection. The protocol layers decode a request, call this crate and encode the result.
+//! [`Broker`] is the state that all clients of a node share, and [`ClientSession`](session::ClientSession) the state of
+//! one connection. The protocol layers decode a request, call this crate and encode the result.
 //!
 //! * `auth/`, `access/` and `audit/`: authentication, authorization and the audit log.
 //! * `limits/` and `quotas/`: connection and memory limits, and per-user quotas.
 //! * `partitions/`: appends, reads, offset lookups and trims.
 //! * `admin/`: administration of topics, nodes, users and certificates.
 //! * `coordinators/`: the consumer group coordinators on this node.
-//! * `system_topic.rs`: appends to the cluster's own topics.
+//! * `system_topic.rs`: appends to system topics.
 
 pub mod access;
 pub mod admin;

@@ -1,4 +1,4 @@
-//! Which replica of this node serves a partition.
+//! Lookup of the local replica that serves a partition.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use quorate_raft::PartitionReplica;
 
 use crate::errors::system_topic;
 
-/// The replica of a partition that runs on this node.
+/// Returns the replica of a partition that is running on this node.
 ///
 /// # Errors
-/// For the client: the topic or partition does not exist, or the replica is on other nodes or not started yet.
+/// If the topic or partition does not exist, or if the replica is on another node or has not started yet.
 pub(crate) fn find(member: &Member, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     find_in(&member.metadata.state(), member, id)
 }
 
-/// As [`find`], for clients that change something: only the cluster itself changes its own topics.
+/// Like [`find`], for requests that modify the partition. Rejects system topics, which only the cluster may modify.
 pub(crate) fn find_to_change(member: &Member, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     let state = member.metadata.state();
     match state.topic(id.topic) {
@@ -30,7 +30,7 @@ pub(crate) fn find_to_change(member: &Member, id: PartitionId) -> Result<Arc<Par
 fn find_in(state: &MetadataState, member: &Member, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     let Some(topic) = state.topic(id.topic) else {
         return Err(match state.was_deleted(id.topic) {
-            true => ApiError::new(ErrorCode::TopicDeleted, format!("the topic of id {} was deleted", id.topic)),
+            true => ApiError::new(ErrorCode::TopicDeleted, format!("the topic with id {} was deleted", id.topic)),
             false => ApiError::new(ErrorCode::UnknownTopic, format!("no topic has the id {}", id.topic)),
         });
     };
@@ -43,17 +43,18 @@ fn find_in(state: &MetadataState, member: &Member, id: PartitionId) -> Result<Ar
         let message = format!("node {} has no replica of partition {}", member.identity.node, id.index);
         ApiError::not_leader(message, member.peer_statuses.leader(id).node)
     };
-    // A replica that a move brings here may lead before the metadata say that the move is done.
+    // A replica that is being reassigned to this node may become leader before the metadata shows the reassignment as
+    // complete.
     let joining = state.move_of(id).and_then(|row| row.add);
     let ours = placed.iter().copied().chain(joining).filter(|placed| placed.node == member.identity.node);
-    // During a move this node may hold both the old replica and its replacement: the one that runs serves.
+    // During a reassignment, this node may have both the old replica and its replacement. Use the running one.
     let ours = ours.max_by_key(|placed| matches!(member.replicas.slot(placed.replica), Some(Slot::Running(_))));
     let ours = ours.ok_or_else(elsewhere)?;
     match member.replicas.slot(ours.replica) {
         Some(Slot::Running(replica)) => Ok(replica),
         Some(Slot::Refused(_)) => Err(elsewhere()),
         Some(Slot::Starting) | None => {
-            Err(ApiError::new(ErrorCode::NotReady, format!("the replica of partition {} is being started", id.index)))
+            Err(ApiError::new(ErrorCode::NotReady, format!("the replica of partition {} is starting", id.index)))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Appends to the cluster's own topics: consumer groups and the audit log.
+//! Appends to system topics: consumer groups and the audit log.
 //!
 //! These batches have no producer, and do not count against the quotas and memory budgets of clients.
 

@@ -1,4 +1,4 @@
-//! What one client does, beside changes of the metadata.
+//! Audit events for client operations other than metadata changes.
 
 use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, PartitionId, TopicId, TopicRight};
 use quorate_coordinator::KafkaRequest;
@@ -9,13 +9,13 @@ use quorate_protocol::{ApiError, Committer, ErrorCode, GroupRequest};
 use super::permissions::Access;
 use crate::audit::Event;
 
-/// The most bytes and partitions that the record of a reset names.
+/// The maximum number of bytes and of partitions in the audit record of an offset reset.
 const DETAIL_BYTES_MAX: usize = 500;
 const PARTITIONS_NAMED_MAX: usize = 100;
 
-/// What came of a change; `None` if it certainly changed nothing.
-pub(crate) fn outcome<T>(answer: &Result<T, ApiError>) -> Option<AuditOutcome> {
-    match answer {
+/// Returns the audit outcome of a change, or `None` if it certainly had no effect.
+pub(crate) fn outcome<T>(result: &Result<T, ApiError>) -> Option<AuditOutcome> {
+    match result {
         Ok(_) => Some(AuditOutcome::Done),
         Err(error) if matches!(error.code, ErrorCode::Timeout | ErrorCode::Unavailable) => Some(AuditOutcome::Unknown),
         Err(_) => None,
@@ -23,43 +23,43 @@ pub(crate) fn outcome<T>(answer: &Result<T, ApiError>) -> Option<AuditOutcome> {
 }
 
 impl Access {
-    /// Something that this client does.
+    /// Creates an event attributed to this client.
     pub(crate) fn event(&self, action: &'static str, resource: String, outcome: AuditOutcome) -> Event {
-        let (by, address) = self.who();
+        let (by, address) = self.audit_identity();
         Event { by, address, action, resource, detail: String::new(), outcome }
     }
 
-    /// Notes that records before an offset were deleted.
+    /// Records that the records before an offset were deleted.
     pub(crate) fn audit_trim(&self, state: &MetadataState, partition: PartitionId, before: u64, outcome: AuditOutcome) {
         if self.audit().is_on() {
             let detail = format!("partition={} before={before}", partition.index);
             let event = self.event("topic.trim", format!("topic:{}", name_of(state, partition.topic)), outcome);
-            self.audit().note(Event { detail, ..event });
+            self.audit().record(Event { detail, ..event });
         }
     }
 
-    /// Notes a change of a group from outside. What its members do is not recorded.
+    /// Records a change to a group by a client that is not a member. Operations of members are not audited.
     pub fn audit_group_change(&self, state: &MetadataState, change: &GroupChange, outcome: AuditOutcome) {
         let offset = |offset: &Option<u64>| offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
         let named = change.offsets.iter().take(PARTITIONS_NAMED_MAX);
         let named = named.map(|(at, to)| format!("{}[{}]={}", name_of(state, at.topic), at.index, offset(to)));
         let detail = shortened(&named.collect::<Vec<_>>().join(" "), DETAIL_BYTES_MAX);
         let event = Event { detail, ..self.event(change.action, format!("group:{}", change.group), outcome) };
-        if change.is_frequent { self.audit().count(event) } else { self.audit().note(event) }
+        if change.is_frequent { self.audit().count(event) } else { self.audit().record(event) }
     }
 
-    /// Notes that this client was refused what needs a right.
+    /// Records that this client was denied an operation that requires the permission `wanted`.
     pub fn audit_denial(&self, wanted: &Grant) {
         if !self.audit().is_on() {
             return;
         }
-        if let Some(from) = self.stranger() {
+        if let Some(from) = self.unauthenticated_address() {
             return self.audit().count_unauthenticated("request", from);
         }
         let (action, resource) = match wanted {
             Grant::Cluster(ClusterRight::Monitor) => ("monitor", "cluster".to_owned()),
             Grant::Cluster(ClusterRight::Admin) => ("admin", "cluster".to_owned()),
-            Grant::Topics(right, topics) => (of_right(*right), format!("topic:{topics}")),
+            Grant::Topics(right, topics) => (action_of(*right), format!("topic:{topics}")),
             Grant::Groups(GroupRight::Read, groups) => ("read", format!("group:{groups}")),
             Grant::Groups(GroupRight::Manage, groups) => ("manage", format!("group:{groups}")),
         };
@@ -67,8 +67,8 @@ impl Access {
     }
 }
 
-/// The action that needs a right on a topic.
-pub(crate) fn of_right(right: TopicRight) -> &'static str {
+/// Returns the audit action for a topic permission.
+pub(crate) fn action_of(right: TopicRight) -> &'static str {
     match right {
         TopicRight::Read => "read",
         TopicRight::Write => "write",
@@ -76,14 +76,14 @@ pub(crate) fn of_right(right: TopicRight) -> &'static str {
     }
 }
 
-/// A change of a consumer group from outside of it.
+/// A change to a consumer group by a client that is not a member.
 #[derive(Debug, PartialEq, Eq)]
 pub struct GroupChange {
     action: &'static str,
     group: Name,
     /// The new committed offsets, if they are recorded.
     offsets: Vec<(PartitionId, Option<u64>)>,
-    /// Whether the same change is counted if it comes again soon: some of Kafka's consumers are no members, and commit all the time.
+    /// True if repeats are aggregated: some Kafka consumers are not group members, and commit continuously.
     is_frequent: bool,
 }
 
@@ -92,7 +92,7 @@ impl GroupChange {
         Self { action, group: group.clone(), offsets: Vec::new(), is_frequent: false }
     }
 
-    /// `None` if the request changes nothing, or comes from a member.
+    /// Returns `None` if the request changes nothing or comes from a member.
     pub(crate) fn of(request: &GroupRequest) -> Option<Self> {
         match request {
             GroupRequest::Commit { group, committer: Committer::Outside, offsets } => {
@@ -103,7 +103,7 @@ impl GroupChange {
         }
     }
 
-    /// The same for Kafka's clients.
+    /// Returns the change that a Kafka request makes, or `None` if it changes nothing or comes from a member.
     pub fn of_kafka(request: &KafkaRequest) -> Option<Self> {
         match request {
             KafkaRequest::Commit { group, caller, .. } if caller.generation < 0 => {

@@ -1,10 +1,10 @@
-//! What clients are told that may not do something.
+//! Error responses for clients that are not authenticated or not authorized.
 
 use quorate_cluster_config::{Grant, TopicId, TopicName};
 use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::{ApiError, ErrorCode};
 
-/// The same as for a topic that does not exist.
+/// The error for a hidden topic, identical to that for a topic that does not exist.
 pub(super) fn unknown_topic(id: TopicId, named: Option<&TopicName>) -> ApiError {
     let message = match named {
         Some(name) => format!("topic {name} does not exist"),
@@ -14,34 +14,41 @@ pub(super) fn unknown_topic(id: TopicId, named: Option<&TopicName>) -> ApiError 
 }
 
 pub(super) fn no_login() -> ApiError {
-    let message = "this cluster serves only clients that log in: give a user and its password or token";
+    let message = "authentication required: log in with a user name and a password or token";
     ApiError::new(ErrorCode::NotAuthenticated, message)
 }
 
-/// The user, password or token does not exist any more.
+/// The error for a user, password or token that no longer exists.
 pub(super) fn revoked(identity: &Identity) -> ApiError {
     let message = match identity {
         Identity::Anonymous | Identity::Owner => return no_login(),
         Identity::User(login) => format!("the login {login} was revoked: log in with another password or token"),
         Identity::Certified(user) => format!(
-            "your certificate does not count by its name any more: the user {user} was deleted, or its key was made a token or revoked"
+            "the name in your certificate is no longer accepted: user {user} was deleted, or the certificate's key \
+             was registered as a token or revoked"
         ),
     };
     ApiError::new(ErrorCode::NotAuthenticated, message)
 }
 
-/// A right is missing on something that the client may know of.
+/// The error for a missing permission on a resource whose existence may be revealed to the client.
 pub(super) fn missing(state: &MetadataState, identity: &Identity, wanted: &Grant) -> ApiError {
     let Some(user) = identity.user() else {
-        let message = format!("this needs the right '{wanted}', which only users have: log in");
+        let message = format!(
+            "this operation requires the permission '{wanted}', which unauthenticated clients do not have: log in"
+        );
         return ApiError::new(ErrorCode::NotAuthenticated, message);
     };
     let message = match identity {
         Identity::User(login) if state.rights_of_user(user).is_some_and(|rights| rights.hold(wanted)) => {
-            format!("this needs the right '{wanted}', and the token {login} is limited to others: use another one")
+            format!(
+                "this operation requires the permission '{wanted}', but the token {login} is limited to other \
+             permissions: use another token"
+            )
         }
         _ => format!(
-            "{user} needs the right '{wanted}' for this: an administrator gives it by `quorate grant {user} {wanted}`"
+            "{user} needs the permission '{wanted}' for this operation: an administrator can grant it with `quorate \
+             grant {user} {wanted}`"
         ),
     };
     ApiError::new(ErrorCode::NotAuthorized, message)

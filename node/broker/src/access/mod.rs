@@ -1,12 +1,12 @@
-//! Who may do what: each call is allowed or refused here, before anything is done for it.
+//! Authorization: every request is allowed or denied here, before any work is done for it.
 //!
-//! * `calls` and `kafka` say what each call of the two protocols needs. A new call does not compile without that.
-//! * `client` remembers what one client may do, until users or rights change.
-//! * `refusal` says what is missing. What a client may not see does not exist for it.
-//! * `watch` ends the connections of those whom the cluster does not know any more. `ending` does so for those of HTTP.
-//! * `open` warns of clusters in which everybody may do everything.
+//! * `requirement`: the permissions that a request can require. Each protocol layer maps its requests to them.
+//! * `permissions`: checks the permissions of one client, and caches them until users or permissions change.
+//! * `denial`: the error responses. A resource that a client may not see is reported as nonexistent.
+//! * `revocation`: detects when a connection must be closed because its credential is no longer valid.
+//! * `audit_events`: the audit events of a client.
 //!
-//! Not here: what rights hold (`quorate-metadata`), and who a client is (`clients/caller.rs`).
+//! Permissions are evaluated in `quorate-metadata`, and clients are authenticated in [`auth`](crate::auth).
 
 mod audit_events;
 mod denial;

@@ -1,4 +1,5 @@
-//! What one client may do. Answers about topics are remembered until users or rights change, so that most requests cost a comparison.
+//! Permission checks for one client. Results for topics are cached until users or permissions change, so most requests
+//! cost only a comparison.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -15,39 +16,39 @@ use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Right
 use quorate_protocol::ApiError;
 use tokio::sync::{Notify, futures::Notified};
 
-use super::{audit_events::of_right, denial, requirement::Requirement};
+use super::{audit_events::action_of, denial, requirement::Requirement};
 use crate::audit::Audit;
 
-/// Stands for the address of clients at the socket for administrators.
+/// The address recorded for clients of the admin socket.
 const ADMIN_SOCKET: &str = "admin.sock";
 
-/// The rights of the client of one connection.
+/// The permissions of the client of one connection.
 #[derive(Debug, Default)]
 pub struct Access {
-    known: Mutex<Known>,
+    cache: Mutex<Cache>,
     logged_in: Notify,
-    /// Takes note of what the client does.
+    /// The destination of the client's audit events.
     audit: Arc<Audit>,
-    /// Where the client is.
+    /// The client's address.
     from: Option<IpAddr>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct Cache {
     identity: Identity,
-    /// The key of the certificate that the client has shown.
+    /// The key of the certificate that the client presented.
     key: Option<ClientKey>,
-    /// The users and rights that the rest follows from.
+    /// The revision of users and permissions from which the following fields are derived.
     revision: Option<u64>,
     is_admin: bool,
-    /// Ids of topics are never reused, and topics keep their names.
+    /// Cached by id: topic ids are never reused, and topics are never renamed.
     topics: HashMap<TopicId, TopicAccess>,
-    /// The topics that the client has read or written in this period of the audit.
+    /// The topics that the client has read or written in the current audit period.
     used: HashSet<(TopicId, TopicAccess)>,
     use_period: u64,
 }
 
-impl Default for Known {
+impl Default for Cache {
     fn default() -> Self {
         Self {
             identity: Identity::Anonymous,
@@ -61,18 +62,19 @@ impl Default for Known {
     }
 }
 
-impl Known {
-    /// The key of the certificate, if the client counts only by the name in it.
-    fn key_of_name(&self) -> Option<ClientKey> {
+impl Cache {
+    /// Returns the certificate's key if the client is authenticated only by the name in the certificate.
+    fn named_certificate_key(&self) -> Option<ClientKey> {
         self.key.filter(|_| matches!(self.identity, Identity::Certified(_)))
     }
 
-    /// `None` if the cluster does not know the client any more. The name in a certificate counts only until the cluster knows its key.
+    /// Returns `None` if the client's identity is no longer valid. The name in a certificate is valid only until its
+    /// key is registered or revoked.
     fn rights<'a>(&self, state: &'a MetadataState) -> Option<Rights<'a>> {
-        state.rights(&self.identity).filter(|_| self.key_of_name().is_none_or(|key| !state.knows_key(&key)))
+        state.rights(&self.identity).filter(|_| self.named_certificate_key().is_none_or(|key| !state.knows_key(&key)))
     }
 
-    fn renew(&mut self, state: &MetadataState) {
+    fn refresh(&mut self, state: &MetadataState) {
         if self.revision != Some(state.users_revision()) {
             self.revision = Some(state.users_revision());
             self.is_admin = self.rights(state).is_some_and(Rights::is_admin);
@@ -81,9 +83,9 @@ impl Known {
     }
 }
 
-impl Known {
-    /// Whether a user has not used this topic in this way before, in this period.
-    fn uses_first(&mut self, topic: TopicId, access: TopicAccess, period: u64) -> bool {
+impl Cache {
+    /// Returns true if this is the user's first access of this kind to the topic in this period.
+    fn is_first_use(&mut self, topic: TopicId, access: TopicAccess, period: u64) -> bool {
         if self.use_period != period {
             self.use_period = period;
             self.used.clear();
@@ -93,17 +95,18 @@ impl Known {
 }
 
 impl Access {
-    /// For a client that comes from this address.
+    /// Creates the permissions of a client at this address.
     pub(crate) fn of(audit: Arc<Audit>, from: IpAddr) -> Self {
         Self { audit, from: Some(from), ..Self::default() }
     }
 
+    /// Returns the node's audit event buffer.
     pub fn audit(&self) -> &Audit {
         &self.audit
     }
 
-    /// Who the client is and where, for records. Nobody if there is no client, but the cluster itself.
-    pub(crate) fn who(&self) -> (Option<Identity>, String) {
+    /// Returns the client's identity and address for audit records. Both are empty if the cluster itself is acting.
+    pub(crate) fn audit_identity(&self) -> (Option<Identity>, String) {
         let Some(from) = self.from else { return (None, String::new()) };
         match self.identity() {
             Identity::Owner => (Some(Identity::Owner), ADMIN_SOCKET.to_owned()),
@@ -111,82 +114,84 @@ impl Access {
         }
     }
 
-    /// Where the client is, if it has not proved to be anybody.
-    pub(crate) fn stranger(&self) -> Option<IpAddr> {
+    /// Returns the client's address if it is unauthenticated.
+    pub(crate) fn unauthenticated_address(&self) -> Option<IpAddr> {
         self.from.filter(|_| self.identity() == Identity::Anonymous)
     }
 
-    /// Notes that a user reads or writes a topic, once in a while.
+    /// Records that a user reads or writes a topic, at most once per audit period.
     pub fn audit_use(&self, topic: &TopicRow, access: TopicAccess) {
         let right = match access {
             TopicAccess::Read => TopicRight::Read,
             TopicAccess::Write => TopicRight::Write,
             TopicAccess::Hidden | TopicAccess::See | TopicAccess::Manage => return,
         };
-        if !self.audit.is_on() || !self.known.lock().uses_first(topic.id, access, self.audit.use_period()) {
+        if !self.audit.is_on() || !self.cache.lock().is_first_use(topic.id, access, self.audit.use_period()) {
             return;
         }
-        self.audit.count_use(self.event(of_right(right), format!("topic:{}", topic.name), AuditOutcome::Done));
+        self.audit.count_use(self.event(action_of(right), format!("topic:{}", topic.name), AuditOutcome::Done));
     }
 
-    /// Notes the key of the client's certificate, before it is known who the client is.
+    /// Stores the key of the client's certificate, before the client is authenticated.
     pub fn show(&self, key: ClientKey) {
-        self.known.lock().key = Some(key);
+        self.cache.lock().key = Some(key);
     }
 
-    /// The key of the certificate, if the client counts only by the name in it.
-    pub(super) fn key_of_name(&self) -> Option<ClientKey> {
-        self.known.lock().key_of_name()
+    /// Returns the certificate's key if the client is authenticated only by the name in the certificate.
+    pub(super) fn named_certificate_key(&self) -> Option<ClientKey> {
+        self.cache.lock().named_certificate_key()
     }
 
     fn rights<'a>(&self, state: &'a MetadataState) -> Option<Rights<'a>> {
-        self.known.lock().rights(state)
+        self.cache.lock().rights(state)
     }
 
-    /// Notes who the client is. A Kafka client may log in anew.
+    /// Sets the client's identity. A Kafka client may reauthenticate.
     pub fn follow(&self, who: &Identity) {
-        let mut known = self.known.lock();
-        if *who != known.identity {
-            *known = Known { identity: who.clone(), key: known.key, ..Known::default() };
+        let mut cache = self.cache.lock();
+        if *who != cache.identity {
+            *cache = Cache { identity: who.clone(), key: cache.key, ..Cache::default() };
             self.logged_in.notify_waiters();
         }
     }
 
-    /// Returns once the client logs in as somebody else, from this call on.
+    /// Completes when the client's identity next changes after this call.
     pub(super) fn login(&self) -> Notified<'_> {
         self.logged_in.notified()
     }
 
+    /// Returns the client's current identity.
     pub fn identity(&self) -> Identity {
-        self.known.lock().identity.clone()
+        self.cache.lock().identity.clone()
     }
 
-    /// Whether the client may do everything.
+    /// Returns true if the client has all permissions.
     pub(crate) fn is_admin(&self, state: &MetadataState) -> bool {
-        let mut known = self.known.lock();
-        known.renew(state);
-        known.is_admin
+        let mut cache = self.cache.lock();
+        cache.refresh(state);
+        cache.is_admin
     }
 
-    /// What the client may do with a topic.
+    /// Returns the client's access to a topic.
     pub fn on_topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicAccess {
-        let mut known = self.known.lock();
-        known.renew(state);
-        if known.is_admin {
+        let mut cache = self.cache.lock();
+        cache.refresh(state);
+        if cache.is_admin {
             return TopicAccess::Manage;
         }
-        if let Some(access) = known.topics.get(&topic.id) {
+        if let Some(access) = cache.topics.get(&topic.id) {
             return *access;
         }
-        let access = known.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(&topic.name));
-        if known.topics.len() >= limits::TOPICS_MAX {
-            known.topics.clear();
+        let access = cache.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(&topic.name));
+        if cache.topics.len() >= limits::TOPICS_MAX {
+            cache.topics.clear();
         }
-        known.topics.insert(topic.id, access);
+        cache.topics.insert(topic.id, access);
         access
     }
 
-    /// Whether the client sees a topic. Members of groups look for their coordinator at a topic of the cluster.
+    /// Returns true if a topic is visible to the client. Group members need to see the consumer groups topic to find
+    /// their coordinator.
     pub fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
         self.on_topic(state, topic) >= TopicAccess::See
             || topic.name.is_system()
@@ -194,31 +199,31 @@ impl Access {
                 && self.rights(state).is_some_and(Rights::are_any)
     }
 
-    /// What the client may do with a topic of this name, whether it exists or not.
+    /// Returns the client's access to the topic with this name, whether or not it exists.
     pub fn on_name(&self, state: &MetadataState, name: &TopicName) -> TopicAccess {
         self.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(name))
     }
 
-    /// Whether the client has a right.
+    /// Returns true if the client has a permission.
     pub fn holds(&self, state: &MetadataState, wanted: &Grant) -> bool {
         self.rights(state).is_some_and(|rights| rights.hold(wanted))
     }
 
-    /// What the client may do with a consumer group.
+    /// Returns the client's access to a consumer group.
     pub fn on_group(&self, state: &MetadataState, group: &Name) -> GroupAccess {
         self.rights(state).map_or(GroupAccess::Hidden, |rights| rights.on_group(group))
     }
 
-    /// The client as a member of a consumer group.
+    /// Returns the client's identity as a member of a consumer group.
     pub fn as_member(&self, state: &MetadataState, group: &Name) -> Requester {
         let user = self.identity().user().filter(|_| state.allows_owned_members()).cloned();
         Requester { user, manages: self.on_group(state, group) >= GroupAccess::Manage }
     }
 
-    /// Checks one thing that a call needs.
-    pub fn check(&self, state: &MetadataState, need: Requirement<'_>) -> Result<(), ApiError> {
-        // Most requests end here.
-        let topic = match need {
+    /// Checks one requirement of a request.
+    pub fn check(&self, state: &MetadataState, requirement: Requirement<'_>) -> Result<(), ApiError> {
+        // The fast path, which most requests take.
+        let topic = match requirement {
             Requirement::Topic { id, access, .. } => {
                 state.topic(id).map(|topic| (topic, self.on_topic(state, topic), access))
             }
@@ -239,16 +244,16 @@ impl Access {
             self.audit_denial(&Grant::Cluster(ClusterRight::Monitor));
             return Err(denial::no_login());
         }
-        let wanted = match need {
+        let wanted = match requirement {
             Requirement::Known => return Ok(()),
             Requirement::Cluster(right) if rights.on_cluster() >= Some(right) => return Ok(()),
             Requirement::Cluster(right) => Grant::Cluster(right),
             Requirement::Topic { id, named, access } => match topic {
-                // This node may lag behind the one that carries out the call.
+                // This node may lag behind the one that executes the request.
                 None if named.is_some_and(|name| rights.on_topic(name) < access) => {
                     return Err(denial::unknown_topic(id, named));
                 }
-                // Whoever answers the call says that there is no such topic.
+                // The request handler reports that the topic does not exist.
                 None => return Ok(()),
                 Some((topic, TopicAccess::Hidden, needed)) => {
                     self.audit_denial(&on_topic(&topic.name, needed));
@@ -266,7 +271,7 @@ impl Access {
     }
 }
 
-/// The least right that gives this access to a topic.
+/// Returns the weakest permission that grants this access to a topic.
 pub fn on_topic(name: &TopicName, access: TopicAccess) -> Grant {
     let right = match access {
         TopicAccess::Hidden | TopicAccess::See | TopicAccess::Read => TopicRight::Read,
@@ -276,7 +281,7 @@ pub fn on_topic(name: &TopicName, access: TopicAccess) -> Grant {
     Grant::Topics(right, name.into())
 }
 
-/// The least right that gives this access to a consumer group.
+/// Returns the weakest permission that grants this access to a consumer group.
 pub fn on_group(group: &Name, access: GroupAccess) -> Grant {
     let right = match access {
         GroupAccess::Hidden | GroupAccess::See | GroupAccess::Read => GroupRight::Read,

@@ -3,22 +3,25 @@
 use quorate_cluster_config::{ClusterRight, Name, TopicId, TopicName};
 use quorate_metadata::{GroupAccess, TopicAccess};
 
-/// One thing that a call needs.
+/// One authorization requirement of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requirement<'a> {
-    /// A client that the cluster knows, or that may do anything at all. The answer holds only what the client may see.
+    /// A valid user, or an unauthenticated client with at least one permission. The response is filtered to the
+    /// resources that the client may see.
     Known,
-    /// A right on the cluster.
+    /// A permission on the cluster.
     Cluster(ClusterRight),
-    /// A right on a topic, by its id. One that the client does not see does not exist for it.
+    /// A permission on a topic, by id. A topic that is hidden from the client is reported as nonexistent.
     Topic {
+        /// The id of the topic.
         id: TopicId,
-        /// The name that the client gives to it, if it does.
+        /// The topic name in the request, if any.
         named: Option<&'a TopicName>,
+        /// The required access.
         access: TopicAccess,
     },
-    /// A right on the topic of this name, whether there is one or not.
+    /// A permission on the topic with this name, whether or not it exists.
     TopicNamed(&'a TopicName, TopicAccess),
-    /// A right on the consumer group of this name, whether there is one or not.
+    /// A permission on the consumer group with this name, whether or not it exists.
     Group(&'a Name, GroupAccess),
 }

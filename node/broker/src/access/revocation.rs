@@ -1,4 +1,4 @@
-//! Ends the connections of clients that the cluster does not know any more.
+//! Detects when a connection must be closed because its credential is no longer valid.
 
 use std::time::Duration;
 
@@ -11,42 +11,47 @@ use tokio::time::{sleep, timeout};
 use super::permissions::Access;
 use crate::auth::allows_anonymous;
 
-/// How often the time is looked at for a client whose password, token or certificate expires.
+/// The interval between expiry checks for a password, token or certificate.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Once clients must log in, the connections of the others end within this time, each at another moment: many clients connect again at once,
-/// and a node that all of them come to has no time for its users. They may do nothing more from the first moment on.
-const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// The same for Kafka's clients, which are not answered meanwhile. They give up after 30 seconds, and then all at once.
+/// The period within which unauthenticated connections are closed after authentication becomes required. Each is closed
+/// at a random time, because many clients reconnect immediately and would together starve the authenticated users.
+/// Their requests are denied from the start of the period.
+const DISCONNECT_SPREAD: Duration = Duration::from_secs(60);
+/// The period within which unauthenticated Kafka connections are closed after authentication becomes required. They get
+/// no responses in the meantime, and would all time out together after 30 seconds.
 pub const KAFKA_LEAVE_MAX: Duration = Duration::from_secs(25);
 
-/// Returns once the password, token or certificate of a client was revoked or replaced, or has expired, or if clients must log in and it has
-/// not. Rights that were taken count from the next request on, and end nothing.
+/// Waits until the client's password, token or certificate is revoked, is replaced or expires, or until an
+/// unauthenticated client must log in. Returns the reason. A revoked permission takes effect with the next request and
+/// does not close the connection.
 pub async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
     loop {
         let login = access.login();
-        let (identity, key) = (access.identity(), access.key_of_name());
+        let (identity, key) = (access.identity(), access.named_certificate_key());
         tokio::select! {
-            why = until_gone(cluster, &identity, key) => return why,
+            reason = until_invalid(cluster, &identity, key) => return reason,
             () = login => {}
         }
     }
 }
 
-/// `key` is that of a certificate that counts by its name.
-async fn until_gone(cluster: &Cluster, identity: &Identity, key: Option<ClientKey>) -> String {
+/// `key` is the key of a certificate that is authenticated by its name.
+async fn until_invalid(cluster: &Cluster, identity: &Identity, key: Option<ClientKey>) -> String {
     let Some(member) = cluster.member() else { return std::future::pending().await };
     match (identity, key) {
         (Identity::Owner, _) => std::future::pending().await,
-        (Identity::Anonymous, _) => until_shut_out(member, LEAVE_MAX).await,
+        (Identity::Anonymous, _) => until_login_required(member, DISCONNECT_SPREAD).await,
         (Identity::Certified(user), Some(key)) => tokio::select! {
-            why = until_unknown(member, identity) => why,
-            () = until_key_is_known(member, key) => format!("a certificate of {user} does not count by its name any more"),
+            reason = until_credential_invalid(member, identity) => reason,
+            () = until_key_is_known(member, key) => {
+                format!("the name in a certificate of {user} is no longer accepted")
+            }
         },
-        (Identity::User(_) | Identity::Certified(_), _) => until_unknown(member, identity).await,
+        (Identity::User(_) | Identity::Certified(_), _) => until_credential_invalid(member, identity).await,
     }
 }
 
-/// Returns once a key was made that of a token, or was revoked. The name in its certificate counts for nothing from then on.
+/// Waits until a key is registered as a token or revoked. The name in its certificate is then no longer valid.
 pub async fn until_key_is_known(member: &Member, key: ClientKey) {
     let mut applied = member.metadata.applied_end();
     loop {
@@ -60,14 +65,14 @@ pub async fn until_key_is_known(member: &Member, key: ClientKey) {
     }
 }
 
-/// Returns at some moment after clients without a login have lost all rights.
-async fn until_shut_out(member: &Member, leave_max: Duration) -> String {
+/// Returns at a random time after unauthenticated clients have lost all permissions.
+async fn until_login_required(member: &Member, leave_max: Duration) -> String {
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();
         if !allows_anonymous(&member.metadata.state()) {
             leave(leave_max).await;
-            // They may have got some back.
+            // They may have been granted permissions again.
             if !allows_anonymous(&member.metadata.state()) {
                 return "clients must log in".to_owned();
             }
@@ -78,19 +83,20 @@ async fn until_shut_out(member: &Member, leave_max: Duration) -> String {
     }
 }
 
-/// Waits for a part of this time. Chance decides, so that no clock brings connections together.
+/// Sleeps for a random fraction of `leave_max`, so that connections are not closed simultaneously.
 pub async fn leave(leave_max: Duration) {
     sleep(leave_max.mul_f64(rand::random())).await;
 }
 
-async fn until_unknown(member: &Member, identity: &Identity) -> String {
-    let shown = proof(&member.metadata.state(), identity).map(|(verifiers, key)| (verifiers.to_vec(), key.copied()));
-    let shown = shown.as_ref().map(|(verifiers, key)| (verifiers.as_slice(), key.as_ref()));
+async fn until_credential_invalid(member: &Member, identity: &Identity) -> String {
+    let presented =
+        proof(&member.metadata.state(), identity).map(|(verifiers, key)| (verifiers.to_vec(), key.copied()));
+    let presented = presented.as_ref().map(|(verifiers, key)| (verifiers.as_slice(), key.as_ref()));
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();
         let state = member.metadata.state();
-        if shown.is_none() || proof(&state, identity) != shown {
+        if presented.is_none() || proof(&state, identity) != presented {
             return format!("the login {} was revoked", name(identity));
         }
         let expires_at_ms = match identity {
@@ -112,7 +118,8 @@ async fn until_unknown(member: &Member, identity: &Identity) -> String {
     }
 }
 
-/// What a client was recognised by: one of the same name may have taken its place. `None` if the cluster does not know it.
+/// Returns the verifiers and key of a client's credential, to detect its replacement by one with the same name. Returns
+/// `None` if the credential does not exist.
 fn proof<'a>(state: &'a MetadataState, identity: &Identity) -> Option<(&'a [Verifier], Option<&'a ClientKey>)> {
     match identity {
         Identity::User(login) => Some((&state.credential(login)?.verifiers, state.client_key(login))),

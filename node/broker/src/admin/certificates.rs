@@ -1,4 +1,4 @@
-//! The certificate of this node, and the authority that the cluster keeps.
+//! Administration of this node's certificate and of the cluster's certificate authority (CA).
 
 use std::sync::Arc;
 
@@ -14,11 +14,12 @@ use tokio::time::Instant;
 use super::execute;
 use crate::access::Access;
 
+/// Describes the cluster's CA.
 pub fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
     let row = row(member)?;
-    let forgotten = "the cluster has forgotten its certificate authority; `quorate tls rotate-ca` makes a new one";
-    let authority = row.authority.as_ref().ok_or_else(|| refused(forgotten))?;
-    let described = describe(&authority.certificate).ok_or_else(|| refused("the certificate authority is damaged"))?;
+    let deleted = "the certificate authority of the cluster was deleted; create a new one with `quorate tls rotate-ca`";
+    let authority = row.authority.as_ref().ok_or_else(|| invalid(deleted))?;
+    let described = describe(&authority.certificate).ok_or_else(|| invalid("the certificate authority is damaged"))?;
     let text = pem::Pem::new("CERTIFICATE", authority.certificate.clone());
     Ok(AuthorityInfo {
         certificate: pem::encode_config(&text, pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF)),
@@ -28,6 +29,7 @@ pub fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
     })
 }
 
+/// Describes the certificate that this node presents to clients.
 pub fn certificate(member: &Member) -> Result<CertificateInfo, ApiError> {
     let Some(described) = member.certificates.described() else {
         row(member)?;
@@ -43,44 +45,45 @@ pub fn certificate(member: &Member) -> Result<CertificateInfo, ApiError> {
     })
 }
 
-/// The authority, as far as this node knows.
+/// Returns the CA from this node's copy of the metadata.
 fn row(member: &Member) -> Result<Arc<AuthorityRow>, ApiError> {
     let state = member.metadata.state();
     if let Some(row) = state.authority() {
         return Ok(row.clone());
     }
     match state.allows_authority() {
-        // The metadata leader makes it within a second or two.
+        // The metadata leader creates it within a second or two.
         Ok(()) => Err(ApiError::new(ErrorCode::Unavailable, "the cluster has no certificate authority yet; try again")),
         Err(missing) if missing.older.is_empty() => Err(ApiError::new(ErrorCode::Unavailable, missing.to_string())),
-        Err(missing) => Err(refused(missing.to_string())),
+        Err(missing) => Err(invalid(missing.to_string())),
     }
 }
 
-fn refused(why: impl Into<String>) -> ApiError {
+fn invalid(why: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
 }
 
-/// What to do about a change.
+/// The action that a requested change requires.
 #[derive(Debug, PartialEq, Eq)]
 enum Decision {
-    /// An earlier try has made it.
+    /// An earlier attempt has already made the change.
     Done,
-    /// A new authority, for which the present one vouches if there is one.
+    /// Create a CA, cross-signed by the current one if there is one.
     Make,
     Set(Option<Authority>),
 }
 
 fn decide(present: Option<&Authority>, change: AuthorityChange) -> Result<Decision, &'static str> {
-    const CHANGED: &str = "the certificate authority was changed meanwhile; look at `quorate tls status` again";
+    const CHANGED: &str = "the certificate authority was changed concurrently; check `quorate tls status` again";
     let fingerprint = present.map(|authority| Fingerprint::of(&authority.certificate));
     let former = present.and_then(|authority| authority.former.as_ref());
     match change {
         AuthorityChange::Replace { present: named } if named == fingerprint => match former {
             None => Ok(Decision::Make),
-            Some(_) => Err(
-                "the last change of the certificate authority is not finished: clients may still trust only the one before; move them, then `quorate tls rotate-ca --finish`",
-            ),
+            Some(_) => {
+                Err("the last rotation of the certificate authority is not finished: clients may still trust only the \
+                 previous CA; update them, then run `quorate tls rotate-ca --finish`")
+            }
         },
         AuthorityChange::Replace { present: Some(named) }
             if former.is_some_and(|former| Fingerprint::of(&former.certificate) == named) =>
@@ -99,6 +102,7 @@ fn decide(present: Option<&Authority>, change: AuthorityChange) -> Result<Decisi
     }
 }
 
+/// Rotates or deletes the CA, or finishes a rotation. Returns the metadata index of the change.
 pub async fn change_authority(
     member: &Arc<Member>,
     access: &Access,
@@ -107,8 +111,8 @@ pub async fn change_authority(
 ) -> Result<u64, ApiError> {
     let row = row(member)?;
     let present = row.authority.as_ref();
-    let authority = match decide(present, change).map_err(refused)? {
-        // Proposed all the same: this node may lag behind, and the metadata then refuse it.
+    let authority = match decide(present, change).map_err(invalid)? {
+        // Propose it anyway: if this node lags behind, the metadata state machine rejects the command.
         Decision::Done => present.cloned(),
         Decision::Set(authority) => authority,
         Decision::Make => {
@@ -117,7 +121,7 @@ pub async fn change_authority(
                 Some(present) => make_successor(cluster, revision, now_ms, present),
                 None => make_authority(cluster, revision, now_ms),
             };
-            Some(made.map_err(|error| refused(error.to_string()))?)
+            Some(made.map_err(|error| invalid(error.to_string()))?)
         }
     };
     let command = MetadataCommand::SetAuthority { revision: row.revision, authority };
@@ -131,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repeated_change_changes_nothing_more_and_an_outdated_one_is_refused() {
+    fn a_repeated_change_is_idempotent_and_an_outdated_one_is_rejected() {
         let authority = |number: u8| Authority { certificate: vec![number], key: vec![number], former: None };
         let named = |number: u8| Fingerprint::of(&[number]);
         let (one, former) = (authority(1), FormerAuthority { certificate: vec![1], successor: vec![12] });
@@ -140,7 +144,7 @@ mod tests {
         assert_eq!(decide(Some(&one), replace(1)), Ok(Decision::Make));
         assert_eq!(decide(Some(&two), replace(1)), Ok(Decision::Done));
         assert!(decide(Some(&two), replace(2)).is_err_and(|why| why.contains("not finished")));
-        assert!(decide(Some(&two), replace(3)).is_err_and(|why| why.contains("changed meanwhile")));
+        assert!(decide(Some(&two), replace(3)).is_err_and(|why| why.contains("changed concurrently")));
         let finish = AuthorityChange::ForgetFormer { present: named(2) };
         assert_eq!(decide(Some(&two), finish), Ok(Decision::Set(Some(authority(2)))));
         assert_eq!(decide(Some(&authority(2)), finish), Ok(Decision::Done));

@@ -1,4 +1,4 @@
-//! Nodes, topics and producer ids.
+//! Administrative operations on nodes, topics and producer ids.
 
 pub mod certificates;
 pub mod recovery;
@@ -21,31 +21,32 @@ use crate::{
     errors,
 };
 
-/// Executes a command that a client has asked for, together with its record for the audit.
+/// Executes a metadata command on behalf of a client, together with its audit record.
 pub(super) async fn execute(
     member: &Arc<Member>,
     access: &Access,
     command: MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ApiError> {
-    let command = with_audit_record(member, access.who(), command);
-    answer(member, member.execute(&command, deadline).await).await
+    let command = with_audit_record(member, access.audit_identity(), command);
+    into_response(member, member.execute(&command, deadline).await).await
 }
 
-/// The answer to the client for an executed command.
-async fn answer(
+/// Converts the result of a command into the response to the client.
+async fn into_response(
     member: &Arc<Member>,
     executed: Result<(MetadataReply, u64), ExecuteError>,
 ) -> Result<(MetadataReply, u64), ApiError> {
     let (reply, index) = executed.map_err(|error| errors::of_execution(&error))?;
-    // The next request of this client may come here, and must see the change.
+    // The client's next request may come to this node, and must see the change.
     member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
     match reply {
-        MetadataReply::Refused(refusal) => Err(errors::of_refusal(&refusal)),
+        MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
         reply => Ok((reply, index)),
     }
 }
 
+/// Creates a topic and returns its description.
 pub async fn create_topic(
     member: &Arc<Member>,
     access: &Access,
@@ -63,9 +64,10 @@ pub async fn create_topic(
     };
     let request = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index };
     let mut response = member.topics(&request, |_, _| true).await?;
-    response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted meanwhile"))
+    response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted concurrently"))
 }
 
+/// Deletes a topic. Returns the metadata index of the change.
 pub async fn delete_topic(
     member: &Arc<Member>,
     access: &Access,
@@ -79,6 +81,7 @@ pub async fn delete_topic(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
+/// Marks a node as drained, or clears the mark. Returns the metadata index of the change.
 pub async fn drain(
     member: &Arc<Member>,
     access: &Access,
@@ -89,23 +92,26 @@ pub async fn drain(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
+/// Starts to balance replicas across the nodes. Returns the metadata index of the change.
 pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
     Ok(execute(member, access, MetadataCommand::SetEvening { evening: true }, deadline).await?.1)
 }
 
-/// Cancels the moves that only balance replicas. Moves that are needed would be planned again at once.
+/// Cancels the reassignments that only balance replicas, and returns their number. Required reassignments would
+/// immediately be planned again.
 pub async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
     execute(member, access, MetadataCommand::SetEvening { evening: false }, deadline).await?;
     let state = member.metadata.state();
     let stays = |node: NodeId| state.node(node).is_some_and(|row| row.leaving.is_none());
-    // A replica that replaces one on the same node is needed.
-    let evens =
+    // The replacement of a replica on the same node is required.
+    let is_balancing =
         |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| stays(drop.node) && add.node != drop.node);
-    take_back(member, state.moves().filter(evens), deadline).await
+    cancel(member, state.moves().filter(is_balancing), deadline).await
 }
 
-/// Cancels moves; returns for how many that was accepted. A move goes on all the same if its new replica votes already.
-async fn take_back(
+/// Cancels reassignments, and returns the number of accepted cancellations. A reassignment continues anyway if its new
+/// replica is already a voter.
+async fn cancel(
     member: &Arc<Member>,
     moves: impl Iterator<Item = &MoveRow>,
     deadline: Instant,
@@ -116,7 +122,7 @@ async fn take_back(
         let executed = member.execute(&command, deadline).await;
         match executed.map_err(|error| errors::of_execution(&error))?.0 {
             MetadataReply::MoveAdvanced { .. } => cancelled += 1,
-            // The move has ended meanwhile.
+            // The reassignment has finished in the meantime.
             MetadataReply::Refused(MetadataRefusal::NoSuchMove(_) | MetadataRefusal::MoveTooFar(_)) => {}
             reply => return Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}"))),
         }
@@ -124,6 +130,7 @@ async fn take_back(
     Ok(cancelled)
 }
 
+/// Invites the node at a peer address to join the cluster. Returns its id.
 pub async fn add_node(
     member: &Arc<Member>,
     access: &Access,
@@ -133,18 +140,19 @@ pub async fn add_node(
     let invited = tokio::time::timeout_at(deadline, invite(member, &request.peer_address)).await;
     let late = |_| ApiError::new(ErrorCode::Timeout, "the node did not join in time; it may still do so");
     let invited = invited.map_err(late).and_then(|node| node.map_err(|error| errors::of_invitation(&error)));
-    // That the node has joined has a record of its own. This one says who wanted it.
+    // The join has its own audit record. This one identifies the client that requested it.
     if let Some(outcome) = access::outcome(&invited) {
-        access.audit().note(access.event("node.add", format!("node:{}", request.peer_address), outcome));
+        access.audit().record(access.event("node.add", format!("node:{}", request.peer_address), outcome));
     }
     let node = invited?;
-    // The next request of this client may come here, and must see the change.
+    // The client's next request may come to this node, and must see the change.
     let mut applied = member.metadata.applied_end();
     let known = async { while member.metadata.state().node(node).is_none() && applied.changed().await.is_ok() {} };
     drop(tokio::time::timeout(limits::METADATA_WAIT_MAX, known).await);
     Ok(node)
 }
 
+/// Starts or cancels the removal of a node. Returns the metadata index of the change.
 pub async fn remove_node(
     member: &Arc<Member>,
     access: &Access,
@@ -157,33 +165,35 @@ pub async fn remove_node(
     let leaving = match departure {
         Some(Departure::Serving) if known && !up => {
             let message = format!(
-                "node {node} does not answer, so that it can hand nothing over; start it, or, if it is gone for good, remove it as dead (--dead): what it had is rebuilt from the other replicas"
+                "node {node} is not responding, so it cannot transfer its replicas; start it or, if it is permanently \
+                 lost, remove it as dead (--dead) to rebuild its data from the other replicas"
             );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         Some(Departure::Dead) if known && up => {
-            let message =
-                format!("node {node} answers, so it is not dead; remove it without --dead, or stop it for good first");
+            let message = format!(
+                "node {node} is responding, so it is not dead; remove it without --dead, or stop it permanently first"
+            );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         Some(Departure::Serving) => Some(Leaving::Serving),
         Some(Departure::Dead) => Some(Leaving::Dead),
         None => None,
     };
-    let command = with_audit_record(member, access.who(), MetadataCommand::SetLeaving { node, leaving });
+    let command = with_audit_record(member, access.audit_identity(), MetadataCommand::SetLeaving { node, leaving });
     let left = set_leaving(member, &command, deadline).await;
-    let index = answer(member, left).await?.1;
+    let index = into_response(member, left).await?.1;
     if leaving.is_none() {
         let state = member.metadata.state();
-        let goes =
+        let leaves_node =
             |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| drop.node == node && add.node != node);
-        let away = state.moves().filter(goes);
-        take_back(member, away, deadline).await?;
+        let away = state.moves().filter(leaves_node);
+        cancel(member, away, deadline).await?;
     }
     Ok(index)
 }
 
-/// Refuses what nobody may change.
+/// Rejects changes to a system topic that the client is not allowed to make.
 pub fn check_alteration(member: &Member, access: &Access, request: &AlterTopicRequest) -> Result<(), ApiError> {
     match request.name.is_system() {
         true => system_topics::check(request, access.is_admin(&member.metadata.state())),
@@ -191,6 +201,7 @@ pub fn check_alteration(member: &Member, access: &Access, request: &AlterTopicRe
     }
 }
 
+/// Changes the partition count, replication factor or retention of a topic. Returns the metadata index of the change.
 pub async fn alter_topic(
     member: &Arc<Member>,
     access: &Access,
@@ -205,6 +216,7 @@ pub async fn alter_topic(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
+/// Allocates a producer id that is unique in the cluster.
 pub async fn allocate_producer_id(member: &Arc<Member>, deadline: Instant) -> Result<ProducerId, ApiError> {
     member.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))
 }

@@ -1,4 +1,4 @@
-//! Recovers partitions that have lost a majority of their replicas for good.
+//! Recovery of partitions that have permanently lost a majority of their replicas.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::execute;
 use crate::access::Access;
 
+/// Reports the surviving and the missing replicas of a topic's partitions.
 pub async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<OutlookInfo>, ApiError> {
     let outlooks = recovery::outlook(member, topic).await;
     let outlooks = outlooks.map_err(|reason| ApiError::new(ErrorCode::Unavailable, reason))?;
@@ -36,6 +37,7 @@ fn info(outlook: Outlook) -> OutlookInfo {
     }
 }
 
+/// Recovers a partition from one surviving replica. Returns the metadata index of the decision.
 pub async fn recover(
     member: &Arc<Member>,
     access: &Access,
@@ -45,7 +47,7 @@ pub async fn recover(
     let RecoverRequest { topic, partition: index, survivor, log_end_offset } = request;
     let partition = PartitionId { topic, index };
     let state = member.metadata.state();
-    // An earlier try has succeeded, but its answer was lost.
+    // An earlier attempt succeeded, but its response was lost.
     let is_decided = |row: &&quorate_metadata::RecoveryRow| {
         (row.decided.partition, row.decided.survivor, row.decided.log_end_offset)
             == (partition, survivor, log_end_offset)

@@ -1,4 +1,4 @@
-//! Users, their passwords, tokens and rights; and how the nodes speak to each other.
+//! Administration of users, passwords, tokens, permissions and quotas, and of mutual TLS between nodes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,7 +25,7 @@ use crate::{
     session::ClientSession,
 };
 
-/// Answers a request. Whether the client may ask was checked before.
+/// Handles a security request. The caller must have authorized it.
 pub async fn answer(
     member: &Arc<Member>,
     session: &ClientSession,
@@ -87,21 +87,21 @@ pub async fn answer(
         SecurityRequest::SecurePeers => return set_peers(member, access, PeerSecurity::Moving, deadline).await,
         SecurityRequest::OpenPeers => return set_peers(member, access, PeerSecurity::Open, deadline).await,
     };
-    until_understood(member, deadline, |state| state.check_users_understood(&change)).await?;
+    until_supported(member, deadline, |state| state.check_users_understood(&change)).await?;
     check_channel(caller, &change)?;
     let command = MetadataCommand::ChangeUsers(ChangeUsers { by: caller.who.clone(), change });
     let (_, metadata_index) = execute(member, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }
 
-/// Remembers an invitation for an hour.
+/// Stores an invitation, which is valid for an hour.
 async fn invite_node(
     member: &Arc<Member>,
     access: &Access,
     verifier: InvitationVerifier,
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
-    until_understood(member, deadline, MetadataState::check_invitations_understood).await?;
+    until_supported(member, deadline, MetadataState::check_invitations_understood).await?;
     let now_ms = member.clock.now_ms();
     let lifetime_ms = i64::try_from(INVITATION_LIFETIME.as_millis()).unwrap_or(i64::MAX);
     let invitation = Invitation { verifier, expires_at_ms: now_ms.saturating_add(lifetime_ms), used_by: None };
@@ -109,9 +109,9 @@ async fn invite_node(
     Ok(SecurityResponse::Changed { metadata_index })
 }
 
-/// Waits until the nodes understand a change. Those of a new cluster do a moment after it has begun, and people type their commands at
-/// once.
-async fn until_understood(
+/// Waits until the cluster supports a change. A new cluster does so only shortly after it starts, and users may send
+/// commands immediately.
+async fn until_supported(
     member: &Member,
     deadline: Instant,
     check: impl Fn(&MetadataState) -> Result<(), NoKafkaBatches>,
@@ -119,10 +119,10 @@ async fn until_understood(
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let Err(refused) = check(&member.metadata.state()) else { return Ok(()) };
-        let is_within_reach = refused.older.is_empty();
-        if !is_within_reach || !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
-            return Err(invalid(refused.to_string()));
+        let Err(unsupported) = check(&member.metadata.state()) else { return Ok(()) };
+        let is_imminent = unsupported.older.is_empty();
+        if !is_imminent || !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
+            return Err(invalid(unsupported.to_string()));
         }
     }
 }
@@ -133,7 +133,7 @@ async fn set_peers(
     security: PeerSecurity,
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
-    until_understood(member, deadline, MetadataState::allows_node_keys).await?;
+    until_supported(member, deadline, MetadataState::allows_node_keys).await?;
     let command = MetadataCommand::SetPeerSecurity { revision: None, security };
     let (_, metadata_index) = execute(member, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
@@ -153,16 +153,16 @@ async fn peers(member: &Arc<Member>) -> PeersInfo {
     PeersInfo { state, waits_for, keys: keys.collect() }
 }
 
-/// Nobody is to end the logins of others from where a login itself could be overheard: he could not come back.
+/// Prevents a lockout: authentication cannot be made mandatory over a connection on which logins are not allowed.
 fn check_channel(caller: &Caller, change: &UserChange) -> Result<(), ApiError> {
-    let closes = match change {
+    let requires_login = match change {
         UserChange::Close => true,
         UserChange::Revoke { user, .. } => user.as_str() == ANONYMOUS,
         _ => false,
     };
-    if closes && !caller.may_log_in() {
+    if requires_login && !caller.may_log_in() {
         let message =
-            "this connection is not encrypted, so that nobody could log in over it afterwards: connect with TLS first";
+            "this connection is not encrypted, so you could not log in over it afterward: connect with TLS first";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     Ok(())
@@ -185,29 +185,28 @@ fn credential(
     let created_at_ms = member.clock.now_ms();
     let expires = |lifetime: Duration| i64::try_from(lifetime.as_millis()).ok()?.checked_add(created_at_ms);
     let expires_at_ms = match lifetime {
-        Some(lifetime) => Some(
-            expires(lifetime)
-                .ok_or_else(|| invalid("it would expire too far in the future: give it no end".to_owned()))?,
-        ),
+        Some(lifetime) => Some(expires(lifetime).ok_or_else(|| {
+            invalid("the expiry is too far in the future: omit it for a credential that never expires".to_owned())
+        })?),
         None => None,
     };
     Ok(Credential { name, verifiers, created_at_ms, expires_at_ms, only: None })
 }
 
-/// The rights of a user or one of its tokens.
+/// Returns the permissions of a user or of one of their tokens.
 pub fn rights(state: &MetadataState, user: Name, token: Option<Name>) -> Result<Rights<'_>, ApiError> {
     if user.as_str() == ANONYMOUS {
-        return state.rights(&Identity::Anonymous).ok_or_else(|| invalid(format!("there is no user {user}")));
+        return state.rights(&Identity::Anonymous).ok_or_else(|| invalid(format!("user {user} does not exist")));
     }
-    let unknown = || invalid(format!("there is no user {user}; see `quorate user list`"));
+    let unknown = || invalid(format!("user {user} does not exist; see `quorate user list`"));
     let of_user = state.rights_of_user(&user).ok_or_else(unknown)?;
     let Some(credential) = token else { return Ok(of_user) };
     let login = LoginName { user, credential };
-    let message = format!("there is no token {login}; see `quorate token list`");
+    let message = format!("token {login} does not exist; see `quorate token list`");
     state.rights(&Identity::User(login)).ok_or_else(|| invalid(message))
 }
 
-/// All users, by name, and clients that have not logged in.
+/// Returns all users, including `anonymous`, sorted by name.
 fn users(state: &MetadataState) -> Vec<UserInfo> {
     let mut users: Vec<UserInfo> = state.users().chain(state.unchanged_anonymous().as_ref()).map(user).collect();
     users.sort_by(|one, other| one.name.cmp(&other.name));
@@ -228,7 +227,7 @@ fn user(row: &UserRow) -> UserInfo {
     }
 }
 
-/// Who is no administrator only hears of himself and of everybody.
+/// Returns the security status. A non-administrator sees only their own login and the cluster-wide settings.
 fn status(state: &MetadataState, caller: &Caller) -> SecurityInfo {
     let identity = caller.who.clone();
     let may_see_all = state.rights(&identity).is_some_and(Rights::is_admin);

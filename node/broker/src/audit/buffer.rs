@@ -1,4 +1,4 @@
-//! What was noted at this node and is not in the topic yet.
+//! The buffer of this node's audit events that have not been written to the topic yet.
 
 use std::{
     collections::VecDeque,
@@ -13,25 +13,26 @@ use quorate_metadata::{AuditOutcome, AuditRecord, Identity};
 use quorate_node_cluster::budget::Origin;
 use tokio::{sync::Notify, time::Instant};
 
-use super::dedup::Tally;
+use super::dedup::Deduplicator;
 
-/// The most records that wait at a node, about half a KiB each. Each further one removes the oldest, which is counted.
+/// The maximum number of buffered records, about half a KiB each. On overflow, the oldest is dropped and counted.
 const WAITING_MAX: usize = 10_000;
-/// For so long, equal events are counted together.
+/// The period within which identical events are aggregated.
 const PERIOD: Duration = Duration::from_secs(60);
-/// After so long, the use of a topic is recorded again.
+/// The period after which the use of a topic is recorded again.
 const USE_PERIOD: Duration = Duration::from_secs(60 * 60);
-/// How many different events of strangers are told apart. Each may have two records in a period: at once, and at its end.
-const STRANGERS_MAX: usize = 50;
-/// The same for users: logins and refusals.
+/// The maximum number of distinct events of unauthenticated clients. Each can produce two records in a period: one
+/// immediately and one at its end.
+const UNAUTHENTICATED_MAX: usize = 50;
+/// The maximum number of distinct events of users: logins and denials.
 const USERS_MAX: usize = 1_000;
-/// How many uses of topics are told apart.
+/// The maximum number of distinct topic uses.
 const USES_MAX: usize = 10_000;
 
-/// Something that a client did, or wanted to do.
+/// An operation that a client performed or attempted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Event {
-    /// Who; `None` for strangers, who could claim to be anybody.
+    /// The client's identity; `None` for unauthenticated clients, which could claim any name.
     pub(crate) by: Option<Identity>,
     pub(crate) address: String,
     pub(crate) action: &'static str,
@@ -40,26 +41,26 @@ pub(crate) struct Event {
     pub(crate) outcome: AuditOutcome,
 }
 
-/// What was noted at a node.
+/// The audit event buffer of a node.
 #[derive(Debug, Default)]
 pub struct Audit {
-    /// Whether there is an audit. Otherwise, nothing is noted.
+    /// True if auditing is enabled. Otherwise, events are discarded.
     is_on: AtomicBool,
-    /// Counts the periods of uses.
+    /// The number of the current topic use period.
     use_period: AtomicU64,
-    noted: Mutex<Noted>,
-    news: Notify,
-    /// Records that are being sent. One that may have arrived keeps its id.
+    buffer: Mutex<Buffer>,
+    new_events: Notify,
+    /// The records that are being sent. A retry reuses their ids, because they may already have been written.
     pub(super) sending: tokio::sync::Mutex<Vec<AuditRecord>>,
 }
 
 #[derive(Debug)]
-struct Noted {
+struct Buffer {
     waiting: VecDeque<Waiting>,
     lost: u64,
-    users: Tally<Event>,
-    strangers: Tally<Event>,
-    uses: Tally<Event>,
+    users: Deduplicator<Event>,
+    unauthenticated: Deduplicator<Event>,
+    uses: Deduplicator<Event>,
     period_ends: Option<Instant>,
     use_period_ends: Option<Instant>,
 }
@@ -71,21 +72,21 @@ struct Waiting {
     count: u64,
 }
 
-impl Default for Noted {
+impl Default for Buffer {
     fn default() -> Self {
         Self {
             waiting: VecDeque::new(),
             lost: 0,
-            users: Tally::new(USERS_MAX),
-            strangers: Tally::new(STRANGERS_MAX),
-            uses: Tally::new(USES_MAX),
+            users: Deduplicator::new(USERS_MAX),
+            unauthenticated: Deduplicator::new(UNAUTHENTICATED_MAX),
+            uses: Deduplicator::new(USES_MAX),
             period_ends: None,
             use_period_ends: None,
         }
     }
 }
 
-impl Noted {
+impl Buffer {
     fn push(&mut self, event: Event, count: u64, at: Instant) {
         if self.waiting.len() >= WAITING_MAX {
             self.lost += self.waiting.pop_front().map_or(0, |oldest| oldest.count);
@@ -93,10 +94,10 @@ impl Noted {
         self.waiting.push_back(Waiting { at, event, count });
     }
 
-    /// Lists what has come again since the last period, and counts what was in no list.
+    /// Emits the repeat counts of the period, and the number of events that were not recorded individually.
     fn end_period(&mut self, now: Instant) {
-        for (rest, whose) in [(self.users.end(), "users"), (self.strangers.end(), "strangers")] {
-            for (event, count) in rest.again {
+        for (rest, whose) in [(self.users.end(), "users"), (self.unauthenticated.end(), "strangers")] {
+            for (event, count) in rest.repeats {
                 self.push(event, count, now);
             }
             if rest.others > 0 {
@@ -107,7 +108,7 @@ impl Noted {
 }
 
 impl Event {
-    /// What a node says of the audit itself.
+    /// Creates an event about the audit log itself.
     fn of_node(action: &'static str, detail: String) -> Self {
         let (resource, outcome) = ("cluster".to_owned(), AuditOutcome::Done);
         Self { by: None, address: String::new(), action, resource, detail, outcome }
@@ -115,52 +116,52 @@ impl Event {
 }
 
 impl Audit {
-    /// Whether anything is noted.
+    /// Returns true if auditing is enabled.
     pub fn is_on(&self) -> bool {
         self.is_on.load(Relaxed)
     }
 
-    /// Begins to note what happens.
-    pub(super) fn begin(&self) {
+    /// Enables auditing.
+    pub(super) fn enable(&self) {
         self.is_on.store(true, Relaxed);
     }
 
-    /// The number of the present period of uses. What a connection remembers of its uses ends with the period.
+    /// Returns the number of the current topic use period. A connection's cache of used topics expires with the period.
     pub(crate) fn use_period(&self) -> u64 {
         self.use_period.load(Relaxed)
     }
 
-    fn change(&self, change: impl FnOnce(&mut Noted)) {
+    fn change(&self, change: impl FnOnce(&mut Buffer)) {
         if self.is_on() {
-            change(&mut self.noted.lock());
-            self.news.notify_one();
+            change(&mut self.buffer.lock());
+            self.new_events.notify_one();
         }
     }
 
-    /// Notes something that has a record of its own.
-    pub(crate) fn note(&self, event: Event) {
-        self.change(|noted| noted.push(event, 1, Instant::now()));
+    /// Records an event without aggregation.
+    pub(crate) fn record(&self, event: Event) {
+        self.change(|buffer| buffer.push(event, 1, Instant::now()));
     }
 
-    /// Notes what a user may do all the time. The same again within a minute is counted.
+    /// Records a frequent event of a user. Repeats within a minute are aggregated.
     pub(crate) fn count(&self, event: Event) {
-        self.change(|noted| {
-            if noted.users.is_new(&event) {
-                noted.push(event, 1, Instant::now());
+        self.change(|buffer| {
+            if buffer.users.is_new(&event) {
+                buffer.push(event, 1, Instant::now());
             }
         });
     }
 
-    /// Notes that a user uses a topic, unless that was noted in this hour.
+    /// Records that a user uses a topic, unless that has already been recorded in this hour.
     pub(crate) fn count_use(&self, event: Event) {
-        self.change(|noted| {
-            if noted.uses.is_new(&event) {
-                noted.push(event, 1, Instant::now());
+        self.change(|buffer| {
+            if buffer.uses.is_new(&event) {
+                buffer.push(event, 1, Instant::now());
             }
         });
     }
 
-    /// Counts what somebody wanted who has not proved to be anybody.
+    /// Records a denied request of an unauthenticated client. Repeats are aggregated.
     pub fn count_unauthenticated(&self, action: &'static str, from: IpAddr) {
         if !self.is_on() {
             return;
@@ -168,14 +169,14 @@ impl Audit {
         let (address, outcome) = (Origin::from(from).to_string(), AuditOutcome::Refused);
         let (resource, detail) = ("cluster".to_owned(), String::new());
         let event = Event { by: None, address, action, resource, detail, outcome };
-        self.change(|noted| {
-            if noted.strangers.is_new(&event) {
-                noted.push(event, 1, Instant::now());
+        self.change(|buffer| {
+            if buffer.unauthenticated.is_new(&event) {
+                buffer.push(event, 1, Instant::now());
             }
         });
     }
 
-    /// Notes a login, `None` if it was refused.
+    /// Records a login, or a failed one if `login` is `None`.
     pub(crate) fn login(&self, from: IpAddr, login: Option<&LoginName>) {
         match login {
             Some(login) => self.logged_in(from, Identity::User(login.clone())),
@@ -183,7 +184,7 @@ impl Audit {
         }
     }
 
-    /// Notes that a client has proved to be a user.
+    /// Records that a client has authenticated as a user.
     pub(crate) fn logged_in(&self, from: IpAddr, by: Identity) {
         if self.is_on() {
             self.count(Event {
@@ -197,46 +198,46 @@ impl Audit {
         }
     }
 
-    /// Waits until something is noted.
-    pub(super) async fn news(&self) {
-        self.news.notified().await;
+    /// Waits for a new event.
+    pub(super) async fn new_events(&self) {
+        self.new_events.notified().await;
     }
 
-    /// Ends the periods that are over.
+    /// Ends the periods that have elapsed.
     pub(super) fn tick(&self, now: Instant) {
-        let mut noted = self.noted.lock();
-        if now >= *noted.period_ends.get_or_insert(now + PERIOD) {
-            noted.end_period(now);
-            noted.period_ends = Some(now + PERIOD);
+        let mut buffer = self.buffer.lock();
+        if now >= *buffer.period_ends.get_or_insert(now + PERIOD) {
+            buffer.end_period(now);
+            buffer.period_ends = Some(now + PERIOD);
         }
-        if now >= *noted.use_period_ends.get_or_insert(now + USE_PERIOD) {
-            let others = noted.uses.end().others;
+        if now >= *buffer.use_period_ends.get_or_insert(now + USE_PERIOD) {
+            let others = buffer.uses.end().others;
             if others > 0 {
-                noted.push(Event::of_node("audit.more", "uses of topics".to_owned()), others, now);
+                buffer.push(Event::of_node("audit.more", "uses of topics".to_owned()), others, now);
             }
-            noted.uses = Tally::new(USES_MAX);
-            noted.use_period_ends = Some(now + USE_PERIOD);
+            buffer.uses = Deduplicator::new(USES_MAX);
+            buffer.use_period_ends = Some(now + USE_PERIOD);
             self.use_period.fetch_add(1, Relaxed);
         }
     }
 
-    /// Takes the oldest of what waits, as records.
+    /// Removes up to `most` of the oldest events and returns them as records.
     pub(super) fn take(&self, most: usize, node: NodeId, now_ms: i64) -> Vec<AuditRecord> {
-        let mut noted = self.noted.lock();
+        let mut buffer = self.buffer.lock();
         let now = Instant::now();
-        if noted.lost > 0 {
-            let lost = std::mem::take(&mut noted.lost);
+        if buffer.lost > 0 {
+            let lost = std::mem::take(&mut buffer.lost);
             let event = Event::of_node("audit.lost", "too many records were waiting".to_owned());
-            noted.waiting.push_front(Waiting { at: now, event, count: lost });
+            buffer.waiting.push_front(Waiting { at: now, event, count: lost });
         }
-        let count = noted.waiting.len().min(most);
+        let count = buffer.waiting.len().min(most);
         let record = |Waiting { at, event, count }: Waiting| {
             let age_ms = i64::try_from(now.saturating_duration_since(at).as_millis()).unwrap_or(0);
             let Event { by, address, action, resource, detail, outcome } = event;
             let (id, at_ms, action) = (rand::random(), now_ms - age_ms, action.to_owned());
             AuditRecord { id, at_ms, node, by, address, action, resource, detail, outcome, count }
         };
-        noted.waiting.drain(..count).map(record).collect()
+        buffer.waiting.drain(..count).map(record).collect()
     }
 }
 
@@ -254,11 +255,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ten_thousand_refused_logins_are_two_records_and_none_of_them_is_left_out() {
+    async fn ten_thousand_failed_logins_produce_two_records_that_count_all_of_them() {
         let (audit, now) = (Audit::default(), Instant::now());
         audit.count_unauthenticated("login", from(1));
-        assert!(records(&audit).is_empty(), "there is no audit yet");
-        audit.begin();
+        assert!(records(&audit).is_empty(), "auditing is not enabled yet");
+        audit.enable();
         audit.tick(now);
         (0..10_000).for_each(|_| audit.count_unauthenticated("login", from(1)));
         let record = |count| ("login".to_owned(), "10.0.0.1".to_owned(), count);
@@ -268,9 +269,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strangers_from_everywhere_make_a_hundred_records_a_minute_and_one_with_the_rest() {
+    async fn unauthenticated_clients_produce_at_most_a_hundred_records_per_minute_and_a_summary() {
         let (audit, now) = (Audit::default(), Instant::now());
-        audit.begin();
+        audit.enable();
         audit.tick(now);
         (0..4).for_each(|_| (0..250).for_each(|last| audit.count_unauthenticated("login", from(last))));
         audit.tick(now + PERIOD);
@@ -280,11 +281,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn while_nothing_can_be_sent_the_newest_stay_and_the_others_are_counted() {
+    async fn on_overflow_the_newest_events_are_kept_and_the_others_are_counted() {
         let audit = Audit::default();
-        audit.begin();
+        audit.enable();
         for number in 0..WAITING_MAX + 7 {
-            audit.note(Event::of_node("topic.trim", number.to_string()));
+            audit.record(Event::of_node("topic.trim", number.to_string()));
         }
         let records = audit.take(2, NodeId(1), 0);
         assert_eq!((records[0].action.as_str(), records[0].count), ("audit.lost", 7));
@@ -294,7 +295,7 @@ mod tests {
     #[tokio::test]
     async fn the_use_of_a_topic_is_recorded_once_an_hour() {
         let (audit, now) = (Audit::default(), Instant::now());
-        audit.begin();
+        audit.enable();
         audit.tick(now);
         let use_it = || audit.count_use(Event::of_node("read", String::new()));
         (0..5).for_each(|_| use_it());

@@ -1,51 +1,51 @@
-//! Tells equal events apart from new ones: the first is listed, and the others are counted.
+//! Deduplication of audit events: the first occurrence is recorded, and repeats are counted.
 
 use std::{collections::HashMap, hash::Hash};
 
-/// The events of a period.
+/// The event counts of one period.
 #[derive(Debug)]
-pub(super) struct Tally<K> {
-    /// How often each was seen since it was last listed.
+pub(super) struct Deduplicator<K> {
+    /// The number of repeats of each event since it was last recorded.
     seen: HashMap<K, u64>,
-    /// How many different ones are told apart.
-    most: usize,
-    /// Events beyond those.
-    rest: u64,
+    /// The maximum number of distinct events.
+    capacity: usize,
+    /// The number of events beyond that limit.
+    untracked: u64,
 }
 
-/// What is still to be said about a period.
+/// The counts that remain to be recorded at the end of a period.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Rest<K> {
-    /// Events that were listed before, and how often they came again.
-    pub(super) again: Vec<(K, u64)>,
-    /// How many events are in no list.
+pub(super) struct PeriodSummary<K> {
+    /// The events that were already recorded, with their repeat counts.
+    pub(super) repeats: Vec<(K, u64)>,
+    /// The number of events that were not tracked individually.
     pub(super) others: u64,
 }
 
-impl<K: Clone + Eq + Hash> Tally<K> {
-    pub(super) fn new(most: usize) -> Self {
-        Self { seen: HashMap::new(), most, rest: 0 }
+impl<K: Clone + Eq + Hash> Deduplicator<K> {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { seen: HashMap::new(), capacity, untracked: 0 }
     }
 
-    /// Whether an event is to be listed now. Otherwise it is counted.
+    /// Returns true if an event must be recorded now. Otherwise, counts it.
     pub(super) fn is_new(&mut self, event: &K) -> bool {
         if let Some(count) = self.seen.get_mut(event) {
             *count += 1;
             return false;
         }
-        if self.seen.len() >= self.most {
-            self.rest += 1;
+        if self.seen.len() >= self.capacity {
+            self.untracked += 1;
             return false;
         }
         self.seen.insert(event.clone(), 0);
         true
     }
 
-    /// Ends a period. Events that go on are not listed anew in the next one, only counted.
-    pub(super) fn end(&mut self) -> Rest<K> {
+    /// Ends a period. Events that are still repeating are only counted in the next period, not treated as new.
+    pub(super) fn end(&mut self) -> PeriodSummary<K> {
         self.seen.retain(|_, count| *count > 0);
-        let again = self.seen.iter_mut().map(|(event, count)| (event.clone(), std::mem::take(count)));
-        Rest { again: again.collect(), others: std::mem::take(&mut self.rest) }
+        let repeats = self.seen.iter_mut().map(|(event, count)| (event.clone(), std::mem::take(count)));
+        PeriodSummary { repeats: repeats.collect(), others: std::mem::take(&mut self.untracked) }
     }
 }
 
@@ -54,20 +54,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_one_record_at_once_and_one_for_each_period() {
-        let mut tally = Tally::new(2);
-        assert_eq!((0..10_000).filter(|_| tally.is_new(&"a")).count(), 1);
-        assert_eq!(tally.end(), Rest { again: vec![("a", 9_999)], others: 0 });
-        assert!(!tally.is_new(&"a"), "it goes on");
-        assert_eq!(tally.end(), Rest { again: vec![("a", 1)], others: 0 });
-        assert_eq!(tally.end(), Rest { again: Vec::new(), others: 0 });
-        assert!(tally.is_new(&"a"), "it has ended, and begins again");
+    fn a_flood_produces_one_record_immediately_and_one_per_period() {
+        let mut dedup = Deduplicator::new(2);
+        assert_eq!((0..10_000).filter(|_| dedup.is_new(&"a")).count(), 1);
+        assert_eq!(dedup.end(), PeriodSummary { repeats: vec![("a", 9_999)], others: 0 });
+        assert!(!dedup.is_new(&"a"), "it is still repeating");
+        assert_eq!(dedup.end(), PeriodSummary { repeats: vec![("a", 1)], others: 0 });
+        assert_eq!(dedup.end(), PeriodSummary { repeats: Vec::new(), others: 0 });
+        assert!(dedup.is_new(&"a"), "it stopped, so it is new again");
     }
 
     #[test]
-    fn what_is_too_much_to_tell_apart_is_counted_together() {
-        let mut tally = Tally::new(2);
-        assert_eq!((0..100).filter(|event| tally.is_new(event)).count(), 2);
-        assert_eq!(tally.end(), Rest { again: Vec::new(), others: 98 });
+    fn events_beyond_the_capacity_are_counted_together() {
+        let mut dedup = Deduplicator::new(2);
+        assert_eq!((0..100).filter(|event| dedup.is_new(event)).count(), 2);
+        assert_eq!(dedup.end(), PeriodSummary { repeats: Vec::new(), others: 98 });
     }
 }

@@ -1,4 +1,5 @@
-//! How a record looks in the topic: one JSON object. Each has all fields, and their names stay for ever.
+//! The format of an audit record in the topic: one JSON object. All fields are always present, and their names are
+//! stable.
 
 use quorate_metadata::{AuditOutcome, AuditRecord, Identity};
 use serde::Serialize;
@@ -19,7 +20,7 @@ struct JsonRecord<'a> {
     count: u64,
 }
 
-/// The value of the record in the topic.
+/// Encodes the value of the record in the topic.
 pub(super) fn json(record: &AuditRecord) -> Result<Vec<u8>, serde_json::Error> {
     let (user, credential) = match &record.by {
         Some(Identity::User(login)) => (Some(login.user.as_str()), Some(login.credential.as_str())),
@@ -46,7 +47,7 @@ pub(super) fn json(record: &AuditRecord) -> Result<Vec<u8>, serde_json::Error> {
     })
 }
 
-/// RFC 3339, in UTC.
+/// Formats a time as RFC 3339, in UTC.
 fn time(at_ms: i64) -> String {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000);
     let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_have_their_names_for_ever() {
+    fn field_names_are_stable() {
         let login = LoginName::parse("anna/ci").unwrap();
         let record = AuditRecord {
             id: 255,
@@ -87,7 +88,7 @@ mod tests {
                 r#""resource":"topic:shop/\"orders\"","outcome":"done","detail":"partitions=3","count":1}"#
             )
         );
-        let stranger = AuditRecord { by: None, address: String::new(), ..record };
-        assert!(text(&stranger).contains(r#""address":null,"user":null,"credential":null,"#));
+        let unauthenticated = AuditRecord { by: None, address: String::new(), ..record };
+        assert!(text(&unauthenticated).contains(r#""address":null,"user":null,"credential":null,"#));
     }
 }

@@ -1,12 +1,14 @@
-//! The audit: who has changed what, who has logged in, and who was refused. Its records are in the topic `_quorate/audit`.
+//! The audit log: changes, logins and denied requests. Its records are stored in the topic `_quorate/audit`.
 //!
-//! * `changes`: commands for the metadata carry their records with them, so that there is neither without the other;
-//! * `client`: everything else that clients do is noted at their node;
-//! * `noted`: keeps that until it is sent. What strangers can cause is counted (`tally`);
-//! * `sending`: brings both to the topic;
-//! * `text`: how records look there.
+//! A metadata command carries its own audit record, so the two are committed atomically
+//! (`quorate_node_cluster::metadata::audited_command`). All other events are recorded on the client's node.
 //!
-//! Without users there is no audit, and nothing of this costs anything.
+//! * `buffer`: holds those events until they are written.
+//! * `dedup`: aggregates repeated events, such as those that unauthenticated clients can cause.
+//! * `writer`: writes both kinds of records to the topic.
+//! * `json`: the record format.
+//!
+//! In a cluster without users, auditing is disabled and has no cost.
 
 mod buffer;
 mod dedup;

@@ -1,6 +1,7 @@
-//! Brings records to the topic, whichever node leads its partition.
+//! Writes audit records to the topic, through the node that leads its partition.
 //!
-//! A record that may have arrived is sent again, with the same id. So each record is there at least once, and readers can tell by the id.
+//! Delivery is at least once: a record whose outcome is unknown is sent again with the same id, so readers can detect
+//! duplicates.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,19 +20,19 @@ use crate::{
     system_topic::{self, MAJORITY_TIMEOUT},
 };
 
-/// Records in one batch. Each takes one to a few KiB at most.
+/// The maximum number of records in a batch. Each takes at most a few KiB.
 const BATCH_RECORDS_MAX: usize = 500;
-/// After a failure.
-const PAUSE: Duration = Duration::from_secs(1);
-/// How long a node that stops tries to send its last records, and how long it waits after a failure.
-const LAST_MAX: Duration = Duration::from_secs(1);
-const LAST_PAUSE: Duration = Duration::from_millis(50);
-/// How often it is checked whether a period is over.
+/// The retry delay after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The time that a stopping node spends on writing its last records, and its retry delay.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+const SHUTDOWN_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The interval between checks for the end of a period.
 const TICK: Duration = Duration::from_secs(1);
-/// How often the metadata leader looks for new records.
+/// The interval at which the metadata leader polls for new records.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Waits until there is an audit.
+/// Waits until auditing is enabled.
 async fn until_audited(member: &Member) {
     let mut applied = member.metadata.applied_end();
     loop {
@@ -45,34 +46,34 @@ async fn until_audited(member: &Member) {
     }
 }
 
-/// Notes what clients of this node do, and sends it.
+/// Enables the recording of this node's client events, and writes them to the topic.
 pub(crate) async fn write_events(member: Arc<Member>, audit: Arc<Audit>) {
     until_audited(&member).await;
-    audit.begin();
+    audit.enable();
     let mut ticks = every(TICK);
     loop {
         tokio::select! {
             _ = ticks.tick() => audit.tick(Instant::now()),
-            () = audit.news() => {}
+            () = audit.new_events() => {}
         }
         if let Err(error) = flush(&member, &audit).await {
-            tracing::debug!(%error, "records of the audit wait");
-            sleep(PAUSE).await;
+            tracing::debug!(%error, "cannot write audit records; retrying");
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
-/// Sends what was noted before the node stops. What does not arrive by then is lost.
+/// Writes the buffered events before the node stops. Events that are not written within a second are lost.
 pub async fn write_last_events(member: &Arc<Member>, audit: &Audit) {
     let sent = async {
         while flush(member, audit).await.is_err() {
-            sleep(LAST_PAUSE).await;
+            sleep(SHUTDOWN_RETRY_DELAY).await;
         }
     };
-    drop(timeout(LAST_MAX, sent).await);
+    drop(timeout(SHUTDOWN_TIMEOUT, sent).await);
 }
 
-/// Sends all that was noted until now.
+/// Writes all buffered events.
 async fn flush(member: &Arc<Member>, audit: &Audit) -> Result<(), PeerFailure> {
     let mut sending = audit.sending.lock().await;
     loop {
@@ -87,7 +88,8 @@ async fn flush(member: &Arc<Member>, audit: &Audit) -> Result<(), PeerFailure> {
     }
 }
 
-/// Sends the records of changes and has them forgotten, while this node leads the metadata group.
+/// Writes the audit records of metadata changes and then removes them from the metadata, while this node is the
+/// metadata leader.
 pub(crate) async fn write_metadata_changes(member: Arc<Member>) {
     until_audited(&member).await;
     let mut ticks = LeaderTicks::new(INTERVAL);
@@ -103,22 +105,22 @@ pub(crate) async fn write_metadata_changes(member: Arc<Member>) {
             continue;
         }
         if let Err(error) = send(&member, &records).await {
-            tracing::debug!(%error, "records of changes wait");
-            sleep(PAUSE).await;
+            tracing::debug!(%error, "cannot write the audit records of metadata changes; retrying");
+            sleep(RETRY_DELAY).await;
             continue;
         }
         let command = MetadataCommand::ForgetRecords { until, lost: lost.count };
         if let Err(error) = member.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await {
-            tracing::debug!(%error, "records of changes may be sent again");
+            tracing::debug!(%error, "the audit records of metadata changes may be written again");
         }
     }
 }
 
-/// The record of changes whose own records were lost, if the topic does not tell of them yet.
+/// Returns a record that counts the changes whose own records were lost, unless the topic already reports them.
 fn of_lost(LostRecords { count, told }: LostRecords, node: NodeId, at_ms: i64) -> Option<AuditRecord> {
-    let untold = count.checked_sub(told).filter(|untold| *untold > 0)?;
+    let unreported = count.checked_sub(told).filter(|unreported| *unreported > 0)?;
     Some(AuditRecord {
-        // No other record of this kind ends with the same number of changes.
+        // The cumulative count is unique among records of this kind.
         id: count.into(),
         at_ms,
         node,
@@ -128,11 +130,11 @@ fn of_lost(LostRecords { count, told }: LostRecords, node: NodeId, at_ms: i64) -
         resource: "cluster".to_owned(),
         detail: "too many records of changes were waiting".to_owned(),
         outcome: AuditOutcome::Done,
-        count: untold,
+        count: unreported,
     })
 }
 
-/// Sends records to the leader of the topic. Returns once a majority has them.
+/// Sends records to the leader of the audit partition. Returns once a majority has stored them.
 async fn send(member: &Arc<Member>, records: &[AuditRecord]) -> Result<(), PeerFailure> {
     let hint = match append_here(member, records).await {
         Err(PeerFailure::NotPartitionLeader(hint)) => hint,
@@ -143,14 +145,14 @@ async fn send(member: &Arc<Member>, records: &[AuditRecord]) -> Result<(), PeerF
     member.rpc.append_audit(leader, records, MAJORITY_TIMEOUT).await
 }
 
-/// The partition with the records.
+/// Returns the partition of the audit topic.
 fn partition(member: &Member) -> Result<PartitionId, PeerFailure> {
     let topic = member.metadata.state().topic_named(&TopicName::audit()).map(|topic| topic.id);
     // The metadata leader is about to create it.
     Ok(PartitionId { topic: topic.ok_or(PeerFailure::NotReady)?, index: 0 })
 }
 
-/// Appends records, as the leader of the topic.
+/// Appends records on this node, which must lead the audit partition.
 pub async fn append_here(member: &Member, records: &[AuditRecord]) -> Result<(), PeerFailure> {
     let failed = |error: ApiError| match error.code {
         ErrorCode::NotLeader => PeerFailure::NotPartitionLeader(error.leader),

@@ -1,6 +1,7 @@
-//! Secrets of tokens that were right before. A program that speaks HTTP shows its secret with each request, and a check takes milliseconds.
+//! A cache of verified token secrets. An HTTP client sends its secret with every request, and verification takes
+//! milliseconds.
 //!
-//! Passwords are always checked: people choose them, so they could be guessed here without the delay after wrong ones.
+//! Passwords are never cached: users choose them, so they could be guessed against the cache without being throttled.
 
 use std::num::NonZeroUsize;
 
@@ -9,30 +10,31 @@ use parking_lot::Mutex;
 use quorate_cluster_config::Verifier;
 use ring::hmac;
 
-/// How many are remembered. Each takes about a hundred bytes.
-const REMEMBERED_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("it is not 0");
+/// The maximum number of entries, about a hundred bytes each.
+const ENTRIES_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("it is not 0");
 
-/// Hashes with a key that only this process has. They count for one verifier: with another one, the token has another secret.
+/// A set of hashes under a key that is private to this process. An entry is valid for one verifier only, so changing
+/// the token's secret invalidates it.
 #[derive(Debug)]
-pub(super) struct Checked {
+pub(super) struct SecretCache {
     key: hmac::Key,
-    right: Mutex<LruCache<[u8; 32], ()>>,
+    verified: Mutex<LruCache<[u8; 32], ()>>,
 }
 
-impl Default for Checked {
+impl Default for SecretCache {
     fn default() -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>());
-        Self { key, right: Mutex::new(LruCache::new(REMEMBERED_MAX)) }
+        Self { key, verified: Mutex::new(LruCache::new(ENTRIES_MAX)) }
     }
 }
 
-impl Checked {
-    pub(super) fn was_right(&self, secret: &str, verifier: &Verifier) -> bool {
-        self.right.lock().get(&self.hash(secret, verifier)).is_some()
+impl SecretCache {
+    pub(super) fn contains(&self, secret: &str, verifier: &Verifier) -> bool {
+        self.verified.lock().get(&self.hash(secret, verifier)).is_some()
     }
 
-    pub(super) fn remember(&self, secret: &str, verifier: &Verifier) {
-        self.right.lock().put(self.hash(secret, verifier), ());
+    pub(super) fn insert(&self, secret: &str, verifier: &Verifier) {
+        self.verified.lock().put(self.hash(secret, verifier), ());
     }
 
     fn hash(&self, secret: &str, verifier: &Verifier) -> [u8; 32] {
@@ -55,11 +57,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_secret_of_the_same_token_was_right() {
+    fn an_entry_matches_only_the_same_secret_of_the_same_token() {
         let [one, other] = [(); 2].map(|()| verifier(ScramHash::Sha256, "hush", 4_096));
-        let checked = Checked::default();
-        checked.remember("hush", &one);
-        assert!(checked.was_right("hush", &one));
-        assert!(!checked.was_right("guess", &one) && !checked.was_right("hush", &other));
+        let cache = SecretCache::default();
+        cache.insert("hush", &one);
+        assert!(cache.contains("hush", &one));
+        assert!(!cache.contains("guess", &one) && !cache.contains("hush", &other));
     }
 }

@@ -1,4 +1,4 @@
-//! Who a client is by the certificate that it has shown.
+//! Authentication by client certificate.
 
 use std::net::IpAddr;
 
@@ -11,12 +11,12 @@ use quorate_raft::WallClock;
 use super::Logins;
 
 impl Logins {
-    /// The user whom a certificate stands for. With one that nobody knows, the client is as if it had shown none: many programs show theirs
-    /// wherever they are asked, and log in afterwards or need no login.
-    pub fn identify_certificate(&self, member: &Member, from: IpAddr, shown: &ClientCertificate) -> Identity {
+    /// Returns the identity that a certificate authenticates. An unknown certificate is ignored: many applications
+    /// present theirs whenever it is requested, and then log in or need no login.
+    pub fn identify_certificate(&self, member: &Member, from: IpAddr, presented: &ClientCertificate) -> Identity {
         let state = member.metadata.state();
-        let known = by_key(&state, shown, member.clock.now_ms());
-        let known = known.or_else(|| by_name(&state, || member.certificates.user(shown)));
+        let known = by_key(&state, presented, member.clock.now_ms());
+        let known = known.or_else(|| by_name(&state, || member.certificates.user(presented)));
         let identity = known.unwrap_or(Identity::Anonymous);
         if identity != Identity::Anonymous {
             self.audit.logged_in(from, identity.clone());
@@ -25,15 +25,17 @@ impl Logins {
     }
 }
 
-/// `None` for a key that the cluster does not know. One that has expired there or was revoked does not count by its authority either.
-fn by_key(state: &MetadataState, shown: &ClientCertificate, now_ms: i64) -> Option<Identity> {
-    let key = shown.key();
+/// Returns `None` for an unknown key. A key that has expired or was revoked is not accepted on the strength of its CA
+/// either.
+fn by_key(state: &MetadataState, presented: &ClientCertificate, now_ms: i64) -> Option<Identity> {
+    let key = presented.key();
     let Some(login) = state.login_of_key(&key) else { return state.knows_key(&key).then_some(Identity::Anonymous) };
-    let counts = state.credential(login).is_some_and(|credential| !credential.is_expired(now_ms));
-    Some(if counts { Identity::User(login.clone()) } else { Identity::Anonymous })
+    let is_valid = state.credential(login).is_some_and(|credential| !credential.is_expired(now_ms));
+    Some(if is_valid { Identity::User(login.clone()) } else { Identity::Anonymous })
 }
 
-/// By the authority that has signed it. Nodes of older builds would not understand what such a client does.
+/// Authenticates by the name that a trusted CA has signed. This is disabled while older nodes, which do not support
+/// such identities, are in the cluster.
 fn by_name(state: &MetadataState, user: impl FnOnce() -> Option<Name>) -> Option<Identity> {
     let identity = Identity::Certified(state.allows_certificates().then(user).flatten()?);
     state.rights(&identity).is_some().then_some(identity)

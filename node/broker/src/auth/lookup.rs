@@ -1,37 +1,38 @@
-//! What a login is checked against: pure functions of the metadata.
+//! Credential lookups, as pure functions of the metadata.
 
 use quorate_cluster_config::{LoginName, PASSWORD, ScramHash, Verifier};
 use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::scram::decoy;
 
-/// Whether clients may do anything without a login.
+/// Returns true if unauthenticated clients have at least one permission.
 pub fn allows_anonymous(state: &MetadataState) -> bool {
     state.rights(&Identity::Anonymous).is_some_and(|rights| rights.are_any())
 }
 
-/// The verifier for the name that a client gave. For a name that nobody has, one that no secret fits.
+/// Returns the verifier for a login name. For an unknown name, returns a decoy that matches no secret.
 pub(super) fn verifier(state: &MetadataState, name: &str, hash: ScramHash) -> Verifier {
     let login = LoginName::parse(name).ok();
     let found = login.as_ref().and_then(|login| state.credential(login)?.verifier(hash));
     found.cloned().unwrap_or_else(|| {
         // `anna` and `anna/password` are the same.
         let name = login.map_or_else(|| name.to_owned(), |login| login.to_string());
-        decoy(hash, secret_of_nodes(state), &name)
+        decoy(hash, cluster_secret(state), &name)
     })
 }
 
-/// A hash function with which a secret can be checked that is sent as it is. Passwords that Kafka's tools have set may have one only.
+/// Returns a hash function for verifying a plaintext secret. A password set with Kafka's tools may support only one.
 pub(super) fn any_hash(state: &MetadataState, name: &str) -> ScramHash {
     let login = LoginName::parse(name).ok();
     let verifier = login.as_ref().and_then(|login| state.credential(login)?.verifiers.first());
     verifier.map_or(ScramHash::Sha256, |verifier| verifier.hash)
 }
 
-/// A secret that all nodes have and keep for long. Strangers see what is made of it, so it should not follow from a password: they could
-/// try passwords against that without any delay.
+/// Returns a long-lived secret that all nodes share. Unauthenticated clients see values derived from it, so it should
+/// not depend on a password: that would allow offline guessing.
 ///
-/// It is the key of the certificate authority. Without one, it is what the oldest token is checked with, or else the oldest password.
-pub(super) fn secret_of_nodes(state: &MetadataState) -> &[u8] {
+/// It is the key of the certificate authority. Without one, it is the server key of the oldest token, or else of the
+/// oldest password.
+pub(super) fn cluster_secret(state: &MetadataState) -> &[u8] {
     if let Some(authority) = state.authority().and_then(|row| row.authority.as_ref()) {
         return &authority.key;
     }

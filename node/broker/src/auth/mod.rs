@@ -1,7 +1,7 @@
-//! Checks who logs in, whichever protocol carries the messages.
+//! Authentication, independent of the protocol that carries the messages.
 //!
-//! Not here: the messages of SCRAM (`quorate_protocol::scram`), who may do what (`quorate_metadata`), and the connections
-//! (`clients/greeting.rs` and `kafka/sasl/`).
+//! The SCRAM messages are in `quorate_protocol::scram`, and authorization is in [`access`](crate::access). The
+//! handshakes are in the protocol layers: `node/src/native/handshake.rs` and `node/kafka/src/wire/sasl.rs`.
 
 mod cache;
 mod certificates;
@@ -22,8 +22,8 @@ use quorate_protocol::scram::{Challenge, ClientFirst, ScramError, is_secret_of};
 use tokio::sync::Semaphore;
 
 use self::{
-    cache::Checked,
-    throttle::{Guesser, Tries},
+    cache::SecretCache,
+    throttle::{Throttle, ThrottleKey},
 };
 use crate::audit::Audit;
 
@@ -31,44 +31,45 @@ pub use fingerprint::login_mark;
 pub use fingerprint::session_key;
 pub use lookup::allows_anonymous;
 
-/// Secrets that are checked at the same time, of clients that send them as they are. Each takes a processor for milliseconds, and
-/// nobody has proved anything yet.
+/// The maximum number of concurrent verifications of plaintext secrets. Each takes milliseconds of CPU time on behalf
+/// of a client that is still unauthenticated.
 const CHECKS_MAX: usize = 2;
 
-/// The logins at one node.
+/// The authenticator of a node.
 #[derive(Debug)]
 pub struct Logins {
-    tries: Mutex<Tries>,
+    throttle: Mutex<Throttle>,
     checks: Semaphore,
-    checked: Checked,
+    cache: SecretCache,
     audit: Arc<Audit>,
 }
 
-/// A user who has logged in.
+/// A successful login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedIn {
     /// The user, and the password or token.
     pub login: LoginName,
-    /// How long the password or token counts yet; `None` for ever.
+    /// The remaining lifetime of the password or token; `None` if it never expires.
     pub expires_in: Option<Duration>,
 }
 
-/// A login by SCRAM that waits for the proof of the client.
+/// A SCRAM login that is waiting for the client's proof.
 pub struct PendingLogin {
     name: String,
     from: IpAddr,
-    guesser: Option<Guesser>,
-    /// What the proof is checked against.
+    throttle_key: Option<ThrottleKey>,
+    /// The verifier for the proof.
     verifier: Verifier,
     challenge: Challenge,
 }
 
 impl Logins {
     pub(crate) fn new(audit: Arc<Audit>) -> Self {
-        Self { tries: Mutex::default(), checks: Semaphore::new(CHECKS_MAX), checked: Checked::default(), audit }
+        Self { throttle: Mutex::default(), checks: Semaphore::new(CHECKS_MAX), cache: SecretCache::default(), audit }
     }
 
-    /// Answers the first message of a login by SCRAM. With a `binding`, the login must be bound to it.
+    /// Responds to the first message of a SCRAM login. If `binding` is set, the login must use it as its channel
+    /// binding.
     pub fn begin(
         &self,
         member: &Member,
@@ -91,14 +92,14 @@ impl Logins {
     ) -> Result<(String, PendingLogin), ScramError> {
         let first = ClientFirst::read(first, binding)?;
         let name = first.name().to_owned();
-        let guesser = guesser(&name, from);
-        self.check_tries(guesser)?;
+        let throttle_key = throttle_key(&name, from);
+        self.check_throttle(throttle_key)?;
         let verifier = lookup::verifier(&member.metadata.state(), &name, hash);
         let (message, challenge) = first.challenge(verifier.clone());
-        Ok((message, PendingLogin { name, from, guesser, verifier, challenge }))
+        Ok((message, PendingLogin { name, from, throttle_key, verifier, challenge }))
     }
 
-    /// Checks the proof, and returns the last message for the client.
+    /// Verifies the proof, and returns the final message for the client.
     pub fn finish(
         &self,
         member: &Member,
@@ -117,14 +118,14 @@ impl Logins {
         pending: PendingLogin,
         proof: &[u8],
     ) -> Result<(String, LoggedIn), ScramError> {
-        let PendingLogin { name, guesser, verifier, challenge, .. } = pending;
-        // Others may have failed meanwhile, on connections that began at the same time.
-        self.check_tries(guesser)?;
-        let last = self.judge(guesser, challenge.check(proof))?;
+        let PendingLogin { name, throttle_key, verifier, challenge, .. } = pending;
+        // Concurrent attempts on other connections may have failed in the meantime.
+        self.check_throttle(throttle_key)?;
+        let last = self.record_attempt(throttle_key, challenge.check(proof))?;
         Ok((last, accept(member, &name, &verifier)?))
     }
 
-    /// Checks a message of the mechanism PLAIN (RFC 4616), which holds the secret as it is.
+    /// Verifies a SASL PLAIN message (RFC 4616), which contains the secret in plaintext.
     pub async fn check_plain(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
         let checked = self.check_secret(member, from, message).await;
         self.audit.login(from, checked.as_ref().ok().map(|user| &user.login));
@@ -132,50 +133,55 @@ impl Logins {
     }
 
     async fn check_secret(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
-        let (name, secret) = read_plain(message).ok_or(ScramError::Malformed("it is not of the mechanism PLAIN"))?;
-        let guesser = guesser(name, from);
+        let (name, secret) =
+            read_plain(message).ok_or(ScramError::Malformed("it is not a valid SASL PLAIN message"))?;
+        let throttle_key = throttle_key(name, from);
         let state = member.metadata.state();
         let verifier = lookup::verifier(&state, name, lookup::any_hash(&state, name));
-        if guesser.is_none() && self.checked.was_right(secret, &verifier) {
+        if throttle_key.is_none() && self.cache.contains(secret, &verifier) {
             return accept(member, name, &verifier);
         }
         let closed = |_| ScramError::Malformed("the node is stopping");
         let _turn = self.checks.acquire().await.map_err(closed)?;
-        self.check_tries(guesser)?;
-        let (shown, against) = (secret.to_owned(), verifier.clone());
-        let is_right = tokio::task::spawn_blocking(move || is_secret_of(&shown, &against)).await.unwrap_or(false);
-        if is_right && guesser.is_none() {
-            self.checked.remember(secret, &verifier);
+        self.check_throttle(throttle_key)?;
+        let (presented, against) = (secret.to_owned(), verifier.clone());
+        let is_correct = tokio::task::spawn_blocking(move || is_secret_of(&presented, &against)).await.unwrap_or(false);
+        if is_correct && throttle_key.is_none() {
+            self.cache.insert(secret, &verifier);
         }
-        self.judge(guesser, if is_right { Ok(()) } else { Err(ScramError::WrongSecret) })?;
+        self.record_attempt(throttle_key, if is_correct { Ok(()) } else { Err(ScramError::WrongSecret) })?;
         accept(member, name, &verifier)
     }
 
-    fn check_tries(&self, guesser: Option<Guesser>) -> Result<(), ScramError> {
-        guesser.map_or(Ok(()), |guesser| self.tries.lock().check(guesser, Instant::now()))
+    fn check_throttle(&self, throttle_key: Option<ThrottleKey>) -> Result<(), ScramError> {
+        throttle_key.map_or(Ok(()), |throttle_key| self.throttle.lock().check(throttle_key, Instant::now()))
     }
 
-    /// Remembers how a try ended.
-    fn judge<T>(&self, guesser: Option<Guesser>, outcome: Result<T, ScramError>) -> Result<T, ScramError> {
-        let Some(guesser) = guesser else { return outcome };
+    /// Records the outcome of an attempt for throttling.
+    fn record_attempt<T>(
+        &self,
+        throttle_key: Option<ThrottleKey>,
+        outcome: Result<T, ScramError>,
+    ) -> Result<T, ScramError> {
+        let Some(throttle_key) = throttle_key else { return outcome };
         match &outcome {
-            Ok(_) => self.tries.lock().succeeded(guesser),
-            Err(ScramError::WrongSecret) => self.tries.lock().failed(guesser, Instant::now()),
+            Ok(_) => self.throttle.lock().succeeded(throttle_key),
+            Err(ScramError::WrongSecret) => self.throttle.lock().failed(throttle_key, Instant::now()),
             Err(_) => {}
         }
         outcome
     }
 }
 
-/// Who tries a password. With tokens it does not matter: nobody guesses one, and a forgotten program with an old token must not hold
-/// up the others at its address.
-fn guesser(name: &str, from: IpAddr) -> Option<Guesser> {
+/// Returns the throttling key of a password login. Tokens are not throttled: they cannot be guessed, and a forgotten
+/// application with an old token must not delay the others at its address.
+fn throttle_key(name: &str, from: IpAddr) -> Option<ThrottleKey> {
     // `anna` and `anna/password` are the same.
     let name = LoginName::parse(name).map_or_else(|_| name.to_owned(), |login| login.to_string());
-    (!name.contains('/')).then(|| Guesser::new(&name, from))
+    (!name.contains('/')).then(|| ThrottleKey::new(&name, from))
 }
 
-/// The name and the secret. The first part may say for whom the client wants to act, which can only be itself.
+/// Parses the name and the secret. The optional authorization identity must equal the name.
 fn read_plain(message: &[u8]) -> Option<(&str, &str)> {
     let mut parts = str::from_utf8(message).ok()?.split('\0');
     let (acts_for, name, secret) = (parts.next()?, parts.next()?, parts.next()?);
@@ -183,7 +189,8 @@ fn read_plain(message: &[u8]) -> Option<(&str, &str)> {
     (is_whole && (acts_for.is_empty() || acts_for == name)).then_some((name, secret))
 }
 
-/// The user who has proved to know the secret of a verifier. It may have been revoked or replaced meanwhile.
+/// Completes the login of a user who has proved knowledge of a verifier's secret, unless the credential was revoked or
+/// replaced in the meantime.
 fn accept(member: &Member, name: &str, verifier: &Verifier) -> Result<LoggedIn, ScramError> {
     let login = LoginName::parse(name).map_err(|_| ScramError::WrongSecret)?;
     let state = member.metadata.state();
@@ -202,10 +209,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_passwords_are_guessed() {
+    fn only_passwords_are_throttled() {
         let from = IpAddr::from([10, 0, 0, 1]);
-        assert!(guesser("anna", from).is_some() && guesser("anna", from) == guesser("anna/password", from));
-        assert_eq!(guesser("anna/ci", from), None);
+        assert!(
+            throttle_key("anna", from).is_some() && throttle_key("anna", from) == throttle_key("anna/password", from)
+        );
+        assert_eq!(throttle_key("anna/ci", from), None);
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! One coordinator. It works in turns: each decides many requests, and ends with the appends of all its decisions.
+//! The task of one coordinator. It works in turns: each turn decides a batch of requests and then appends all of its
+//! decisions.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering::Relaxed},
@@ -16,36 +17,36 @@ use tokio::{
 };
 
 use super::{
-    GroupCounts, Job, OwnJob,
-    kafka::{Asked, Waiting},
+    GroupCounts, Job, NativeJob,
+    kafka::{TicketedRequest, Waiting},
     rows::Rows,
     sessions::Sessions,
     topics::KnownTopics,
 };
 use crate::{counters::COUNTERS, errors, locate::find};
 
-/// Between two checks which members are still alive.
+/// The interval between liveness checks of members.
 const TICK: Duration = Duration::from_millis(100);
-/// Requests decided in one turn.
+/// The maximum number of requests decided in one turn.
 const JOBS_PER_TURN_MAX: usize = 256;
 
-type Answer = oneshot::Sender<Result<GroupResponse, ApiError>>;
+type Responder = oneshot::Sender<Result<GroupResponse, ApiError>>;
 
 struct Actor {
     member: Weak<Member>,
     partition: PartitionId,
     rows: Rows,
     sessions: Sessions,
-    /// Kafka's clients that wait for answers. How long they may wait is decided with their groups.
+    /// The Kafka requests that are waiting for a response. The state of their group determines their timeout.
     waiting: Waiting,
-    /// The times of Kafka's groups count from here.
-    began: Instant,
-    /// The metadata index as of which the topics of the groups are known.
+    /// The origin of the times in Kafka groups.
+    started: Instant,
+    /// The metadata index at which the groups' topics were last refreshed.
     topics_as_of: u64,
     counts: watch::Sender<GroupCounts>,
 }
 
-/// Coordinates until the node stops.
+/// Runs the coordinator until the node stops.
 pub(super) async fn run(
     member: Weak<Member>,
     partition: PartitionId,
@@ -54,12 +55,12 @@ pub(super) async fn run(
 ) {
     let (rows, sessions, waiting) = (Rows::default(), Sessions::default(), Waiting::default());
     let mut actor =
-        Actor { member, partition, rows, sessions, waiting, began: Instant::now(), topics_as_of: 0, counts };
+        Actor { member, partition, rows, sessions, waiting, started: Instant::now(), topics_as_of: 0, counts };
     let mut ticks = every(TICK);
     let mut jobs = Vec::new();
     loop {
         tokio::select! {
-            // Heartbeats in the queue come first: their members must not be removed as silent.
+            // Process queued heartbeats first, so that their members do not time out.
             biased;
             count = queue.recv_many(&mut jobs, JOBS_PER_TURN_MAX) => if count == 0 { return },
             _ = ticks.tick(), if !actor.sessions.is_empty() || actor.rows.state.has_kafka_members() => {}
@@ -71,18 +72,18 @@ pub(super) async fn run(
 
 impl Actor {
     async fn turn(&mut self, member: &Arc<Member>, queued: Vec<Job>) {
-        // If the queue may hold more requests, heartbeats of silent members may be among them.
+        // If more requests may be queued, they may include heartbeats of members that appear to have timed out.
         let may_remove = queued.len() < JOBS_PER_TURN_MAX;
-        let (mut jobs, mut asked, mut told) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut jobs, mut requests, mut offset_queries) = (Vec::new(), Vec::new(), Vec::new());
         for job in queued {
             match job {
-                Job::Own(job) => jobs.push(job),
-                Job::Kafka(job) => asked.push(self.waiting.admit(job)),
-                Job::Offsets(answer) => told.push(answer),
+                Job::Native(job) => jobs.push(job),
+                Job::Kafka(job) => requests.push(self.waiting.admit(job)),
+                Job::Offsets(responder) => offset_queries.push(responder),
             }
         }
-        if !told.is_empty() {
-            // Also those that another coordinator has written since this one last had a request.
+        if !offset_queries.is_empty() {
+            // Force a catch-up, to include offsets that another coordinator has written since this one's last request.
             self.topics_as_of = 0;
         }
         let led = find(member, self.partition).and_then(|group| {
@@ -90,22 +91,22 @@ impl Actor {
             Ok(group)
         });
         let outcome = match led {
-            Ok(group) => self.decide_all(member, &group, jobs, asked, may_remove).await,
-            Err(error) => Err((error, jobs.into_iter().map(|job| job.answer).collect())),
+            Ok(group) => self.decide_all(member, &group, jobs, requests, may_remove).await,
+            Err(error) => Err((error, jobs.into_iter().map(|job| job.responder).collect())),
         };
-        if let Err((error, unanswered)) = outcome {
-            tracing::debug!(partition = %self.partition, %error, "a coordinator's turn failed");
-            let unanswered: Vec<Answer> = unanswered;
-            for answer in unanswered {
-                drop(answer.send(Err(error.clone())));
+        if let Err((error, responders)) = outcome {
+            tracing::debug!(partition = %self.partition, %error, "a coordinator failed to process its requests");
+            let responders: Vec<Responder> = responders;
+            for responder in responders {
+                drop(responder.send(Err(error.clone())));
             }
             self.sessions.end(&error);
             self.waiting.end(&error);
             self.rows = Rows::default();
             return;
         }
-        for answer in told {
-            drop(answer.send(self.rows.state.committed_offsets().collect()));
+        for responder in offset_queries {
+            drop(responder.send(self.rows.state.committed_offsets().collect()));
         }
     }
 
@@ -113,73 +114,73 @@ impl Actor {
         &mut self,
         member: &Arc<Member>,
         group: &PartitionReplica,
-        jobs: Vec<OwnJob>,
-        asked: Vec<Asked>,
+        jobs: Vec<NativeJob>,
+        requests: Vec<TicketedRequest>,
         may_remove: bool,
-    ) -> Result<(), (ApiError, Vec<Answer>)> {
+    ) -> Result<(), (ApiError, Vec<Responder>)> {
         let now = Instant::now();
-        let since_begun = now.saturating_duration_since(self.began);
+        let elapsed = now.saturating_duration_since(self.started);
         let topics = KnownTopics::of(member);
         let is_stale = self.topics_as_of != topics.metadata_index();
         for job in &jobs {
             if let GroupRequest::Heartbeat(heartbeat) = &job.request
                 && self.rows.state.check_own(&job.by, &job.request).is_ok()
             {
-                self.sessions.heard_again(heartbeat, &job.connection, now);
+                self.sessions.refresh_heartbeat(heartbeat, &job.connection, now);
             }
         }
-        let is_idle = jobs.is_empty() && asked.is_empty() && !is_stale && !self.rows.state.is_due(since_begun);
-        if is_idle && self.sessions.over(&self.rows.state, now).is_empty() {
-            self.forget_abandoned(since_begun);
-            self.sessions.answer(&self.rows.state, now);
+        let is_idle = jobs.is_empty() && requests.is_empty() && !is_stale && !self.rows.state.is_due(elapsed);
+        if is_idle && self.sessions.expired(&self.rows.state, now).is_empty() {
+            self.forget_abandoned(elapsed);
+            self.sessions.respond(&self.rows.state, now);
             return Ok(());
         }
         let caught_up = self.rows.catch_up(group, self.partition).await;
         let was_behind = match caught_up {
             Ok(was_behind) => was_behind,
-            Err(error) => return Err((error, jobs.into_iter().map(|job| job.answer).collect())),
+            Err(error) => return Err((error, jobs.into_iter().map(|job| job.responder).collect())),
         };
         if was_behind {
             self.sessions.follow(&self.rows.state, Instant::now());
-            for ticket in self.waiting.restart(&asked) {
-                self.rows.state.abandon(ticket, since_begun);
+            for ticket in self.waiting.restart(&requests) {
+                self.rows.state.abandon(ticket, elapsed);
             }
         }
-        let over = if may_remove { self.sessions.over(&self.rows.state, now) } else { Vec::new() };
-        let mut lost = over.len() as u64;
-        for (group, id, reason) in over {
+        let expired = if may_remove { self.sessions.expired(&self.rows.state, now) } else { Vec::new() };
+        let mut lost = expired.len() as u64;
+        for (group, id, reason) in expired {
             tracing::info!(%group, member = %id, reason, "a member was removed from its consumer group");
             self.rows.state.remove(&group, id, &topics);
         }
         if is_stale || was_behind {
             self.rows.state.refresh(&topics);
-            self.rows.state.refresh_modern(&topics, since_begun);
+            self.rows.state.refresh_modern(&topics, elapsed);
         }
         self.topics_as_of = topics.metadata_index();
         let now_ms = member.replicas.environment().clock.now_ms();
-        let mut answers = Vec::with_capacity(jobs.len());
+        let mut responses = Vec::with_capacity(jobs.len());
         let mut commits = 0;
         for job in jobs {
             let is_commit = matches!(job.request, GroupRequest::Commit { .. });
             if let Some(decided) = self.decide(job, &topics, now_ms) {
                 commits += u64::from(is_commit && matches!(decided.1, Outcome::Known(Ok(_))));
-                answers.push(decided);
+                responses.push(decided);
             }
         }
-        for Asked { ticket, by, request } in asked {
+        for TicketedRequest { ticket, by, request } in requests {
             commits += u64::from(matches!(request, KafkaRequest::Commit { .. }));
-            self.rows.state.ask_for(&by, ticket, request, &topics, since_begun);
+            self.rows.state.ask_for(&by, ticket, request, &topics, elapsed);
         }
-        // After the requests of this turn, whose clients may have gone, too.
-        self.forget_abandoned(since_begun);
-        let over = if may_remove { self.rows.state.expire(since_begun) } else { Vec::new() };
-        lost += over.len() as u64;
-        for (group, id, reason) in over {
+        // This follows the requests of this turn, because their clients may also have disconnected.
+        self.forget_abandoned(elapsed);
+        let expired = if may_remove { self.rows.state.expire(elapsed) } else { Vec::new() };
+        lost += expired.len() as u64;
+        for (group, id, reason) in expired {
             tracing::info!(%group, member = id, reason, "a Kafka client was removed from its consumer group");
         }
         let members_changed = match self.rows.write(group, self.partition, now_ms).await {
             Ok(members_changed) => members_changed,
-            Err(error) => return Err((error, answers.into_iter().map(|(answer, _)| answer).collect())),
+            Err(error) => return Err((error, responses.into_iter().map(|(responder, _)| responder).collect())),
         };
         COUNTERS.group_commits.fetch_add(commits, Relaxed);
         COUNTERS.group_members_lost.fetch_add(lost, Relaxed);
@@ -193,22 +194,22 @@ impl Actor {
                 counts.members = self.rows.state.member_total() as u64;
             }
         });
-        self.waiting.answer(self.rows.state.take_answers());
-        for (answer, outcome) in answers {
+        self.waiting.respond(self.rows.state.take_answers());
+        for (responder, outcome) in responses {
             let outcome = match outcome {
                 // Later decisions of this turn may have changed the assignment.
                 Outcome::Member(group, id) => self.assignment(&group, id),
                 Outcome::Known(outcome) => outcome,
             };
-            drop(answer.send(outcome));
+            drop(responder.send(outcome));
         }
-        self.sessions.answer(&self.rows.state, now);
+        self.sessions.respond(&self.rows.state, now);
         self.rows.rewrite(group, self.partition, &topics, now_ms).await.map_err(|error| (error, Vec::new()))
     }
 
-    fn forget_abandoned(&mut self, since_begun: Duration) {
+    fn forget_abandoned(&mut self, elapsed: Duration) {
         for ticket in self.waiting.take_abandoned() {
-            self.rows.state.abandon(ticket, since_begun);
+            self.rows.state.abandon(ticket, elapsed);
         }
     }
 
@@ -217,30 +218,30 @@ impl Actor {
         self.rows.state.assignment(group, member).map(GroupResponse::Assignment).ok_or_else(gone)
     }
 
-    /// Decides one request. `None` if its answer waits.
-    fn decide(&mut self, job: OwnJob, topics: &KnownTopics, now_ms: i64) -> Option<(Answer, Outcome)> {
-        let OwnJob { request, by, connection, answer } = job;
+    /// Decides one request. Returns `None` if its response is deferred.
+    fn decide(&mut self, job: NativeJob, topics: &KnownTopics, now_ms: i64) -> Option<(Responder, Outcome)> {
+        let NativeJob { request, by, connection, responder } = job;
         let state = &mut self.rows.state;
         let handled = state.handle_for(&by, &request, topics, now_ms).map_err(ApiError::from);
-        let GroupRequest::Heartbeat(heartbeat) = &request else { return Some((answer, Outcome::Known(handled))) };
+        let GroupRequest::Heartbeat(heartbeat) = &request else { return Some((responder, Outcome::Known(handled))) };
         if handled.is_err() {
-            return Some((answer, Outcome::Known(handled)));
+            return Some((responder, Outcome::Known(handled)));
         }
         let (group, id, now) = (heartbeat.group.clone(), heartbeat.member, Instant::now());
-        self.sessions.heard(heartbeat, connection, now);
+        self.sessions.record_heartbeat(heartbeat, connection, now);
         let third = state.member(&group, id).map_or(Duration::ZERO, |member| member.settings.session_timeout / 3);
         let max_wait = heartbeat.max_wait.min(third);
         if !max_wait.is_zero() && state.epoch(&group, id) == Some(heartbeat.epoch) {
-            self.sessions.park(heartbeat, max_wait, answer, now);
+            self.sessions.park(heartbeat, max_wait, responder, now);
             return None;
         }
-        Some((answer, Outcome::Member(group, id)))
+        Some((responder, Outcome::Member(group, id)))
     }
 }
 
-/// The answer to a request, given once all decisions of the turn are saved.
+/// The response to a request, which is sent once all decisions of the turn are durable.
 enum Outcome {
     Known(Result<GroupResponse, ApiError>),
-    /// The assignment that the member has then.
+    /// The member's assignment at that time.
     Member(Name, MemberId),
 }

@@ -1,4 +1,4 @@
-//! How far all groups have read whose coordinators lead on this node. For the metrics, which also count groups without members.
+//! The committed offsets of all groups coordinated by this node. The metrics use them, also for groups without members.
 
 use std::sync::Arc;
 
@@ -13,25 +13,26 @@ use crate::locate::find;
 /// The committed offsets of many groups.
 #[derive(Debug, Default)]
 pub struct Committed {
+    /// The group, partition and offset of each commit.
     pub offsets: Vec<GroupOffset>,
-    /// How many more there are.
+    /// The number of offsets omitted because of the limit.
     pub left_out: usize,
 }
 
 impl Coordinators {
-    /// Asks all coordinators that lead here; returns at most so many offsets. A coordinator that has too much to do is left out.
+    /// Returns at most `most` offsets from the coordinators that this node leads. An overloaded coordinator is skipped.
     pub async fn committed(&self, member: &Arc<Member>, most: usize) -> Committed {
         let state = member.metadata.state();
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()) else { return Committed::default() };
-        let ask = |(index, _)| {
+        let query = |(index, _)| {
             let coordinator = PartitionId { topic: topic.id, index };
             find(member, coordinator).ok()?.check_leader().ok()?;
-            let (answer, answered) = oneshot::channel();
-            self.enqueue(member, coordinator, Job::Offsets(answer)).ok()?;
-            Some(answered)
+            let (responder, response) = oneshot::channel();
+            self.enqueue(member, coordinator, Job::Offsets(responder)).ok()?;
+            Some(response)
         };
-        let asked: Vec<_> = (0..).zip(&topic.partitions).filter_map(ask).collect();
-        let mut offsets: Vec<GroupOffset> = join_all(asked).await.into_iter().flatten().flatten().collect();
+        let responses: Vec<_> = (0..).zip(&topic.partitions).filter_map(query).collect();
+        let mut offsets: Vec<GroupOffset> = join_all(responses).await.into_iter().flatten().flatten().collect();
         let left_out = offsets.len().saturating_sub(most);
         offsets.truncate(most);
         Committed { offsets, left_out }

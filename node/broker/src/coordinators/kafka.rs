@@ -1,4 +1,4 @@
-//! Requests of Kafka's clients: who waits for which answer.
+//! Tracking of the Kafka group requests that are waiting for a response.
 
 use std::collections::BTreeMap;
 
@@ -7,75 +7,77 @@ use quorate_node_cluster::budget::Claim;
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::sync::oneshot;
 
-/// The answer of a coordinator, or why it gave none.
+/// A coordinator's response, or the error that prevented one.
 pub(crate) type KafkaReply = Result<Result<KafkaAnswer, KafkaRefusal>, ApiError>;
 
-/// A request, and where its answer goes.
+/// A request and the channel for its response.
 pub(super) struct KafkaJob {
     pub(super) by: Requester,
     pub(super) request: KafkaRequest,
-    pub(super) answer: oneshot::Sender<KafkaReply>,
-    /// On the node's memory. The group counts what it keeps of the request.
+    pub(super) responder: oneshot::Sender<KafkaReply>,
+    /// The request's claim on the node's memory. The group accounts for the parts that it retains.
     pub(super) claim: Option<Claim>,
 }
 
-/// A request whose answer goes to the holder of its ticket.
-pub(super) struct Asked {
+/// A request and the ticket that identifies its response.
+pub(super) struct TicketedRequest {
     pub(super) ticket: Ticket,
     pub(super) by: Requester,
     pub(super) request: KafkaRequest,
 }
 
-/// The clients that wait for answers of one coordinator.
+/// The requests that are waiting for a response from one coordinator.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     next: u64,
-    answers: BTreeMap<Ticket, oneshot::Sender<KafkaReply>>,
+    responders: BTreeMap<Ticket, oneshot::Sender<KafkaReply>>,
 }
 
 impl Waiting {
-    /// Gives a request its ticket.
-    pub(super) fn admit(&mut self, job: KafkaJob) -> Asked {
+    /// Assigns a ticket to a request.
+    pub(super) fn admit(&mut self, job: KafkaJob) -> TicketedRequest {
         let ticket = Ticket(self.next);
         self.next += 1;
-        self.answers.insert(ticket, job.answer);
+        self.responders.insert(ticket, job.responder);
         drop(job.claim);
-        Asked { ticket, by: job.by, request: job.request }
+        TicketedRequest { ticket, by: job.by, request: job.request }
     }
 
-    pub(super) fn answer(&mut self, answers: Vec<(Ticket, Result<KafkaAnswer, KafkaRefusal>)>) {
-        for (ticket, answer) in answers {
-            if let Some(waiting) = self.answers.remove(&ticket) {
-                drop(waiting.send(Ok(answer)));
+    pub(super) fn respond(&mut self, responses: Vec<(Ticket, Result<KafkaAnswer, KafkaRefusal>)>) {
+        for (ticket, response) in responses {
+            if let Some(waiting) = self.responders.remove(&ticket) {
+                drop(waiting.send(Ok(response)));
             }
         }
     }
 
-    /// The requests for whose answers nobody waits any more, since the last call.
+    /// Removes and returns the tickets of requests whose clients are no longer waiting.
     pub(super) fn take_abandoned(&mut self) -> Vec<Ticket> {
-        let abandoned = self.answers.extract_if(.., |_, answer| answer.is_closed());
+        let abandoned = self.responders.extract_if(.., |_, responder| responder.is_closed());
         abandoned.map(|(ticket, _)| ticket).collect()
     }
 
-    /// Has those ask again who have waited since before these requests, as another node has coordinated meanwhile.
-    pub(super) fn restart(&mut self, asked: &[Asked]) -> Vec<Ticket> {
-        let first = asked.first().map_or(Ticket(self.next), |asked| asked.ticket);
-        let error = ApiError::new(ErrorCode::NotLeader, "another node has coordinated meanwhile; ask again");
-        let now = self.answers.split_off(&first);
-        let older = std::mem::replace(&mut self.answers, now);
+    /// Fails all requests older than `requests` so that their clients retry, because another node has been the
+    /// coordinator in the meantime.
+    pub(super) fn restart(&mut self, requests: &[TicketedRequest]) -> Vec<Ticket> {
+        let first = requests.first().map_or(Ticket(self.next), |request| request.ticket);
+        let error =
+            ApiError::new(ErrorCode::NotLeader, "another node has been the coordinator in the meantime; try again");
+        let now = self.responders.split_off(&first);
+        let older = std::mem::replace(&mut self.responders, now);
         older
             .into_iter()
-            .map(|(ticket, answer)| {
-                drop(answer.send(Err(error.clone())));
+            .map(|(ticket, responder)| {
+                drop(responder.send(Err(error.clone())));
                 ticket
             })
             .collect()
     }
 
-    /// Answers all with an error.
+    /// Fails all pending requests.
     pub(super) fn end(&mut self, error: &ApiError) {
-        for answer in std::mem::take(&mut self.answers).into_values() {
-            drop(answer.send(Err(error.clone())));
+        for responder in std::mem::take(&mut self.responders).into_values() {
+            drop(responder.send(Err(error.clone())));
         }
     }
 }

@@ -1,11 +1,12 @@
-//! The coordinators of consumer groups on this node.
+//! The consumer group coordinators on this node.
 //!
-//! A coordinator is the leader of a partition of one of the cluster's own topics ([`TopicName::consumer_groups`]), which is placed,
-//! moved and repaired like any other partition. Its records are rows (`quorate_coordinator::Row`). The coordinator keeps their
-//! state in memory and decides from it. It appends a decision only if the partition still ends where it has read to, so it never
-//! overlooks the decisions of another leader. From time to time it writes all rows anew and trims the older ones.
+//! A coordinator is the leader of a partition of a system topic ([`TopicName::consumer_groups`]), which is placed,
+//! reassigned and repaired like any other partition. Its records are rows (`quorate_coordinator::Row`). The coordinator
+//! keeps the resulting state in memory and makes its decisions from it. It appends a decision only if the partition
+//! still ends at the offset that it has read up to, so it never misses the decisions of another leader. Periodically,
+//! it rewrites all rows and trims the older ones.
 //!
-//! Not here: the decisions (`quorate_coordinator`).
+//! The decision logic is in `quorate_coordinator`.
 
 mod actor;
 pub mod committed;
@@ -23,7 +24,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicConfig, TopicId, TopicName, limits};
 use quorate_coordinator::{KafkaRequest, Requester};
 use quorate_metadata::{KafkaBatches, MetadataCommand, MetadataRefusal, MetadataReply};
-use quorate_node_cluster::{Member, budget::Claim, replication_factor as own_replication_factor};
+use quorate_node_cluster::{Member, budget::Claim, replication_factor as system_replication_factor};
 use quorate_protocol::{ApiError, CoordinatorRequest, ErrorCode, GroupRequest, GroupResponse, coordinator_of};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -41,43 +42,46 @@ use crate::{
 pub use committed::Committed;
 pub(crate) use kafka::KafkaReply;
 
-/// Requests that wait for their turn, per coordinator.
+/// The maximum number of queued requests per coordinator.
 const JOBS_MAX: usize = 1_024;
-/// Bytes of a segment of a coordinator's log: trimmed rows are deleted by whole segments.
+/// The segment size of a coordinator's log. Trimmed rows are deleted in whole segments.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// A client's connection. It can be upgraded while the connection is open; requests that still run do not keep it alive.
+/// A handle to a client's connection. It can be upgraded while the connection is open; requests in progress do not keep
+/// it alive.
 pub type Connection = Weak<()>;
 
-/// What a coordinator has to do.
+/// A unit of work for a coordinator.
 enum Job {
-    Own(OwnJob),
+    Native(NativeJob),
     Kafka(KafkaJob),
-    /// Tells the committed offsets of all groups.
+    /// A query for the committed offsets of all groups.
     Offsets(oneshot::Sender<Vec<GroupOffset>>),
 }
 
-/// A group, and how far it has read a partition.
+/// A group and its committed offset in a partition.
 pub(crate) type GroupOffset = (Name, PartitionId, u64);
 
-/// A request of our own protocol, and where its answer goes.
-struct OwnJob {
+/// A request in the native protocol and the channel for its response.
+struct NativeJob {
     request: GroupRequest,
     by: Requester,
     connection: Connection,
-    answer: oneshot::Sender<Result<GroupResponse, ApiError>>,
+    responder: oneshot::Sender<Result<GroupResponse, ApiError>>,
 }
 
-/// The coordinators on this node that have had a request.
+/// The coordinators on this node. Each is started by its first request.
 #[derive(Debug, Default)]
 pub struct Coordinators {
     running: Mutex<HashMap<PartitionIndex, Running>>,
 }
 
-/// How many groups and members a coordinator has.
+/// The number of groups and members of a coordinator.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct GroupCounts {
+    /// The number of groups.
     pub groups: u64,
+    /// The total number of members.
     pub members: u64,
 }
 
@@ -95,7 +99,8 @@ impl Drop for Running {
 }
 
 impl Coordinators {
-    /// Answers a request to a coordinator, which this node must lead. A change from outside of the group has its record in the audit.
+    /// Handles a request for a coordinator that this node must lead. Changes by clients that are not members of the
+    /// group are audited.
     pub async fn coordinate(
         &self,
         member: &Arc<Member>,
@@ -105,14 +110,14 @@ impl Coordinators {
         deadline: Instant,
     ) -> Result<GroupResponse, ApiError> {
         let change = if access.audit().is_on() { GroupChange::of(&request.request) } else { None };
-        let answer = self.ask(member, access, request, connection.clone(), deadline).await;
-        if let (Some(change), Some(outcome)) = (change, access::outcome(&answer)) {
+        let response = self.submit(member, access, request, connection.clone(), deadline).await;
+        if let (Some(change), Some(outcome)) = (change, access::outcome(&response)) {
             access.audit_group_change(&member.metadata.state(), &change, outcome);
         }
-        answer
+        response
     }
 
-    async fn ask(
+    async fn submit(
         &self,
         member: &Arc<Member>,
         access: &Access,
@@ -131,17 +136,17 @@ impl Coordinators {
         if member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)
             != Some(coordinator.topic)
         {
-            let message = format!("topic {} does not hold the consumer groups", coordinator.topic);
+            let message = format!("topic {} is not the consumer groups topic", coordinator.topic);
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
-        let (answer, answered) = oneshot::channel();
-        self.enqueue(member, coordinator, Job::Own(OwnJob { request, by, connection, answer }))?;
-        wait(answered, deadline).await
+        let (responder, receiver) = oneshot::channel();
+        self.enqueue(member, coordinator, Job::Native(NativeJob { request, by, connection, responder }))?;
+        wait(receiver, deadline).await
     }
 
-    /// Answers a request of a Kafka client to a coordinator, which this node must lead. `_understood` proves that all nodes can read the
-    /// rows that follow from it. `claim` is kept until the coordinator has the request.
+    /// Handles a Kafka request for a coordinator that this node must lead. `_understood` proves that all nodes can read
+    /// the resulting rows. `claim` is held until the coordinator dequeues the request.
     pub async fn coordinate_kafka(
         &self,
         member: &Arc<Member>,
@@ -153,17 +158,14 @@ impl Coordinators {
     ) -> KafkaReply {
         let group = find(member, coordinator)?;
         group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
-        let (answer, answered) = oneshot::channel();
-        self.enqueue(member, coordinator, Job::Kafka(KafkaJob { by, request, answer, claim }))?;
-        wait(answered, deadline).await
+        let (responder, receiver) = oneshot::channel();
+        self.enqueue(member, coordinator, Job::Kafka(KafkaJob { by, request, responder, claim }))?;
+        wait(receiver, deadline).await
     }
 
     fn enqueue(&self, member: &Arc<Member>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
         self.jobs(member, coordinator).try_send(job).map_err(|_| {
-            ApiError::new(
-                ErrorCode::Overloaded,
-                format!("coordinator {} has too much to do; try again", coordinator.index),
-            )
+            ApiError::new(ErrorCode::Overloaded, format!("coordinator {} is overloaded; try again", coordinator.index))
         })
     }
 
@@ -176,14 +178,14 @@ impl Coordinators {
             Running { jobs, counts, task }
         };
         let current = running.entry(partition.index).or_insert_with(start);
-        // A coordinator that has ended by a bug is started again.
+        // Restart a coordinator that has exited because of a bug.
         if current.jobs.is_closed() {
             *current = start();
         }
         current.jobs.clone()
     }
 
-    /// The groups and members of all coordinators that lead here.
+    /// Counts the groups and members of all coordinators that this node leads.
     pub fn counts(&self, member: &Member) -> GroupCounts {
         let state = member.metadata.state();
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()).map(|topic| topic.id) else {
@@ -206,15 +208,18 @@ impl Coordinators {
     }
 }
 
-async fn wait<T>(answered: oneshot::Receiver<Result<T, ApiError>>, deadline: Instant) -> Result<T, ApiError> {
-    match tokio::time::timeout_at(deadline, answered).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(_)) => Err(ApiError::new(ErrorCode::Unavailable, "no answer came; whether it took effect is unknown")),
+async fn wait<T>(receiver: oneshot::Receiver<Result<T, ApiError>>, deadline: Instant) -> Result<T, ApiError> {
+    match tokio::time::timeout_at(deadline, receiver).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(_)) => Err(ApiError::new(
+            ErrorCode::Unavailable,
+            "the coordinator did not respond; the request may or may not have taken effect",
+        )),
         Err(_) => Err(errors::timeout("the request to the coordinator")),
     }
 }
 
-/// Bounds the size of a request, since many may wait for their turn.
+/// Limits the size of a request, because many may be queued.
 fn check_size(request: &GroupRequest) -> Result<(), ApiError> {
     let (size, most) = match request {
         GroupRequest::Heartbeat(heartbeat) => (heartbeat.owned.len(), limits::PARTITIONS_PER_GROUP_MAX),
@@ -225,13 +230,13 @@ fn check_size(request: &GroupRequest) -> Result<(), ApiError> {
         _ => return Ok(()),
     };
     if size > most {
-        let message = format!("{size} partitions are named, at most {most} can be");
+        let message = format!("the request lists {size} partitions, but at most {most} are allowed");
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     Ok(())
 }
 
-/// The topic of the consumer groups, created if there is none yet.
+/// Returns the consumer groups topic, and creates it if it does not exist.
 pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
     let name = TopicName::consumer_groups();
     let known = || member.metadata.state().topic_named(&name).map(|topic| topic.id);
@@ -241,7 +246,7 @@ pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, A
     let live = member.nodes_for_new_partitions().await;
     let config = TopicConfig {
         partitions: limits::COORDINATOR_GROUPS,
-        replication_factor: own_replication_factor(member.metadata.state().staying()),
+        replication_factor: system_replication_factor(member.metadata.state().staying()),
         segment_bytes: SEGMENT_BYTES,
         retention_time: None,
         retention_bytes: None,
@@ -251,9 +256,10 @@ pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, A
     member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
     match reply {
         MetadataReply::TopicCreated { topic } => Ok(topic),
-        MetadataReply::Refused(MetadataRefusal::TopicExists(_)) => known()
-            .ok_or_else(|| ApiError::new(ErrorCode::NotReady, "the node does not know the topic of the groups yet")),
-        MetadataReply::Refused(refusal) => Err(errors::of_refusal(&refusal)),
+        MetadataReply::Refused(MetadataRefusal::TopicExists(_)) => known().ok_or_else(|| {
+            ApiError::new(ErrorCode::NotReady, "the consumer groups topic is not in this node's metadata yet")
+        }),
+        MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
         reply => Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}"))),
     }
 }

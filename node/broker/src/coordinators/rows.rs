@@ -1,4 +1,4 @@
-//! The rows of a coordinator: read from its partition and appended to it.
+//! Persistence of a coordinator's state, as rows that are read from and appended to its partition.
 
 use bytes::{Bytes, BytesMut};
 use quorate_cluster_config::PartitionId;
@@ -13,16 +13,16 @@ use crate::{
     system_topic::{self, MAJORITY_TIMEOUT},
 };
 
-/// Bytes read at once.
+/// The number of bytes per read.
 const READ_BYTES: usize = 1 << 20;
-/// Bytes of rows in a batch, unless one row has more.
+/// The target size of a batch of rows. A single row may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
-/// All rows are written anew once the rows written since take so many times the bytes of the last rewrite, and at least
+/// All rows are rewritten once the rows written since the last rewrite reach this multiple of its size, and at least
 /// [`REWRITE_BYTES_MIN`].
 const REWRITE_FACTOR: u64 = 4;
 const REWRITE_BYTES_MIN: u64 = 1 << 20;
 
-/// The state that the rows up to an offset give.
+/// The state that results from the rows up to an offset.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     pub(super) state: CoordinatorState,
@@ -35,7 +35,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Reads the rows that other leaders have written; returns whether there were any.
+    /// Reads the rows that other leaders have written. Returns true if there were any.
     pub(super) async fn catch_up(&mut self, group: &PartitionReplica, id: PartitionId) -> Result<bool, ApiError> {
         let end = confirmed_end(group, id, Instant::now() + MAJORITY_TIMEOUT).await?;
         let start = group.log_start_offset();
@@ -61,15 +61,15 @@ impl Rows {
                 next = load(&mut self.state, batch.freeze(), next).map_err(|reason| unreadable(id, next, &reason))?;
             }
             if next == before {
-                return Err(unreadable(id, next, "there is nothing"));
+                return Err(unreadable(id, next, "the read returned no records"));
             }
         }
         self.end = Some(next);
         Ok(true)
     }
 
-    /// Writes the decisions; returns whether groups or their members have changed, and not only committed offsets. If it fails, the
-    /// caller must forget the decisions.
+    /// Writes the decisions. Returns true if groups or members changed, rather than only committed offsets. On failure,
+    /// the caller must discard the decisions.
     pub(super) async fn write(
         &mut self,
         group: &PartitionReplica,
@@ -84,10 +84,10 @@ impl Rows {
         Ok(changes.iter().any(|row| !matches!(row, Row::Offsets { .. } | Row::OffsetNotes { .. })))
     }
 
-    /// Writes all rows anew and trims the older ones, if that is worth it.
+    /// Rewrites all rows and trims the older ones, if enough have accumulated.
     ///
     /// # Errors
-    /// If the rows cannot be written. If only the trim fails, the next rewrite makes up for it.
+    /// If the rows cannot be written. If only the trim fails, the next rewrite also trims these rows.
     pub(super) async fn rewrite(
         &mut self,
         group: &PartitionReplica,
@@ -105,8 +105,8 @@ impl Rows {
         self.rewritten = std::mem::take(&mut self.written);
         match timeout(MAJORITY_TIMEOUT, group.trim(start)).await {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => tracing::debug!(partition = %id, ?error, "old rows of consumer groups stay for now"),
-            Err(_) => tracing::debug!(partition = %id, "old rows of consumer groups may stay for now"),
+            Ok(Err(error)) => tracing::debug!(partition = %id, ?error, "cannot trim old consumer group rows"),
+            Err(_) => tracing::debug!(partition = %id, "the trim of old consumer group rows timed out"),
         }
         Ok(())
     }
@@ -118,7 +118,10 @@ impl Rows {
         rows: &[Row],
         now_ms: i64,
     ) -> Result<(), ApiError> {
-        let mut end = self.end.take().ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the rows are not known"))?;
+        let mut end = self
+            .end
+            .take()
+            .ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the consumer group state is not loaded"))?;
         let mut rows = rows.iter().peekable();
         while rows.peek().is_some() {
             let mut builder = BatchBuilder::new(Compression::None);
@@ -141,7 +144,7 @@ fn record(row: &Row, now_ms: i64) -> Result<Record, ApiError> {
     Ok(Record::new(value, now_ms).with_key(Bytes::copy_from_slice(row.group().as_str().as_bytes())))
 }
 
-/// Loads the rows of a batch from an offset on; returns the offset after them.
+/// Loads the rows of a batch, starting at offset `next`. Returns the offset after them.
 fn load(state: &mut CoordinatorState, batch: Bytes, mut next: u64) -> Result<u64, String> {
     let records = decode_batch(batch, &DecodeLimits::default()).map_err(|error| error.to_string())?;
     for record in records {
@@ -152,7 +155,7 @@ fn load(state: &mut CoordinatorState, batch: Bytes, mut next: u64) -> Result<u64
         }
         let value = record.record.value.unwrap_or_default();
         let row = quorate_protocol::decode(&value);
-        state.load(row.map_err(|error| format!("{error}; it may have been written by a later build"))?);
+        state.load(row.map_err(|error| format!("{error}; it may have been written by a newer version"))?);
         next = offset + 1;
     }
     Ok(next)
@@ -165,7 +168,7 @@ fn superseded(id: PartitionId, error: ApiError) -> ApiError {
     }
     ApiError::new(
         ErrorCode::NotLeader,
-        format!("another node has begun to coordinate partition {}; try again", id.index),
+        format!("another node has become the coordinator of partition {}; try again", id.index),
     )
 }
 
@@ -175,5 +178,5 @@ fn unreadable(id: PartitionId, offset: u64, reason: &str) -> ApiError {
 }
 
 fn internal(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, format!("the change of the group cannot be written down: {error}"))
+    ApiError::new(ErrorCode::InvalidRequest, format!("cannot encode the change to the group: {error}"))
 }

@@ -1,5 +1,5 @@
-//! Which members are alive. The coordinator keeps that in memory only, so a new coordinator gives each member its whole timeout
-//! again.
+//! Liveness tracking of group members. Sessions are kept in memory only, so a new coordinator restarts each member's
+//! session timeout.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -15,33 +15,33 @@ use super::Connection;
 
 type Key = (Name, MemberId);
 
-/// A heartbeat that is answered once the member has a new assignment.
+/// A heartbeat whose response is deferred until the member has a new assignment.
 #[derive(Debug)]
 struct Parked {
     epoch: u64,
     until: Instant,
-    answer: oneshot::Sender<Result<GroupResponse, ApiError>>,
+    responder: oneshot::Sender<Result<GroupResponse, ApiError>>,
 }
 
 #[derive(Debug)]
 struct Session {
-    heard: Instant,
+    last_heartbeat: Instant,
     connection: Option<Connection>,
     broken: Option<Instant>,
-    /// The partitions that the member still has to give up, and since when.
+    /// The partitions that the member has yet to release, and the time at which each was revoked.
     revoking: BTreeMap<PartitionId, Instant>,
     parked: Option<Parked>,
 }
 
 impl Session {
     fn new(now: Instant) -> Self {
-        Self { heard: now, connection: None, broken: None, revoking: BTreeMap::new(), parked: None }
+        Self { last_heartbeat: now, connection: None, broken: None, revoking: BTreeMap::new(), parked: None }
     }
 
-    /// Whether the member has to be removed, and why.
-    fn is_over(&mut self, member: &Member, now: Instant) -> Option<&'static str> {
+    /// Returns the reason if the member must be removed.
+    fn expiry_reason(&mut self, member: &Member, now: Instant) -> Option<&'static str> {
         let settings = &member.settings;
-        // A member that waits for an answer is alive as long as its connection is.
+        // A member that is waiting for a response is alive as long as its connection is open.
         let is_parked = self.parked.is_some();
         let broken = self.connection.as_ref().is_some_and(|connection| connection.strong_count() == 0);
         self.broken = if broken { self.broken.or(Some(now)) } else { None };
@@ -49,11 +49,11 @@ impl Session {
         if self.broken.is_some_and(|since| settings.instance.is_none() && passed(since, BROKEN_CONNECTION_GRACE)) {
             return Some("its connection is broken");
         }
-        if passed(self.heard, settings.session_timeout) && (broken || !is_parked) {
-            return Some("it was not heard of in time");
+        if passed(self.last_heartbeat, settings.session_timeout) && (broken || !is_parked) {
+            return Some("its session timed out");
         }
         if self.revoking.values().any(|since| passed(*since, settings.rebalance_timeout)) {
-            return Some("it did not give up partitions in time");
+            return Some("it did not release its partitions in time");
         }
         None
     }
@@ -70,7 +70,7 @@ impl Sessions {
         self.sessions.is_empty()
     }
 
-    /// Makes a session for each new member, and drops those of former members. Their waiting heartbeats fail.
+    /// Creates a session for each new member, and drops those of former members, whose parked heartbeats fail.
     pub(super) fn follow(&mut self, state: &CoordinatorState, now: Instant) {
         let mut members: HashSet<Key> = HashSet::new();
         for (group, id, member) in state.members() {
@@ -84,61 +84,61 @@ impl Sessions {
         self.sessions.retain(|key, _| members.contains(key));
     }
 
-    /// Notes a heartbeat of a member that has a session.
-    pub(super) fn heard_again(&mut self, heartbeat: &Heartbeat, connection: &Connection, now: Instant) {
+    /// Records a heartbeat if the member has a session.
+    pub(super) fn refresh_heartbeat(&mut self, heartbeat: &Heartbeat, connection: &Connection, now: Instant) {
         if let Some(session) = self.sessions.get_mut(&(heartbeat.group.clone(), heartbeat.member)) {
-            (session.heard, session.connection, session.broken) = (now, Some(connection.clone()), None);
+            (session.last_heartbeat, session.connection, session.broken) = (now, Some(connection.clone()), None);
         }
     }
 
-    pub(super) fn heard(&mut self, heartbeat: &Heartbeat, connection: Connection, now: Instant) {
+    pub(super) fn record_heartbeat(&mut self, heartbeat: &Heartbeat, connection: Connection, now: Instant) {
         let key = (heartbeat.group.clone(), heartbeat.member);
         let session = self.sessions.entry(key).or_insert_with(|| Session::new(now));
-        (session.heard, session.connection, session.broken) = (now, Some(connection), None);
+        (session.last_heartbeat, session.connection, session.broken) = (now, Some(connection), None);
     }
 
-    /// Lets a heartbeat wait. It replaces an older one of the same member, for which the client does not wait any more.
+    /// Parks a heartbeat. It replaces an older one from the same member, which the client is no longer waiting for.
     pub(super) fn park(
         &mut self,
         heartbeat: &Heartbeat,
         max_wait: Duration,
-        answer: oneshot::Sender<Result<GroupResponse, ApiError>>,
+        responder: oneshot::Sender<Result<GroupResponse, ApiError>>,
         now: Instant,
     ) {
         let key = (heartbeat.group.clone(), heartbeat.member);
         let session = self.sessions.entry(key).or_insert_with(|| Session::new(now));
-        session.parked = Some(Parked { epoch: heartbeat.epoch, until: now + max_wait, answer });
+        session.parked = Some(Parked { epoch: heartbeat.epoch, until: now + max_wait, responder });
     }
 
-    /// Answers the heartbeats that have waited long enough, or whose members have a new assignment.
-    pub(super) fn answer(&mut self, state: &CoordinatorState, now: Instant) {
+    /// Responds to the heartbeats whose wait has elapsed or whose members have a new assignment.
+    pub(super) fn respond(&mut self, state: &CoordinatorState, now: Instant) {
         for ((group, id), session) in &mut self.sessions {
             let is_due = |parked: &mut Parked| parked.until <= now || state.epoch(group, *id) != Some(parked.epoch);
             let Some(parked) = session.parked.take_if(is_due) else { continue };
-            session.heard = now;
+            session.last_heartbeat = now;
             if let Some(assignment) = state.assignment(group, *id) {
-                drop(parked.answer.send(Ok(GroupResponse::Assignment(assignment))));
+                drop(parked.responder.send(Ok(GroupResponse::Assignment(assignment))));
             }
         }
     }
 
-    /// The members that have to be removed, with the reason.
-    pub(super) fn over(&mut self, state: &CoordinatorState, now: Instant) -> Vec<(Name, MemberId, &'static str)> {
-        let mut over = Vec::new();
+    /// Returns the members that must be removed, with the reason.
+    pub(super) fn expired(&mut self, state: &CoordinatorState, now: Instant) -> Vec<(Name, MemberId, &'static str)> {
+        let mut expired = Vec::new();
         for (group, id, member) in state.members() {
             let session = self.sessions.get_mut(&(group.clone(), id));
-            if let Some(reason) = session.and_then(|session| session.is_over(member, now)) {
-                over.push((group.clone(), id, reason));
+            if let Some(reason) = session.and_then(|session| session.expiry_reason(member, now)) {
+                expired.push((group.clone(), id, reason));
             }
         }
-        over
+        expired
     }
 
-    /// Answers all waiting heartbeats with an error, and forgets all sessions.
+    /// Fails all parked heartbeats and drops all sessions.
     pub(super) fn end(&mut self, error: &ApiError) {
         for (_, session) in self.sessions.drain() {
             if let Some(parked) = session.parked {
-                drop(parked.answer.send(Err(error.clone())));
+                drop(parked.responder.send(Err(error.clone())));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The topics as this node's metadata have them.
+//! A coordinator's view of the topics in this node's metadata.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub(super) struct KnownTopics {
 
 impl KnownTopics {
     pub(super) fn of(member: &Member) -> Self {
-        // Read the index first: metadata applied in between are then looked at again.
+        // Read the index first, so that metadata applied in between is examined again.
         let index = *member.metadata.applied_end().borrow();
         Self { index, state: member.metadata.state(), now_ms: member.replicas.environment().clock.now_ms() }
     }
@@ -43,7 +43,7 @@ impl Topics for KnownTopics {
         let new = self.state.recoveries().filter(|row| row.index >= metadata_index);
         let recovered = |row: &RecoveryRow| Recovered {
             partition: row.decided.partition,
-            // After that offset, the replica may hold other records than those that were read.
+            // Beyond this offset, the replica's records may differ from those that were consumed.
             kept_until: row.decided.high_watermark.min(row.decided.log_end_offset),
             decided_at_ms: row.decided.decided_at_ms,
         };

@@ -1,7 +1,7 @@
-//! The memory of the node for requests, and for answers that have no budget of their own.
+//! The node's memory for requests, and for responses that have no dedicated budget.
 //!
-//! Requests that are still on their way have a budget of their own, so that clients that stop in the middle hold up nobody whose
-//! request is there. Complete appends count among all appends of the node, and fetched records among all fetched records: not here.
+//! Partially received requests have their own budget, so a client that stalls mid-request does not delay complete
+//! requests. Complete appends and fetched records count against the node's append and fetch budgets instead.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -11,21 +11,22 @@ use quorate_node_cluster::budget::{Budget, Claim, ClientBudget, Origin};
 use quorate_protocol::{ArrivalMemory, MemoryClaim};
 use tokio::time::timeout;
 
-/// Bytes of appends that are arriving.
+/// The budget in bytes for partially received appends.
 const APPENDS: usize = 64 << 20;
-/// Bytes of other requests that are arriving.
+/// The budget in bytes for other partially received requests.
 const REQUESTS: usize = 32 << 20;
-/// Bytes of other requests, decoded, and of answers that are not yet sent.
+/// The budget in bytes for decoded requests other than appends, and for unsent responses.
 pub const WORK: usize = 64 << 20;
-/// How long a request or an answer of a Kafka client may wait for memory. These clients do not wait longer for their answers, and one
-/// that has given up meanwhile is not noticed. Ours wait for less: [`CLIENT_MEMORY_WAIT_MAX`].
+/// The timeout for a Kafka request or response that is waiting for memory. Kafka clients do not wait longer for a
+/// response, and the node does not notice one that has given up. Native clients have a shorter timeout:
+/// [`CLIENT_MEMORY_WAIT_MAX`].
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 const _: () = assert!(CLIENT_FRAME_BYTES_MAX <= APPENDS, "the largest append must get its memory");
 
-/// There was no room for a request or an answer for so long.
+/// The error when no memory for a request or response became available within the timeout.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the node had no room for its request or the answer within {0:?}")]
+#[error("the node had no memory available for the request or its response within {0:?}")]
 pub struct MemoryTimeout(pub(crate) Duration);
 
 /// The memory for the requests of all clients.
@@ -36,7 +37,7 @@ pub struct RequestMemory {
     work: Arc<Budget>,
 }
 
-/// What one client may claim of it.
+/// One client's share of the request memory.
 #[derive(Clone, Debug)]
 pub struct ClientMemory {
     appends: ClientBudget,
@@ -52,12 +53,13 @@ impl Default for RequestMemory {
 }
 
 impl RequestMemory {
+    /// Returns the share of one user or address.
     pub fn of(&self, origin: Origin) -> ClientMemory {
         let [appends, requests, work] = [&self.appends, &self.requests, &self.work].map(|budget| budget.of(origin));
         ClientMemory { appends, requests, work }
     }
 
-    /// The bytes that are free: for appends and other requests that arrive, and for work.
+    /// Returns the free bytes for incoming appends, for other incoming requests, and for processing.
     #[must_use]
     pub fn free(&self) -> [usize; 3] {
         [&self.appends, &self.requests, &self.work].map(|budget| budget.free())
@@ -65,35 +67,36 @@ impl RequestMemory {
 }
 
 impl ClientMemory {
-    /// Claims the bytes of a request of a Kafka client before they are read. As long as there is no room, they stay in the network.
+    /// Claims memory for a Kafka request before it is read. Until memory is available, the request stays in the network
+    /// buffers.
     pub async fn arriving(&self, is_append: bool, bytes: usize) -> Result<Claim, MemoryTimeout> {
         self.arriving_within(is_append, bytes, WAIT_MAX).await
     }
 
-    async fn arriving_within(&self, is_append: bool, bytes: usize, patience: Duration) -> Result<Claim, MemoryTimeout> {
-        claim(if is_append { &self.appends } else { &self.requests }, bytes, patience).await
+    async fn arriving_within(&self, is_append: bool, bytes: usize, max_wait: Duration) -> Result<Claim, MemoryTimeout> {
+        claim(if is_append { &self.appends } else { &self.requests }, bytes, max_wait).await
     }
 
-    /// Claims what it takes to decode a request that is there, or to keep an answer until it is sent.
+    /// Claims memory to decode a received request, or to hold a response until it is sent.
     pub async fn working(&self, bytes: usize) -> Result<Claim, MemoryTimeout> {
         claim(&self.work, bytes, WAIT_MAX).await
     }
 
-    /// The same at once, or not at all.
+    /// Like [`working`](Self::working), but returns `None` instead of waiting.
     pub fn try_working(&self, bytes: usize) -> Option<Claim> {
         self.work.try_claim(bytes)
     }
 }
 
-async fn claim(budget: &ClientBudget, bytes: usize, patience: Duration) -> Result<Claim, MemoryTimeout> {
-    timeout(patience, budget.claim(bytes)).await.map_err(|_| MemoryTimeout(patience))
+async fn claim(budget: &ClientBudget, bytes: usize, max_wait: Duration) -> Result<Claim, MemoryTimeout> {
+    timeout(max_wait, budget.claim(bytes)).await.map_err(|_| MemoryTimeout(max_wait))
 }
 
 impl ArrivalMemory for ClientMemory {
     fn claim(&self, message_bytes: usize, payload_bytes: usize) -> BoxFuture<'static, io::Result<MemoryClaim>> {
         let memory = self.clone();
         async move {
-            // Only appends have something beside the message.
+            // Only appends have a payload in addition to the message.
             let bytes = message_bytes + payload_bytes;
             let claimed = memory.arriving_within(payload_bytes > 0, bytes, CLIENT_MEMORY_WAIT_MAX).await;
             let claim = claimed.map_err(|error| io::Error::new(io::ErrorKind::OutOfMemory, error))?;
@@ -113,10 +116,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn our_clients_hear_that_there_is_no_room_before_they_give_up() {
+    async fn native_clients_get_a_memory_error_before_they_time_out() {
         let all = RequestMemory::default();
         let _others = all.of(client(1)).arriving(true, APPENDS).await.unwrap();
-        let refused = ArrivalMemory::claim(&all.of(client(2)), 100, 1 << 20).await.err().unwrap();
-        assert!(refused.to_string().ends_with(&format!("within {CLIENT_MEMORY_WAIT_MAX:?}")), "{refused}");
+        let error = ArrivalMemory::claim(&all.of(client(2)), 100, 1 << 20).await.err().unwrap();
+        assert!(error.to_string().ends_with(&format!("within {CLIENT_MEMORY_WAIT_MAX:?}")), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Appends batches: the checks, the place in the partition's order, then the wait for the majority.
+//! The append path: validation, submission to the partition's Raft group, and the wait for a majority.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -15,82 +15,84 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
 
-/// Records in one batch: as many as its bytes can hold, but not more than this.
+/// The maximum number of records in a batch, in addition to the limit on its size.
 const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
 
-/// How long a batch may wait for its place in a partition's queue, including the wait for earlier batches.
+/// The timeout for entering a partition's queue, including the wait for earlier batches.
 const ADMISSION_MAX: Duration = Duration::from_secs(1);
-/// How long batches that need it may wait for memory.
+/// The timeout for batches that wait for memory.
 const CLAIM_MAX: Duration = Duration::from_secs(30);
-/// How often they ask for it.
+/// The interval at which they poll for memory.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a client can make the node wait for a majority.
-const ANSWER_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The upper bound on the time that a client can make the node wait for a majority.
+const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Whose rules a batch follows.
+/// The kind of producer, which determines the rules that apply to a batch.
 #[derive(Clone, Copy, Debug)]
 pub enum Author {
-    /// One of our own clients, with this version of the protocol.
+    /// A native client with this protocol version.
     Sdk(u16),
-    /// One of our own clients that has given an idempotency key.
+    /// A native client that has supplied an idempotency key.
     Keyed(KeyedBatches),
-    /// One of Kafka's clients.
+    /// A Kafka client.
     Kafka(KafkaBatches),
 }
 
-/// Why a batch was not taken.
+/// The reason why a batch was rejected.
 #[derive(Debug)]
 pub enum AppendRejection {
-    /// The batch itself is at fault.
+    /// The batch is invalid.
     Batch(BatchError),
-    /// Anything else.
+    /// Any other error.
     Refused(ApiError),
 }
 
 impl From<ApiError> for AppendRejection {
-    fn from(refused: ApiError) -> Self {
-        Self::Refused(refused)
+    fn from(error: ApiError) -> Self {
+        Self::Refused(error)
     }
 }
 
 impl From<AppendRejection> for ApiError {
-    fn from(untaken: AppendRejection) -> Self {
-        match untaken {
+    fn from(rejection: AppendRejection) -> Self {
+        match rejection {
             AppendRejection::Batch(error) => errors::of_batch(&error),
-            AppendRejection::Refused(refused) => refused,
+            AppendRejection::Refused(error) => error,
         }
     }
 }
 
-/// An append that was checked, with its claim on the node's memory.
+/// A validated append, with its claim on the node's memory.
 pub struct Checked {
+    /// The target partition.
     pub partition: PartitionId,
     replica: Arc<PartitionReplica>,
     request: ProduceRequest,
     header: BatchHeader,
     author: Author,
     bytes: Claim,
-    came: Instant,
-    /// The only term in which it may be appended, if it matters.
+    arrived: Instant,
+    /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
 }
 
-/// An append that has its place in the order.
+/// An append whose position in the partition's order is fixed.
 pub struct Admitted {
     partition: PartitionId,
     ticket: AppendTicket,
     timeout: Duration,
     batch_bytes: u64,
-    came: Instant,
+    arrived: Instant,
 }
 
-/// Claims memory for batches that must not be refused for want of it, and waits until there is some. Gives up once nothing `is_led` here
-/// any more: then none is needed, and the client must hear of it soon.
+/// Waits for memory for batches that must not be rejected for lack of it. Returns `None` as soon as `is_led` returns
+/// false: this node then leads none of their partitions, so no memory is needed and the client must be notified
+/// promptly.
 ///
-/// Not in the queue of the budget: as long as somebody waits there, all others are refused.
+/// Polls instead of joining the budget's queue, because all other appends are rejected while that queue is not empty.
 ///
 /// # Errors
-/// If it has waited for too long.
+/// If the wait times out.
 pub async fn claim(
     budget: &ClientBudget,
     bytes: usize,
@@ -107,7 +109,7 @@ pub async fn claim(
     }
 }
 
-/// This node's replica of a partition, if it leads and reaches a majority of the others.
+/// Returns this node's replica of a partition if it is the leader and can reach a majority.
 fn find_leader(member: &Member, partition: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     let replica = find_to_change(member, partition)?;
     let led = replica.check_leader().and_then(|()| match replica.raft().is_muted() {
@@ -118,12 +120,13 @@ fn find_leader(member: &Member, partition: PartitionId) -> Result<Arc<PartitionR
     Ok(replica)
 }
 
-/// Whether this node leads a partition and reaches a majority of its replicas.
+/// Returns true if this node leads a partition and can reach a majority of its replicas.
 pub fn leads(member: &Member, partition: PartitionId) -> bool {
     find_leader(member, partition).is_ok()
 }
 
-/// Checks a batch, and takes memory for it from what is claimed, or claims it. All refusals that need no wait happen here.
+/// Validates a batch and reserves its memory, from `claimed` if given and otherwise from `budget`. All checks that need
+/// no waiting happen here.
 pub fn check(
     member: &Member,
     budget: &ClientBudget,
@@ -146,7 +149,7 @@ pub fn check(
     };
     if member.space.is_low() {
         let message = format!(
-            "node {} has {} bytes left on its disk and keeps {} free; make room there, or trim topics",
+            "node {} has {} bytes left on its disk and reserves {}; free disk space on it, or trim topics",
             member.identity.node,
             member.space.available(),
             member.space.reserve()
@@ -161,32 +164,33 @@ pub fn check(
     };
     let bytes = bytes.ok_or_else(|| {
         let message = format!(
-            "node {} has too many of its {} bytes for appends in flight; try again",
+            "node {} has too many appends in flight for its limit of {} bytes; try again",
             member.identity.node, member.config.limits.append_bytes_in_flight
         );
         ApiError::new(ErrorCode::Overloaded, message)
     })?;
     member.space.take(size as u64);
-    Ok(Checked { partition, replica, request, header, author, bytes, came: Instant::now(), term: None })
+    Ok(Checked { partition, replica, request, header, author, bytes, arrived: Instant::now(), term: None })
 }
 
-/// Whether a client of this version may append batches with idempotency keys.
+/// Checks that a client with this protocol version may append batches with idempotency keys.
 fn check_keys(member: &Member, version: u16) -> Result<KeyedBatches, ApiError> {
     if version < KEYS_SINCE {
         let message = format!(
-            "producer ids from 2^62 on are idempotency keys, which need protocol {KEYS_SINCE}; use a newer client"
+            "producer ids of 2^62 and above are idempotency keys, which require protocol {KEYS_SINCE}; use a newer \
+             client"
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     member.metadata.state().keyed_batches().map_err(|not_yet| {
-        // If no node is too old, the level is about to rise.
+        // If no node is too old, the metadata level is about to be raised.
         let code = if not_yet.older.is_empty() { ErrorCode::NotReady } else { ErrorCode::NotUpgraded };
         ApiError::new(code, not_yet.to_string())
     })
 }
 
-/// Refuses batches while the replicas with enough disk space are no majority. A new batch would be in the log before the trim that
-/// has to free space.
+/// Rejects batches unless a majority of the replicas has enough disk space. A new batch would precede, in the log, the
+/// trim that has to free space.
 fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
     let low = member.peer_statuses.low_on_disk();
     if low.is_empty() {
@@ -201,7 +205,7 @@ fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
         return Ok(());
     }
     let message = format!(
-        "the disks of {low} of {} replicas of partition {} are nearly full; make room there, or trim topics",
+        "the disks of {low} of {} replicas of partition {} are nearly full; free disk space on them, or trim topics",
         placed.len(),
         id.index
     );
@@ -209,24 +213,25 @@ fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
 }
 
 impl Checked {
-    /// The sequence with which the batch's producer goes on in the partition, if that knows it.
+    /// Returns the next sequence that the partition expects from the batch's producer, if it knows the producer.
     pub fn next_sequence(&self) -> Option<i32> {
         self.replica.next_sequence(self.header.producer_id, self.header.producer_epoch)
     }
 
-    /// The term in which the partition is led here.
+    /// Returns the current term of this node's replica.
     pub fn current_term(&self) -> u64 {
         self.replica.term()
     }
 
-    /// Has the batch refused in any other term than this one.
+    /// Restricts the append to `term`, if given. In any other term, the batch is rejected.
     pub fn within(self, term: Option<u64>) -> Self {
         Self { term, ..self }
     }
 
-    /// Hands the batch to Raft, which may make it wait. Once this returns, the batch has its place, or was refused.
+    /// Submits the batch to Raft, which may apply backpressure. When this returns, the batch is either ordered or
+    /// rejected.
     pub async fn append(self) -> Result<Admitted, ApiError> {
-        let Self { partition, replica, request, header, author, bytes, came, term } = self;
+        let Self { partition, replica, request, header, author, bytes, arrived, term } = self;
         let ProduceRequest { batch, expected_end_offset, .. } = request;
         let batch_bytes = batch.len() as u64;
         let bytes = Arc::new(bytes);
@@ -239,34 +244,32 @@ impl Checked {
         let append = replica.append(kind, batch, &header, bytes);
         let ticket = {
             let append = pin!(append);
-            // Counted before the append is given up: what was worked off by then has given its claim back.
-            timeout_at(came + ADMISSION_MAX, append).await.map_err(|_| holders.strong_count() > 0)
+            // Count the holders before the append is canceled: a batch that was already processed has released its
+            // claim.
+            timeout_at(arrived + ADMISSION_MAX, append).await.map_err(|_| holders.strong_count() > 0)
         };
         let ticket = ticket.map_err(|had_claim| {
-            // Raft may have taken the batch in the last moment. Then it holds the claim, or did.
+            // Raft may have accepted the batch at the last moment. In that case it holds the claim, or has held it.
             if !had_claim || holders.strong_count() > 0 {
                 return errors::timeout("the append");
             }
-            let message = format!(
-                "partition {} takes no more appends now; nothing of it was appended, try again",
-                partition.index
-            );
+            let message = format!("partition {} is overloaded; the batch was not appended, try again", partition.index);
             ApiError::new(ErrorCode::Overloaded, message)
         })?;
-        // Whoever gives the next batch its place must know by then.
-        if let AppendTicket::Known(Err(refused)) = &ticket {
-            return Err(errors::of_append(partition, refused));
+        // The caller must learn of a rejection before it submits the next batch.
+        if let AppendTicket::Known(Err(error)) = &ticket {
+            return Err(errors::of_append(partition, error));
         }
-        Ok(Admitted { partition, ticket, timeout: request.timeout.min(ANSWER_WAIT_MAX), batch_bytes, came })
+        Ok(Admitted { partition, ticket, timeout: request.timeout.min(RESPONSE_WAIT_MAX), batch_bytes, arrived })
     }
 }
 
 impl Admitted {
-    /// Waits until the batch is on stable storage of a majority.
+    /// Waits until a majority has the batch on stable storage.
     pub async fn finish(self) -> Result<ProduceResponse, ApiError> {
         match tokio::time::timeout(self.timeout, self.ticket.finish()).await {
             Ok(Ok(appended)) => {
-                COUNTERS.count_append(self.batch_bytes, self.came.elapsed());
+                COUNTERS.count_append(self.batch_bytes, self.arrived.elapsed());
                 Ok(ProduceResponse {
                     base_offset: appended.base_offset,
                     leader_epoch: appended.leader_epoch,

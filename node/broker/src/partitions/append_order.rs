@@ -1,7 +1,7 @@
-//! Keeps the appends of one connection in order.
+//! Ordering of the appends of one connection.
 //!
-//! The order is per partition: an append waits only for earlier appends to the same partition. Other requests of the connection,
-//! and its answers, do not wait.
+//! The order is per partition: an append waits only for earlier appends to the same partition. The connection's other
+//! requests and its responses do not wait.
 
 use std::{collections::HashMap, pin::Pin, sync::Arc, task::Poll};
 
@@ -9,10 +9,10 @@ use futures::{future::BoxFuture, poll};
 use quorate_cluster_config::PartitionId;
 use tokio::{sync::Semaphore, task::unconstrained};
 
-/// Starts appends in the order of arrival, each after the earlier ones to the same partition. An append must end by itself, since
-/// others may wait for it.
+/// A queue that starts appends in order of arrival, each after the earlier ones to the same partition. Every append
+/// must finish in bounded time, because others may be waiting for it.
 pub struct AppendQueue<F> {
-    /// The newest append. Nearly all appends get their place at once, so they use this memory one after the other.
+    /// The newest append. Nearly all appends complete on their first poll, so they reuse this allocation.
     newest: Pin<Box<Option<F>>>,
     /// The partitions with a waiting append. It holds the only permit, for which later appends queue.
     queues: HashMap<PartitionId, Arc<Semaphore>>,
@@ -20,11 +20,14 @@ pub struct AppendQueue<F> {
 
 /// The outcome of an append, or a future for it. Dropping the future gives its turn to the next append.
 pub enum QueuedAppend<T> {
+    /// The outcome of an append that did not have to wait.
     Taken(T),
+    /// An append that is still waiting.
     Awaited(BoxFuture<'static, T>),
 }
 
 impl<T> QueuedAppend<T> {
+    /// Waits for the outcome.
     pub async fn taken(self) -> T {
         match self {
             Self::Taken(taken) => taken,
@@ -40,7 +43,7 @@ impl<F> Default for AppendQueue<F> {
 }
 
 impl<F: Future<Output: Send> + Send + 'static> AppendQueue<F> {
-    /// Starts an append, or queues it; returns at once either way.
+    /// Starts or queues an append. Returns immediately in both cases.
     pub async fn take(&mut self, partition: PartitionId, append: F) -> QueuedAppend<F::Output> {
         if let Some(queue) = self.queues.get(&partition) {
             if queue.available_permits() == 0 {
@@ -56,7 +59,7 @@ impl<F: Future<Output: Send> + Send + 'static> AppendQueue<F> {
             return QueuedAppend::Taken(taken);
         }
         let mut append = std::mem::replace(&mut self.newest, Box::pin(None));
-        // Forget the partitions without a waiting append.
+        // Remove the partitions that have no waiting append.
         self.queues.retain(|_, queue| queue.available_permits() == 0);
         let queue = Arc::new(Semaphore::new(1));
         self.queues.insert(partition, queue.clone());
@@ -73,10 +76,10 @@ impl<F: Future<Output: Send> + Send + 'static> AppendQueue<F> {
     }
 }
 
-/// An append that begins once it has the permit of its partition.
+/// Queues an append, which starts once it has the permit of its partition.
 async fn queued<F: Future<Output: Send> + Send + 'static>(queue: Arc<Semaphore>, append: F) -> QueuedAppend<F::Output> {
     let mut turn = Box::pin(queue.acquire_owned());
-    // This append must be in the queue before the next one comes.
+    // This append must be in the queue before the next one arrives.
     let first = poll!(unconstrained(turn.as_mut()));
     QueuedAppend::Awaited(Box::pin(async move {
         let turn = match first {
@@ -99,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// Appends that begin when they are first polled, note that, and end when they are told to.
+    /// A log of test appends, which are recorded when first polled and finish on a signal.
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<u32>>>);
 
@@ -113,7 +116,7 @@ mod tests {
             }
         }
 
-        fn begun(&self) -> Vec<u32> {
+        fn started(&self) -> Vec<u32> {
             self.0.lock().unwrap().clone()
         }
     }
@@ -122,65 +125,65 @@ mod tests {
         PartitionId { topic: TopicId(1), index }
     }
 
-    fn is_taken<T>(place: &QueuedAppend<T>) -> bool {
-        matches!(place, QueuedAppend::Taken(_))
+    fn is_ready<T>(append: &QueuedAppend<T>) -> bool {
+        matches!(append, QueuedAppend::Taken(_))
     }
 
     fn ended() -> oneshot::Receiver<()> {
         oneshot::channel().1
     }
 
-    async fn taken<T>(place: QueuedAppend<T>) -> T {
-        tokio::time::timeout(Duration::from_secs(10), place.taken()).await.unwrap()
+    async fn taken<T>(append: QueuedAppend<T>) -> T {
+        tokio::time::timeout(Duration::from_secs(10), append.taken()).await.unwrap()
     }
 
     #[tokio::test]
-    async fn an_append_waits_only_for_those_before_it_of_its_partition() {
-        let (log, mut places) = (Log::default(), AppendQueue::default());
+    async fn an_append_waits_only_for_earlier_ones_to_its_partition() {
+        let (log, mut queue) = (Log::default(), AppendQueue::default());
         let (end, first) = oneshot::channel();
-        let first = places.take(partition(0), log.append(1, first)).await;
-        let second = places.take(partition(0), log.append(2, ended())).await;
-        let third = places.take(partition(0), log.append(3, ended())).await;
-        assert!(!is_taken(&first) && !is_taken(&second) && !is_taken(&third));
-        assert!(is_taken(&places.take(partition(1), log.append(4, ended())).await), "another partition");
-        assert_eq!(log.begun(), [1, 4]);
-        // Whichever task runs first, the order stays.
+        let first = queue.take(partition(0), log.append(1, first)).await;
+        let second = queue.take(partition(0), log.append(2, ended())).await;
+        let third = queue.take(partition(0), log.append(3, ended())).await;
+        assert!(!is_ready(&first) && !is_ready(&second) && !is_ready(&third));
+        assert!(is_ready(&queue.take(partition(1), log.append(4, ended())).await), "another partition");
+        assert_eq!(log.started(), [1, 4]);
+        // The order does not depend on which task runs first.
         let third = tokio::spawn(taken(third));
         let second = tokio::spawn(taken(second));
         tokio::task::yield_now().await;
-        assert_eq!(log.begun(), [1, 4]);
+        assert_eq!(log.started(), [1, 4]);
         end.send(()).unwrap();
         assert_eq!((taken(first).await, second.await.unwrap(), third.await.unwrap()), (1, 2, 3));
-        assert_eq!(log.begun(), [1, 4, 2, 3]);
-        assert!(is_taken(&places.take(partition(0), log.append(5, ended())).await), "nobody waits any more");
-        assert!(places.queues.is_empty());
+        assert_eq!(log.started(), [1, 4, 2, 3]);
+        assert!(is_ready(&queue.take(partition(0), log.append(5, ended())).await), "no append is waiting");
+        assert!(queue.queues.is_empty());
     }
 
     #[tokio::test]
-    async fn one_that_is_given_up_lets_those_behind_it_go_on_in_order() {
-        let (log, mut places) = (Log::default(), AppendQueue::default());
+    async fn a_canceled_append_lets_later_ones_continue_in_order() {
+        let (log, mut queue) = (Log::default(), AppendQueue::default());
         let (_end, first) = oneshot::channel();
-        let first = places.take(partition(0), log.append(1, first)).await;
-        let second = places.take(partition(0), log.append(2, ended())).await;
-        let third = places.take(partition(0), log.append(3, ended())).await;
+        let first = queue.take(partition(0), log.append(1, first)).await;
+        let second = queue.take(partition(0), log.append(2, ended())).await;
+        let third = queue.take(partition(0), log.append(3, ended())).await;
         drop(second);
         let third = tokio::spawn(taken(third));
         tokio::task::yield_now().await;
-        assert_eq!(log.begun(), [1], "the first one has its turn still");
+        assert_eq!(log.started(), [1], "the first one still holds the permit");
         drop(first);
         assert_eq!(third.await.unwrap(), 3);
-        assert_eq!(log.begun(), [1, 3]);
+        assert_eq!(log.started(), [1, 3]);
     }
 
     #[tokio::test]
-    async fn partitions_of_which_nothing_waits_any_more_are_forgotten() {
-        let (log, mut places) = (Log::default(), AppendQueue::default());
+    async fn partitions_without_waiting_appends_are_removed() {
+        let (log, mut queue) = (Log::default(), AppendQueue::default());
         for index in 0..100 {
             let (end, wait) = oneshot::channel();
-            let place = places.take(partition(index), log.append(index, wait)).await;
-            assert!(!is_taken(&place) && places.queues.len() == 1);
+            let append = queue.take(partition(index), log.append(index, wait)).await;
+            assert!(!is_ready(&append) && queue.queues.len() == 1);
             end.send(()).unwrap();
-            taken(place).await;
+            taken(append).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tells consumers when a topic has more partitions.
+//! A long poll that notifies consumers when partitions are added to a topic.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, PartitionCountRequest};
 use tokio::time::Instant;
 
-/// Answers once the topic has another number of partitions than the client knows, or when the time is up. Each waiting request
-/// costs a look at the metadata whenever they change.
+/// Returns the topic's partition count once it differs from the client's, or when the wait times out. Each waiting
+/// request costs one lookup per metadata change.
 pub async fn partition_count(
     member: &Arc<Member>,
     request: PartitionCountRequest,
@@ -32,7 +32,7 @@ pub async fn partition_count(
         }
         match tokio::time::timeout_at(until, applied.changed()).await {
             Ok(Ok(())) => {}
-            // The time is up, or the node stops.
+            // The wait timed out, or the node is stopping.
             Ok(Err(_)) | Err(_) => return Ok(count),
         }
     }

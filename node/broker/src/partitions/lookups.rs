@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{errors, locate::find};
 
-/// Looks for a record by its own timestamp.
+/// Finds a record by its timestamp.
 pub async fn record_at(
     member: &Member,
     id: PartitionId,
@@ -19,10 +19,10 @@ pub async fn record_at(
     deadline: Instant,
 ) -> Result<Option<TimedRecord>, ApiError> {
     let replica = find(member, id)?;
-    in_time(id, replica.record_at(wanted), deadline).await
+    with_deadline(id, replica.record_at(wanted), deadline).await
 }
 
-/// Finds out where the records of a leader epoch end.
+/// Finds the end offset of a leader epoch.
 pub async fn end_of_epoch(
     member: &Member,
     id: PartitionId,
@@ -30,15 +30,16 @@ pub async fn end_of_epoch(
     deadline: Instant,
 ) -> Result<EpochEnd, ApiError> {
     let replica = find(member, id)?;
-    in_time(id, replica.end_of_epoch(epoch), deadline).await
+    with_deadline(id, replica.end_of_epoch(epoch), deadline).await
 }
 
-async fn in_time<T>(
+async fn with_deadline<T>(
     id: PartitionId,
     lookup: impl Future<Output = Result<T, LookupError>>,
     deadline: Instant,
 ) -> Result<T, ApiError> {
-    let late = |_| ApiError::new(ErrorCode::Timeout, "the lookup took too long; the next one goes on where it was");
+    let late =
+        |_| ApiError::new(ErrorCode::Timeout, "the lookup timed out; the next attempt resumes where this one stopped");
     let found = timeout_at(deadline, lookup).await.map_err(late)?;
     found.map_err(|error| errors::of_lookup(id, &error))
 }
@@ -56,14 +57,14 @@ pub async fn offsets(
         OffsetQuery::First => replica.log_start_offset(),
         OffsetQuery::AtTime { ms } => tokio::time::timeout_at(deadline, replica.offset_at_time(ms))
             .await
-            .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
+            .map_err(|_| ApiError::new(ErrorCode::Unavailable, "a majority of the replicas did not respond in time"))?
             .map_err(|error| errors::of_lookup(id, &error))?,
         OffsetQuery::Last => confirmed_end(&replica, id, deadline).await?,
     };
     Ok(OffsetsResponse { offset })
 }
 
-/// The end of a partition, which covers everything acknowledged before this call.
+/// Returns the end offset of a partition, which covers all records acknowledged before this call.
 pub(crate) async fn confirmed_end(
     replica: &PartitionReplica,
     id: PartitionId,
@@ -71,6 +72,6 @@ pub(crate) async fn confirmed_end(
 ) -> Result<u64, ApiError> {
     tokio::time::timeout_at(deadline, replica.linearizable_end_offset())
         .await
-        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "no majority answered in time"))?
+        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "a majority of the replicas did not respond in time"))?
         .map_err(|error| errors::of_proposal(id, &error))
 }

@@ -1,7 +1,7 @@
 //! The read path of all protocols.
 //!
-//! [`PartitionReader`] decides which replica may serve a read and which records are visible. A protocol decides only how its fetches
-//! wait for records.
+//! [`PartitionReader`] decides which replica may serve a read and which records are visible. A protocol decides only
+//! how its fetches wait for records.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,14 +20,15 @@ use tokio::time::Instant;
 use super::lookups;
 use crate::{errors, locate::find};
 
-/// How long a fetch waits at least for its share of the node's memory, before it is refused.
+/// The minimum time that a fetch waits for memory before it is rejected.
 const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
-/// Batches of fewer bytes are copied together: each part of an answer costs more than that.
+/// Batches below this size are copied into one buffer, which is cheaper than a separate part of the response.
 const JOINED_BELOW: usize = 16 << 10;
 
 /// A reader of one partition, from a fixed offset.
 ///
-/// A fetch calls [`check`](Self::check), waits and reads as it likes, and must call [`finish`](Self::finish) before it responds.
+/// A fetch calls [`check`](Self::check), waits and reads as it likes, and must call [`finish`](Self::finish) before it
+/// responds.
 #[derive(Debug)]
 pub struct PartitionReader {
     replica: Arc<PartitionReplica>,
@@ -78,11 +79,11 @@ impl PartitionReader {
         self.replica.high_watermark()
     }
 
-    /// Returns the visible end, confirmed by a majority if the offset is beyond it. A new leader learns the high watermark with a short
-    /// delay, and a consumer that is told that its offset does not exist resets its position.
+    /// Returns the visible end, confirmed by a majority if the offset is beyond it. A new leader learns the high
+    /// watermark with a short delay, and a consumer resets its position if its offset is reported as out of range.
     ///
     /// # Errors
-    /// If this replica does not lead, or no majority responds before the deadline.
+    /// If this replica is not the leader, or no majority responds before the deadline.
     pub async fn confirmed_end(&self, deadline: Instant) -> Result<u64, ApiError> {
         match self.visible_end() {
             end if self.offset <= end => Ok(end),
@@ -110,11 +111,12 @@ impl PartitionReader {
         Ok(())
     }
 
-    /// Checks again before the response is sent: the leader may have been deposed, or the records trimmed, in the meantime.
+    /// Checks again before the response is sent: the leader may have been deposed, or the records trimmed, in the
+    /// meantime.
     ///
     /// # Errors
-    /// As [`check`](Self::check). Also for an empty response from a leader that cannot reach a majority, because a newer leader may
-    /// have more records.
+    /// As [`check`](Self::check). Also for an empty response from a leader that cannot reach a majority, because a
+    /// newer leader may have more records.
     pub fn finish(&self, is_empty: bool) -> Result<(), ApiError> {
         self.check()?;
         if is_empty && self.serve_from == ServeFrom::Leader && self.replica.raft().is_muted() {
@@ -136,8 +138,8 @@ impl PartitionReader {
         Ok(Batches { parts: parts(visible_batches(&frames)), is_cut: end < visible_end })
     }
 
-    /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their size, or `None` if
-    /// nothing was added. Includes the check of [`finish`](Self::finish).
+    /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their
+    /// size, or `None` if nothing was added. Includes the check of [`finish`](Self::finish).
     pub fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
         let batches = visible_batches(&self.replica.read_recent(self.offset, bytes_max.min(space)));
         self.finish(false).ok()?;
@@ -153,7 +155,8 @@ impl PartitionReader {
         self.unless_deposed(self.replica.wait_for(offset)).await;
     }
 
-    /// Waits until the visible end differs from `end`, or until the leader is deposed. The future does not keep the replica open.
+    /// Waits until the visible end differs from `end`, or until the leader is deposed. The future does not keep the
+    /// replica open.
     pub fn changed(&self, end: u64) -> impl Future<Output = ()> + Send + use<> {
         self.unless_deposed(self.replica.moved_from(end))
     }
@@ -175,14 +178,15 @@ fn visible_batches(frames: &[Frame]) -> Vec<([u8; UNPROTECTED_SIZE], Bytes)> {
     frames.iter().filter_map(Frame::stamped_batch).collect()
 }
 
-/// Claims memory for what a fetch may read; `None` if there is no room in time.
+/// Claims memory for the maximum size of a fetch. Returns `None` on timeout.
 pub async fn claim_for_fetch(budget: &ClientBudget, bytes_max: usize, until: Instant) -> Option<Claim> {
     // A fetch that need not wait for records may still have to wait for memory.
     let until = until.max(Instant::now() + CLAIM_WAIT_MIN);
     tokio::time::timeout_at(until, budget.claim(bytes_max)).await.ok()
 }
 
-/// Attaches the claim to the last part: it ends when that part is written to the client's socket, or dropped.
+/// Attaches the claim to the last part, so that it is released when that part is written to the client's socket or
+/// dropped.
 pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
     struct Held {
         part: Bytes,
@@ -193,7 +197,8 @@ pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
             &self.part
         }
     }
-    // Give back the claim for what was not read. What was read takes at most twice its size in memory (`ColdRead::run`).
+    // Release the unused part of the claim. The data that was read takes at most twice its size in memory
+    // (`ColdRead::run`).
     let surplus = claim.units().saturating_sub(size(&parts));
     drop(claim.split(surplus));
     if let Some(last) = parts.pop() {
@@ -202,11 +207,12 @@ pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
     parts
 }
 
+/// Returns the total size of the parts in bytes.
 pub fn size(parts: &[Bytes]) -> usize {
     parts.iter().map(Bytes::len).sum()
 }
 
-/// Joins the heads and rests of batches. Small batches are copied together, into memory of exactly their size.
+/// Joins the head and the remainder of each batch. Small batches are copied into one buffer of exactly their size.
 fn parts<const N: usize>(batches: Vec<([u8; N], Bytes)>) -> Vec<Bytes> {
     let copied = |rest: &Bytes| N + if rest.len() < JOINED_BELOW { rest.len() } else { 0 };
     let mut joined = BytesMut::with_capacity(batches.iter().map(|(_, rest)| copied(rest)).sum());
@@ -237,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn small_batches_are_joined_and_large_ones_are_sent_from_where_they_lie() {
+    fn small_batches_are_joined_and_large_ones_are_not_copied() {
         let large = Bytes::from(vec![7; JOINED_BELOW]);
         let small = Bytes::from_static(b"small");
         let batches = vec![(*b"a", small.clone()), (*b"b", small.clone()), (*b"c", large.clone()), (*b"d", small)];
@@ -252,12 +258,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_claim_is_for_what_was_read_and_ends_with_the_last_part() {
+    async fn the_claim_covers_the_bytes_read_and_is_released_with_the_last_part() {
         let all = Budget::new(1_000);
         let budget = all.of(client(1));
         let claim = budget.try_claim(600).unwrap();
         let parts = attach_claim(vec![Bytes::from(vec![1; 100]), Bytes::from(vec![2; 50])], claim);
-        assert_eq!(all.free(), 850, "what was not read is given back at once");
+        assert_eq!(all.free(), 850, "the unused part is released immediately");
         let [first, last] = parts.try_into().unwrap();
         drop(first);
         assert_eq!(all.free(), 850);

@@ -1,4 +1,4 @@
-//! Shares the room in the answer to a fetch among the partitions that have records.
+//! Division of the space in a fetch response among the partitions that have records.
 
 use bytes::Bytes;
 use quorate_cluster_config::limits::FETCH_BYTES_DEFAULT;
@@ -9,37 +9,40 @@ use super::read::{Batches, attach_claim, claim_for_fetch, size};
 
 /// A partition that has records.
 pub trait Readable: Send {
-    /// Reads batches of so many bytes at most, but one at least. `None` if they cannot be read.
+    /// Reads at most `bytes_max` bytes, but at least one batch. Returns `None` if the read fails.
     fn read(&mut self, bytes_max: usize) -> impl Future<Output = Option<Batches>> + Send;
 
-    /// Takes what was read into the answer.
+    /// Adds the batches to the response.
     fn keep(&mut self, batches: Vec<Bytes>);
 }
 
-/// What was read of all partitions.
+/// A summary of the reads from all partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Found {
+    /// The total size of the batches in the response.
     pub bytes: usize,
-    /// Whether there is more than fits into the answer.
+    /// True if more records are available than fit into the response.
     pub is_cut: bool,
 }
 
-/// Reads the partitions in turn. Each gets an equal share of the room, and what the ones before it have left. A batch may need more
-/// than that, so begin with another partition each time.
+/// Reads the partitions in order. Each gets an equal share of `space`, plus whatever the previous ones left unused. A
+/// batch may exceed its share, so callers should rotate the first partition.
 ///
-/// The bytes are claimed from the budget. An answer waits for those of a usual one only, until `until` at the latest, and takes more if
-/// they are free: clients allow 50 MiB, and hold what they get until they have read it.
-pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut room: usize, until: Instant) -> Found {
+/// The bytes are claimed from `budget`. A response waits only for the default fetch size, until `until` at the latest,
+/// and takes more only if it is free: clients allow 50 MiB, and the memory stays claimed until they have read it.
+pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut space: usize, until: Instant) -> Found {
     let mut found = Found::default();
     let count = parts.len();
-    let usual = room.min(FETCH_BYTES_DEFAULT);
-    let Some(mut claim) = claim_for_fetch(budget, usual, until).await else { return Found { is_cut: true, ..found } };
+    let default_size = space.min(FETCH_BYTES_DEFAULT);
+    let Some(mut claim) = claim_for_fetch(budget, default_size, until).await else {
+        return Found { is_cut: true, ..found };
+    };
     for (left, part) in (1..=count).rev().zip(parts) {
-        if room == 0 {
+        if space == 0 {
             found.is_cut = true;
             break;
         }
-        let wanted = (room / left).max(1);
+        let wanted = (space / left).max(1);
         let is_free = wanted <= claim.units() || extend(budget, &mut claim, wanted);
         let share = if is_free { wanted } else { claim.units().div_ceil(left) };
         if share == 0 {
@@ -48,11 +51,11 @@ pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut ro
         }
         let Some(mut batches) = part.read(share).await else { continue };
         let needed = size(&batches.parts);
-        // The first batch is sent whatever its size.
+        // The first batch is sent regardless of its size.
         let is_first = found.bytes == 0;
-        let has_room = needed <= claim.units() || (is_first || needed <= room) && extend(budget, &mut claim, needed);
-        if is_first && !has_room {
-            // Keep nothing while waiting: others may wait for it.
+        let fits = needed <= claim.units() || (is_first || needed <= space) && extend(budget, &mut claim, needed);
+        if is_first && !fits {
+            // Release the memory before waiting: other fetches may be waiting for it.
             drop((batches, claim));
             claim = match claim_for_fetch(budget, needed, until).await {
                 Some(claim) => claim,
@@ -63,19 +66,19 @@ pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut ro
         }
         let bytes = size(&batches.parts);
         let Some(claimed) = claim.split(bytes) else {
-            // The next fetch begins with another partition.
+            // The next fetch starts with another partition.
             found.is_cut = true;
             break;
         };
         part.keep(attach_claim(batches.parts, claimed));
         found.is_cut |= batches.is_cut;
         found.bytes += bytes;
-        room = room.saturating_sub(bytes);
+        space = space.saturating_sub(bytes);
     }
     found
 }
 
-/// Claims more at once, or not at all.
+/// Extends the claim to `bytes` if that is possible without waiting.
 fn extend(budget: &ClientBudget, claim: &mut Claim, bytes: usize) -> bool {
     budget.try_claim(bytes - claim.units()).map(|more| claim.merge(more)).is_some()
 }
@@ -117,21 +120,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_read_that_has_no_room() {
+    async fn nothing_is_read_once_the_response_is_full() {
         let all = Budget::new(10_000);
         let budget = all.of(client(1));
         let until = Instant::now();
-        for (room, reads) in [(100, [1, 0, 0, 0]), (200, [1, 1, 0, 0]), (250, [1, 1, 1, 0])] {
+        for (space, reads) in [(100, [1, 0, 0, 0]), (200, [1, 1, 0, 0]), (250, [1, 1, 1, 0])] {
             let mut parts = full(100);
-            let found = fill(&budget, parts.iter_mut().collect(), room, until).await;
-            assert_eq!(found, Found { bytes: room / 100 * 100, is_cut: true });
-            assert_eq!(parts.each_ref().map(|part| part.reads), reads, "{room}");
+            let found = fill(&budget, parts.iter_mut().collect(), space, until).await;
+            assert_eq!(found, Found { bytes: space / 100 * 100, is_cut: true });
+            assert_eq!(parts.each_ref().map(|part| part.reads), reads, "{space}");
             assert_eq!(all.free(), 10_000 - found.bytes);
         }
     }
 
     #[tokio::test]
-    async fn an_answer_has_what_the_client_allows_if_that_is_free_and_a_usual_one_otherwise() {
+    async fn a_response_exceeds_the_default_size_only_if_memory_is_free() {
         const BATCH: usize = FETCH_BYTES_DEFAULT / 4;
         let all = Budget::with_alone_max(20 * BATCH, 20 * BATCH);
         let budget = all.of(client(1));

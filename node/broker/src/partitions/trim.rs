@@ -13,7 +13,7 @@ use crate::{
     locate::find_to_change,
 };
 
-/// Deletes records, which has its record in the audit.
+/// Deletes the records before an offset, and records that in the audit log.
 pub async fn trim(
     member: &Arc<Member>,
     access: &Access,
@@ -38,7 +38,7 @@ async fn trim_partition(
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     let mut end = replica.high_watermark();
     if before > end {
-        // A new leader learns what is committed a moment after the others have acknowledged it.
+        // A new leader learns the high watermark with a short delay.
         end = match tokio::time::timeout_at(deadline, replica.linearizable_end_offset()).await {
             Ok(Ok(end)) => end,
             Ok(Err(error)) => return Err(errors::of_proposal(id, &error)),
@@ -47,7 +47,8 @@ async fn trim_partition(
     }
     if before > end {
         let message = format!(
-            "partition {} ends at offset {end}, so records up to {before} cannot be deleted; name {end} to delete all",
+            "partition {} ends at offset {end}, so records up to {before} cannot be deleted; specify {end} to delete \
+             all records",
             id.index
         );
         return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));

@@ -1,4 +1,4 @@
-//! What one user has used of this node, over all of his connections.
+//! The resource usage of one user on this node, across all of their connections.
 
 use std::{
     sync::{
@@ -13,20 +13,20 @@ use quorate_cluster_config::{Name, Quota};
 use quorate_metadata::MetadataState;
 use tokio::time::Instant;
 
-use super::rate_limiter::Rate;
+use super::rate_limiter::RateLimiter;
 
-/// An answer has at most what the user may read in this part of a second. After a larger one he would have to wait for long.
-const ANSWERS_PER_SECOND: u64 = 4;
+/// A response is limited to this fraction of the user's read quota per second. A larger one would cause a long delay.
+const RESPONSES_PER_SECOND: u64 = 4;
 
-/// The account of a user. The default one is that of nobody, and has no quota.
+/// The usage account of a user. The default account belongs to no user and has no quota.
 #[derive(Debug)]
 pub struct Account {
     user: Option<Name>,
-    /// Tells it from all other accounts.
+    /// A unique id.
     number: u64,
-    /// The revision of users and quotas at which this user had no quota. For most requests, this comparison is all.
-    free_at: AtomicU64,
-    /// Whether he had one at his last request.
+    /// The revision of users and quotas at which this user had no quota. Most requests need only this comparison.
+    unlimited_at: AtomicU64,
+    /// True if the user had a quota at their last request.
     is_limited: AtomicBool,
     used: Mutex<Used>,
 }
@@ -34,31 +34,32 @@ pub struct Account {
 #[derive(Debug, Default)]
 struct Used {
     quota: Quota,
-    input: Rate,
-    output: Rate,
-    requests: Rate,
+    input: RateLimiter,
+    output: RateLimiter,
+    requests: RateLimiter,
     totals: Totals,
 }
 
-/// What a user has used since the node has started. All but the connections is counted only while he has a quota.
+/// A user's usage since the node started. Except for connections, usage is counted only while the user has a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Bytes of records that he has written.
+    /// Bytes of records written.
     pub in_bytes: u64,
-    /// Bytes of records that he has read.
+    /// Bytes of records read.
     pub out_bytes: u64,
+    /// The number of requests.
     pub requests: u64,
-    /// How long his connections were held back, all of them together.
+    /// The total time for which the user's connections were throttled.
     pub delayed: Duration,
-    /// His connections now.
+    /// The number of open connections.
     pub connections: u64,
 }
 
-/// A user has as many connections as his quota allows.
+/// The error when a user has reached their connection quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QuotaReached(pub(crate) u64);
 
-/// A connection of a user. It counts until this is dropped.
+/// A guard that counts one connection of a user until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Connected(Arc<Account>);
 
@@ -68,7 +69,7 @@ impl Default for Account {
         Self {
             user: None,
             number: ACCOUNTS.fetch_add(1, Relaxed),
-            free_at: AtomicU64::new(u64::MAX),
+            unlimited_at: AtomicU64::new(u64::MAX),
             is_limited: AtomicBool::new(false),
             used: Mutex::default(),
         }
@@ -80,7 +81,7 @@ impl Account {
         Self { user: Some(user), ..Self::default() }
     }
 
-    /// Tells it from all other accounts.
+    /// Returns the unique id of this account.
     pub(crate) fn number(&self) -> u64 {
         self.number
     }
@@ -88,9 +89,9 @@ impl Account {
     /// Counts a connection.
     ///
     /// # Errors
-    /// If the user may not have another one.
+    /// If the user has reached their connection quota.
     pub(crate) fn connect(self: Arc<Self>, state: &MetadataState) -> Result<Connected, QuotaReached> {
-        let mut used = self.renew(state);
+        let mut used = self.refresh(state);
         if let Some(most) = used.quota.connections.filter(|most| used.totals.connections >= *most) {
             return Err(QuotaReached(most));
         }
@@ -99,12 +100,12 @@ impl Account {
         Ok(Connected(self))
     }
 
-    /// Counts a request, with the bytes of records in it.
+    /// Counts a request and the bytes of records that it contains.
     pub fn charge_request(&self, state: &MetadataState, bytes: usize) {
-        if self.free_at.load(Relaxed) == state.users_revision() {
+        if self.unlimited_at.load(Relaxed) == state.users_revision() {
             return;
         }
-        let mut used = self.renew(state);
+        let mut used = self.refresh(state);
         if used.quota.is_empty() {
             return;
         }
@@ -119,7 +120,7 @@ impl Account {
         }
     }
 
-    /// Counts records that the user is sent.
+    /// Counts bytes of records sent to the user.
     pub(crate) fn charge_fetch(&self, bytes: usize) {
         if !self.is_limited.load(Relaxed) || bytes == 0 {
             return;
@@ -131,17 +132,17 @@ impl Account {
         }
     }
 
-    /// The most bytes of records in an answer to a client that takes so many.
+    /// Reduces the client's limit on the bytes of records in a response according to the user's quota.
     pub fn fetch_bytes_max(&self, bytes_max: usize) -> usize {
         if !self.is_limited.load(Relaxed) {
             return bytes_max;
         }
         let most = self.used.lock().quota.out_bytes_per_second;
-        let most = most.and_then(|most| usize::try_from(most / ANSWERS_PER_SECOND).ok());
+        let most = most.and_then(|most| usize::try_from(most / RESPONSES_PER_SECOND).ok());
         most.map_or(bytes_max, |most| bytes_max.min(most.max(1)))
     }
 
-    /// How long the next request will have to wait.
+    /// Returns the time for which the next request will be throttled.
     pub fn delay(&self) -> Duration {
         if !self.is_limited.load(Relaxed) {
             return Duration::ZERO;
@@ -150,8 +151,8 @@ impl Account {
         self.used.lock().until(now).map_or(Duration::ZERO, |until| until - now)
     }
 
-    /// Holds back a connection. Returns until when; `None` if the user is within his quota.
-    pub(super) fn hold(&self) -> Option<Instant> {
+    /// Throttles a connection. Returns the end of the delay, or `None` if the user is within their quota.
+    pub(super) fn throttle(&self) -> Option<Instant> {
         if !self.is_limited.load(Relaxed) {
             return None;
         }
@@ -166,20 +167,20 @@ impl Account {
     }
 
     /// Looks up the quota.
-    fn renew(&self, state: &MetadataState) -> MutexGuard<'_, Used> {
+    fn refresh(&self, state: &MetadataState) -> MutexGuard<'_, Used> {
         let mut used = self.used.lock();
         used.quota = self.user.as_ref().map(|user| state.quota(user)).unwrap_or_default();
         let is_limited = !used.quota.is_empty();
         self.is_limited.store(is_limited, Relaxed);
         if !is_limited {
-            self.free_at.store(state.users_revision(), Relaxed);
+            self.unlimited_at.store(state.users_revision(), Relaxed);
         }
         used
     }
 }
 
 impl Used {
-    /// Until when the user has nothing more to use of something.
+    /// Returns the time until which at least one of the user's limits is exhausted.
     fn until(&self, now: Instant) -> Option<Instant> {
         [self.input, self.output, self.requests].iter().filter_map(|rate| rate.until(now)).max()
     }
@@ -200,7 +201,7 @@ pub(super) mod tests {
     use super::*;
     use crate::quotas::account;
 
-    /// The metadata at a revision, with a quota for clients without a login.
+    /// Returns metadata at a revision, with a quota for unauthenticated clients.
     pub(in crate::quotas) fn state(revision: u64, numbers: &[(QuotaKind, u64)]) -> MetadataState {
         let mut quota = Quota::default();
         numbers.iter().for_each(|(kind, number)| quota.set(*kind, Some(*number)));
@@ -215,42 +216,49 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_quota_counts_from_the_next_request_on_and_until_it_is_removed() {
+    fn a_quota_applies_from_the_next_request_until_it_is_removed() {
         let account = account();
         account.charge_request(&state(1, &[]), 1 << 30);
-        assert_eq!((account.hold(), account.totals()), (None, Totals::default()), "without a quota nothing is counted");
+        assert_eq!(
+            (account.throttle(), account.totals()),
+            (None, Totals::default()),
+            "without a quota nothing is counted"
+        );
         let limited = state(2, &[(QuotaKind::In, 1 << 20)]);
         account.charge_request(&limited, 1 << 20);
-        assert_eq!(account.hold(), None, "a second's worth is there at once");
+        assert_eq!(account.throttle(), None, "the burst is one second of quota");
         account.charge_request(&limited, 1 << 20);
-        assert!(account.hold().is_some() && account.delay() > Duration::ZERO);
+        assert!(account.throttle().is_some() && account.delay() > Duration::ZERO);
         let totals = account.totals();
         assert_eq!((totals.requests, totals.in_bytes, totals.delayed.is_zero()), (2, 2 << 20, false));
         account.charge_request(&state(3, &[]), 1);
-        assert_eq!((account.hold(), account.delay()), (None, Duration::ZERO));
+        assert_eq!((account.throttle(), account.delay()), (None, Duration::ZERO));
     }
 
     #[test]
-    fn what_is_read_and_each_request_count_on_their_own() {
+    fn bytes_read_and_requests_are_limited_independently() {
         let numbers = [(QuotaKind::Out, 4_000), (QuotaKind::Requests, 10)];
         let (account, limited) = (account(), state(1, &numbers));
         account.charge_request(&limited, 1 << 30);
-        assert_eq!((account.hold(), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)), (None, 1_000, 9));
+        assert_eq!(
+            (account.throttle(), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)),
+            (None, 1_000, 9)
+        );
         account.charge_fetch(9_000);
-        assert!(account.hold().is_some());
+        assert!(account.throttle().is_some());
         let (account, limited) = (account::tests::account(), state(1, &numbers[1..]));
         (0..10).for_each(|_| account.charge_request(&limited, 0));
-        assert_eq!((account.hold(), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
+        assert_eq!((account.throttle(), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
         (0..10).for_each(|_| account.charge_request(&limited, 0));
-        assert!(account.hold().is_some());
+        assert!(account.throttle().is_some());
     }
 
     #[test]
-    fn ten_connections_above_the_quota_are_refused_and_each_that_ends_makes_room() {
+    fn connections_over_the_quota_are_rejected_until_one_closes() {
         let (account, limited) = (account(), state(1, &[(QuotaKind::Connections, 5)]));
         let mut connected: Vec<_> = (0..15).map(|_| account.clone().connect(&limited)).collect();
-        let refused = connected.extract_if(.., |connected| connected.is_err()).count();
-        assert_eq!((refused, account.totals().connections), (10, 5));
+        let rejected = connected.extract_if(.., |connected| connected.is_err()).count();
+        assert_eq!((rejected, account.totals().connections), (10, 5));
         connected.pop();
         let next = account.clone().connect(&limited);
         assert!(next.is_ok());

@@ -1,4 +1,4 @@
-//! Clients that come without a login. An administrator wants to know of them before the cluster serves only those who log in.
+//! Tracking of unauthenticated clients, so that an administrator can find them before requiring authentication.
 
 use std::{cmp::Reverse, collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
@@ -13,12 +13,12 @@ use tokio::time::{Instant, timeout};
 use super::Usage;
 use crate::caller::{Caller, Channel};
 
-/// How many of them a node remembers.
-const REMEMBERED_MAX: usize = 100;
-/// How long another node may take to answer.
+/// The maximum number of clients that a node tracks.
+const TRACKED_MAX: usize = 100;
+/// The timeout for querying another node.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The clients without a login that have come to this node, by address.
+/// The unauthenticated clients that have connected to this node, by address.
 #[derive(Debug, Default)]
 pub(crate) struct Anonymous(Mutex<HashMap<Client, Seen>>);
 
@@ -31,40 +31,40 @@ struct Client {
 
 #[derive(Clone, Copy, Debug)]
 struct Seen {
-    /// Connections now.
+    /// The number of open connections.
     open: usize,
-    /// When the last one has come or gone.
+    /// The time of the last connect or disconnect.
     last: Instant,
 }
 
-/// A connection of such a client. It counts as seen until this is dropped.
+/// A guard that lists an unauthenticated client as connected until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Visit {
+pub(crate) struct AnonymousConnection {
     all: Arc<Anonymous>,
     client: Client,
 }
 
 impl Anonymous {
-    /// Remembers a client, if it has not logged in.
-    pub(crate) fn see(self: &Arc<Self>, caller: &Caller, protocol: ClientProtocol) -> Option<Visit> {
+    /// Tracks a client if it is unauthenticated.
+    pub(crate) fn track(self: &Arc<Self>, caller: &Caller, protocol: ClientProtocol) -> Option<AnonymousConnection> {
         if caller.who != Identity::Anonymous {
             return None;
         }
         let is_encrypted = caller.channel != Channel::Plain;
         let client = Client { address: caller.from.ip().to_canonical(), protocol, is_encrypted };
         let (mut all, now) = (self.0.lock(), Instant::now());
-        if all.len() >= REMEMBERED_MAX && !all.contains_key(&client) {
-            // If all of them are still there, an administrator knows enough.
+        if all.len() >= TRACKED_MAX && !all.contains_key(&client) {
+            // If all tracked clients are still connected, skip this one: the list is already informative enough.
             let gone = all.iter().filter(|(_, seen)| seen.open == 0).min_by_key(|(_, seen)| seen.last);
             let gone = gone.map(|(client, _)| *client)?;
             all.remove(&gone);
         }
         let seen = all.entry(client).or_insert(Seen { open: 0, last: now });
         *seen = Seen { open: seen.open + 1, last: now };
-        Some(Visit { all: self.clone(), client })
+        Some(AnonymousConnection { all: self.clone(), client })
     }
 
-    /// All that are remembered, at this time of the cluster.
+    /// Lists all tracked clients. `now_ms` is the current cluster time.
     fn list(&self, now_ms: i64) -> Vec<AnonymousClient> {
         let described = |(client, seen): (&Client, &Seen)| {
             let ago = if seen.open > 0 { Duration::ZERO } else { seen.last.elapsed() };
@@ -79,7 +79,7 @@ impl Anonymous {
     }
 }
 
-impl Drop for Visit {
+impl Drop for AnonymousConnection {
     fn drop(&mut self) {
         if let Some(seen) = self.all.0.lock().get_mut(&self.client) {
             *seen = Seen { open: seen.open.saturating_sub(1), last: Instant::now() };
@@ -87,29 +87,29 @@ impl Drop for Visit {
     }
 }
 
-/// The clients without a login that have come to this node.
+/// Returns the unauthenticated clients that have connected to this node.
 pub fn anonymous_clients(member: &Member, usage: &Usage) -> Vec<AnonymousClient> {
     usage.anonymous.list(member.clock.now_ms())
 }
 
-/// The clients without a login that have come to any node.
+/// Returns the unauthenticated clients that have connected to any node.
 pub(crate) async fn all_anonymous_clients(member: &Arc<Member>, usage: &Usage) -> AnonymousClients {
     let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
-    let ask = others.map(|node| async move {
-        let asked = timeout(CALL_TIMEOUT, member.rpc.anonymous_clients(node, CALL_TIMEOUT));
-        (node, asked.await.ok().flatten())
+    let queries = others.map(|node| async move {
+        let query = timeout(CALL_TIMEOUT, member.rpc.anonymous_clients(node, CALL_TIMEOUT));
+        (node, query.await.ok().flatten())
     });
     let (mut clients, mut silent) = (anonymous_clients(member, usage), Vec::new());
-    for (node, told) in join_all(ask).await {
-        match told {
-            Some(told) => clients.extend(told),
+    for (node, response) in join_all(queries).await {
+        match response {
+            Some(response) => clients.extend(response),
             None => silent.push(node),
         }
     }
     AnonymousClients { clients: merged(clients), silent }
 }
 
-/// Each client once, as it was seen last, and the latest first.
+/// Keeps the latest entry of each client, and sorts by most recently seen.
 fn merged(mut clients: Vec<AnonymousClient>) -> Vec<AnonymousClient> {
     let same = |client: &AnonymousClient| (client.address, client.protocol, client.is_encrypted);
     clients.sort_unstable_by_key(|client| (same(client), Reverse(client.last_seen_ms)));
@@ -131,19 +131,19 @@ mod tests {
     }
 
     #[test]
-    fn only_those_without_a_login_are_remembered_and_the_latest_of_them() {
+    fn only_the_most_recent_unauthenticated_clients_are_tracked() {
         let all = Arc::new(Anonymous::default());
-        let stays = all.see(&from(0), ClientProtocol::Kafka).unwrap();
-        for number in 1..3 * REMEMBERED_MAX {
-            drop(all.see(&from(number), ClientProtocol::Quorate(7)).unwrap());
+        let stays = all.track(&from(0), ClientProtocol::Kafka).unwrap();
+        for number in 1..3 * TRACKED_MAX {
+            drop(all.track(&from(number), ClientProtocol::Quorate(7)).unwrap());
         }
         let listed = all.list(0);
         let has = |number: usize| listed.iter().any(|client| client.address == from(number).from.ip());
-        assert_eq!(listed.len(), REMEMBERED_MAX);
-        assert!(has(0) && !has(1) && has(3 * REMEMBERED_MAX - 1), "{listed:?}");
+        assert_eq!(listed.len(), TRACKED_MAX);
+        assert!(has(0) && !has(1) && has(3 * TRACKED_MAX - 1), "{listed:?}");
         drop(stays);
         let known = Caller { who: Identity::Owner, ..from(0) };
-        assert!(all.see(&known, ClientProtocol::Kafka).is_none());
+        assert!(all.track(&known, ClientProtocol::Kafka).is_none());
     }
 
     #[test]

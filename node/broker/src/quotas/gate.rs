@@ -1,4 +1,4 @@
-//! Holds back the reading of a connection while its user is over his quota.
+//! Throttling: pauses reads from a connection while its user is over quota.
 
 use std::{
     future::poll_fn,
@@ -11,27 +11,29 @@ use tokio::time::{Sleep, sleep_until};
 
 use super::account::Account;
 
-/// Stands before each request of a connection. What waits there was not read yet.
+/// A gate that each request of a connection must pass before it is read.
 #[derive(Debug)]
 pub struct Gate {
     account: Arc<Account>,
-    /// Whether the next request may come.
+    /// True if the next request may be read.
     is_open: bool,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Gate {
+    /// Creates a gate that enforces the quota of an account.
     pub fn new(account: Arc<Account>) -> Self {
         Self { account, is_open: false, pause: None }
     }
 
-    /// Ready once the next request may be read, after a second at the latest. It stays so until [`close`](Self::close).
+    /// Becomes ready when the next request may be read, after at most one second. Stays ready until
+    /// [`close`](Self::close).
     pub fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.is_open {
             return Poll::Ready(());
         }
         if self.pause.is_none() {
-            self.pause = self.account.hold().map(|until| Box::pin(sleep_until(until)));
+            self.pause = self.account.throttle().map(|until| Box::pin(sleep_until(until)));
         }
         if let Some(pause) = &mut self.pause {
             ready!(pause.as_mut().poll(context));
@@ -40,7 +42,7 @@ impl Gate {
         Poll::Ready(())
     }
 
-    /// A request was read.
+    /// Closes the gate after a request has been read.
     pub fn close(&mut self) {
         self.is_open = false;
     }
@@ -64,7 +66,7 @@ mod tests {
     use crate::quotas::account::tests::{account, state};
 
     #[tokio::test]
-    async fn who_is_over_his_quota_waits_and_each_of_his_connections_gets_its_turn() {
+    async fn a_user_over_quota_is_throttled_fairly_across_connections() {
         const ALL: usize = 30;
         let (greedy, limited) = (account(), state(1, &[(QuotaKind::Requests, 20)]));
         let taken = Cell::new(0);

@@ -1,11 +1,13 @@
-//! What clients use of this node, by user, and how they are held to their quotas.
+//! Per-user usage accounting and quota enforcement on this node.
 //!
-//! * `rate` decides how long somebody has to wait: a pure function of the time.
-//! * `account` has what one user has used, over all of his connections.
-//! * `gate` holds back the reading of a connection. So what waits stays in the network, and not in the memory of the node.
-//! * `anonymous` remembers who comes without a login.
+//! * `rate_limiter`: computes delays, as a pure function of time.
+//! * `account`: the usage of one user, across all of their connections.
+//! * `gate`: pauses reads from a connection, so that throttled requests stay in the network buffers instead of the
+//!   node's memory.
+//! * `anonymous`: tracks unauthenticated clients.
 //!
-//! Not here: what a quota is (`metadata/src/state/users/quotas.rs`), and how the memory of the node is shared out (`clients/shares.rs`).
+//! Quotas are defined in `metadata/src/state/users/quotas.rs`. Fair sharing of the node's memory is in
+//! `node/cluster/src/budget/shares.rs`.
 
 mod account;
 mod anonymous;
@@ -27,7 +29,7 @@ pub(crate) use anonymous::all_anonymous_clients;
 pub use anonymous::anonymous_clients;
 pub use gate::Gate;
 
-/// The accounts of all users who have come since the node has started.
+/// The accounts of all users who have connected since the node started.
 #[derive(Debug, Default)]
 pub struct Usage {
     accounts: Mutex<HashMap<Name, Arc<Account>>>,
@@ -35,8 +37,8 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// The account of a client. All clients without a login have one together. Who owns the data directory has no quota: he must always
-    /// get in.
+    /// Returns the account of a client. All unauthenticated clients share one. The owner of the data directory has no
+    /// quota, because they must always be able to connect.
     pub(crate) fn account(&self, identity: &Identity, state: &MetadataState) -> Arc<Account> {
         let user = match identity {
             Identity::Owner => return Arc::default(),
@@ -44,19 +46,19 @@ impl Usage {
             Identity::Certified(user) => user.clone(),
             Identity::Anonymous => match Name::parse(ANONYMOUS) {
                 Ok(anonymous) => anonymous,
-                // Cannot happen: it is a name.
+                // Unreachable: the constant is a valid name.
                 Err(_) => return Arc::default(),
             },
         };
         let mut accounts = self.accounts.lock();
         if accounts.len() > USERS_MAX {
-            // Those of deleted users.
+            // Remove the accounts of deleted users.
             accounts.retain(|user, account| state.user(user).is_some() || Arc::strong_count(account) > 1);
         }
         accounts.entry(user).or_insert_with_key(|user| Arc::new(Account::new(user.clone()))).clone()
     }
 
-    /// What the users with a quota have used, by name.
+    /// Returns the usage of the users who have a quota, sorted by name.
     pub fn totals(&self, state: &MetadataState) -> Vec<(Name, Totals)> {
         let accounts = self.accounts.lock();
         let limited = accounts.iter().filter(|(user, _)| !state.quota(user).is_empty());

@@ -1,4 +1,5 @@
-//! Lets a client in once it is known who it is. From then on it shares the node with the other connections of its user.
+//! Admission of a client once its identity is known. From then on, it shares the node's resources with the other
+//! connections of its user.
 
 use quorate_metadata::{Identity, Rights};
 use quorate_node_cluster::budget::Origin;
@@ -8,18 +9,18 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::ClientSession;
 use crate::quotas::{Connected, QuotaReached};
 
-/// Why a client cannot stay that the node would serve.
+/// The reason why an otherwise valid client is not admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionError {
-    #[error(
-        "it has {0} connections to the node already, all that its quota allows; close some, or ask for a higher quota"
-    )]
+    /// The user has reached their quota of this many connections.
+    #[error("the user has reached their quota of {0} connections to this node; close some, or ask for a higher quota")]
     Quota(u64),
+    /// The node has no connection slot for this client.
     #[error("the node is at its limit of client connections; close some or raise limits.client_connections")]
     Full,
 }
 
-/// What a client has for as long as it is connected.
+/// A guard for the resources that a client holds while it is connected.
 #[derive(Debug)]
 pub struct AdmissionGuard {
     _connected: Connected,
@@ -27,10 +28,11 @@ pub struct AdmissionGuard {
 }
 
 impl ClientSession {
-    /// Lets the client in as `who`.
+    /// Admits the client as `who`.
     ///
     /// # Errors
-    /// If that user has too many connections. When the node has no place left, only administrators get in who have logged in.
+    /// If that user has too many connections. When the node has no free slot, only authenticated administrators are
+    /// admitted.
     pub fn admit_as(&mut self, who: Identity) -> Result<AdmissionGuard, AdmissionError> {
         let state = self.broker.cluster.member().map(|member| member.metadata.state()).unwrap_or_default();
         let identity = &who;
@@ -41,14 +43,14 @@ impl ClientSession {
             Identity::Anonymous | Identity::Owner => self.caller.from.into(),
         };
         let administrator = if self.has_slot {
-            if !self.activity.belong_to(origin) {
+            if !self.activity.assign_to(origin) {
                 return Err(AdmissionError::Full);
             }
             None
         } else {
-            let is_one = identity.user().is_some() && state.rights(identity).is_some_and(Rights::is_admin);
-            let place = if is_one { self.broker.connections.place_for_administrator() } else { None };
-            Some(place.ok_or(AdmissionError::Full)?)
+            let is_admin = identity.user().is_some() && state.rights(identity).is_some_and(Rights::is_admin);
+            let slot = if is_admin { self.broker.connections.administrator_slot() } else { None };
+            Some(slot.ok_or(AdmissionError::Full)?)
         };
         (self.caller.who, self.account, self.origin) = (who, account, origin);
         Ok(AdmissionGuard { _connected: connected, _administrator: administrator })
@@ -56,8 +58,8 @@ impl ClientSession {
 }
 
 impl From<AdmissionError> for ScramError {
-    fn from(no_place: AdmissionError) -> Self {
-        match no_place {
+    fn from(error: AdmissionError) -> Self {
+        match error {
             AdmissionError::Quota(most) => Self::QuotaReached(most),
             AdmissionError::Full => Self::Full,
         }
@@ -65,8 +67,8 @@ impl From<AdmissionError> for ScramError {
 }
 
 impl From<AdmissionError> for Verdict {
-    fn from(no_place: AdmissionError) -> Self {
-        match no_place {
+    fn from(error: AdmissionError) -> Self {
+        match error {
             AdmissionError::Quota(_) => Self::QuotaReached,
             AdmissionError::Full => Self::Full,
         }

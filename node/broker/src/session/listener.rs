@@ -1,4 +1,4 @@
-//! The listener that a client came by.
+//! The listener that accepted a client's connection.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -9,23 +9,24 @@ use quorate_protocol::NodeInfo;
 
 use crate::{Broker, caller::Caller, limits::ConnectionTable};
 
-/// Connections at the socket for administrators. They have room when the other clients have taken all of theirs.
+/// The connection limit of the admin socket. Its slots are separate, so it stays available when all client slots are
+/// taken.
 const OWNERS_MAX: usize = 16;
 
-/// The listener that a client came by. It decides which addresses of the nodes the client is told, and which topics Kafka's clients
-/// see.
+/// The listener that accepted a connection. It determines the node addresses that are advertised to the client, and the
+/// topics that Kafka clients see.
 #[derive(Clone, Debug)]
 pub enum ClientListener {
-    /// The first one, `listen`.
+    /// The primary listener, `listen`.
     First,
-    /// One of the others.
+    /// An additional listener.
     Further(Arc<ListenerConfig>),
-    /// The socket in the data directory (`admin_socket.rs`).
+    /// The admin socket in the data directory (`node/src/admin_socket.rs`).
     Owner,
 }
 
 impl ClientListener {
-    /// The stream to which it is bound.
+    /// Returns the stream to which the listener is bound.
     pub fn stream(&self) -> Option<&Name> {
         match self {
             Self::Further(listener) => listener.stream.as_ref(),
@@ -33,7 +34,7 @@ impl ClientListener {
         }
     }
 
-    /// What is known of a client that has just connected.
+    /// Returns the initial state of a client that has just connected.
     pub fn caller(&self, from: SocketAddr) -> Caller {
         let anonymous = Caller::anonymous(from);
         match self {
@@ -42,7 +43,7 @@ impl ClientListener {
         }
     }
 
-    /// The connections that share their places with those of this listener.
+    /// Returns the connection table that limits this listener.
     pub fn connections(&self, broker: &Broker) -> Arc<ConnectionTable> {
         match self {
             Self::Owner => ConnectionTable::new(OWNERS_MAX),
@@ -50,7 +51,8 @@ impl ClientListener {
         }
     }
 
-    /// Where clients of this listener reach a node; `None` if the node has no listener of this name, or has not told it.
+    /// Returns a node's address for clients of this listener, or `None` if the node has no listener with this name or
+    /// has not advertised it.
     fn address(&self, member: &Member, node: &NodeInfo) -> Option<Address> {
         match self {
             Self::First | Self::Owner => Some(node.client_address.clone()),
@@ -58,8 +60,8 @@ impl ClientListener {
         }
     }
 
-    /// The nodes that clients of this listener reach, with the addresses for them. At another listener of the other nodes, topics may
-    /// have other names.
+    /// Returns the nodes that clients of this listener can reach, with their addresses on this listener. Other nodes
+    /// are omitted, because topics may have different names on a different listener.
     pub fn reachable(&self, member: &Member, mut nodes: Vec<NodeInfo>) -> Vec<NodeInfo> {
         nodes.retain_mut(|node| match self.address(member, node) {
             Some(address) => {
@@ -71,7 +73,8 @@ impl ClientListener {
         nodes
     }
 
-    /// Gives all nodes the addresses for clients of this listener. A node without such a listener keeps its first address.
+    /// Sets each node's address to the one for clients of this listener. A node without such a listener keeps its
+    /// primary address.
     pub async fn readdress(&self, member: &Member, nodes: &mut [NodeInfo]) {
         if !matches!(self, Self::Further(_)) {
             return;

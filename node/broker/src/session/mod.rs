@@ -71,7 +71,7 @@ impl ClientSession {
     pub fn begin(&self, protocol: ClientProtocol) -> impl Sized + use<> {
         self.activity.enter();
         self.access.follow(&self.caller.who);
-        self.broker.usage.anonymous.see(&self.caller, protocol)
+        self.broker.usage.anonymous.track(&self.caller, protocol)
     }
 
     /// Returns this node as a cluster member.
@@ -82,7 +82,8 @@ impl ClientSession {
         self.caller.member(&self.broker.cluster).ok_or_else(errors::not_ready)
     }
 
-    /// Returns true if the client must authenticate before it can send requests. A node that is not ready does not know that yet.
+    /// Returns true if the client must authenticate before it can send requests. A node that is not ready does not know
+    /// that yet.
     #[must_use]
     pub fn needs_login(&self) -> bool {
         self.caller.who == Identity::Anonymous
