@@ -1,16 +1,16 @@
-//! What clients may do: with real nodes, logins and all.
+//! Authentication and authorization, tested against real nodes.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod audit;
+mod authorization;
 mod calls;
 mod certificates;
-mod closed;
 mod members;
 mod metrics;
 mod own_password;
 mod quotas;
-mod refused;
 mod revoked;
+mod secured_cluster;
 mod tenants;
 mod threats;

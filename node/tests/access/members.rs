@@ -1,4 +1,4 @@
-//! Two users of one consumer group.
+//! Two users in the same consumer group.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use quorate_protocol::{
 use tokio::time::timeout;
 
 use crate::{
-    closed::{Closed, PATIENCE, name},
-    refused::connect,
+    authorization::connect,
+    secured_cluster::{Closed, PATIENCE, name},
 };
 
 const RIGHTS: &[&str] = &["read shop/orders", "read group:shared"];
 
-/// What a program says that names the only member of the group: that it is alive, has read a record, and leaves.
+/// Requests that name the group's only member: a heartbeat, an offset commit and a leave request.
 async fn requests(client: &Client, partition: PartitionId) -> [GroupRequest; 3] {
     let group = || name("shared");
     let described = client.group(&group()).await.unwrap();

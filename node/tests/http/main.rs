@@ -1,9 +1,9 @@
-//! The HTTP port of real nodes: who is served, and what stays free for probes.
+//! The HTTP port of real nodes: access control, and the capacity reserved for probes.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod connection_limits;
 mod exchange;
 mod nodes;
-mod places;
 mod upgrades;
 mod users;

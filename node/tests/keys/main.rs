@@ -1,9 +1,9 @@
-//! Nodes that know each other by their keys, and what others hear of them.
+//! Mutual TLS between nodes: authentication by node keys, and protection against eavesdropping.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-mod newcomers;
+mod eavesdropper;
+mod key_discovery;
 mod nodes;
-mod overheard;
-mod sealing;
-mod strangers;
+mod tls_migration;
+mod unknown_peers;
