@@ -107,8 +107,8 @@ const CONFINED: [(&str, &[&str]); 7] = [
     // TLS is set up in one place, so that all of it names the same cryptography.
     ("rustls*", &["quorate-protocol"]),
     ("tokio-rustls", &["quorate-protocol"]),
-    // Certificates are made by nodes. The protocol's tests need some.
-    ("rcgen", &["quorate-node-cluster", "quorate-protocol"]),
+    // Certificates are made by nodes. The tests of the node and of the protocol need some.
+    ("rcgen", &["quorate-node-cluster", "quorate-node", "quorate-protocol"]),
     (
         "tarpc",
         &[

@@ -1,4 +1,4 @@
-//! Who asks: found out once for each request, whatever it asks for.
+//! Authentication of HTTP requests.
 
 use axum::{
     extract::FromRequestParts,
@@ -14,18 +14,18 @@ use crate::{
     session,
 };
 
-/// Who asks, with a client in this name. Handlers take it as an argument.
+/// The user of a request, with a client that acts as that user. Handlers take it as an extractor.
 ///
-/// A login in the header `Authorization` counts first, then the session of a browser, then a certificate.
+/// The `Authorization` header takes precedence over a session cookie, which takes precedence over a certificate.
 #[derive(Clone, Debug)]
 pub(crate) struct Asker {
-    /// The user, with the password or token that was shown. `None` without a login.
+    /// The user, with the password or token that was presented. `None` if unauthenticated.
     pub(crate) login: Option<LoginName>,
-    /// Does everything that is asked for, with the rights of this user.
+    /// Executes requests with the permissions of this user.
     pub(crate) client: Client,
     /// The connection.
     pub(crate) visitor: Visitor,
-    /// The page that is asked for, to return to after a login. What changes something has none.
+    /// The requested page, to return to after a login. `None` for requests that change something.
     pub(crate) page: Option<String>,
 }
 
@@ -33,11 +33,14 @@ impl FromRequestParts<Shared> for Asker {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        let visitor =
-            parts.extensions.get::<Visitor>().cloned().ok_or_else(|| Problem::internal("nobody knows who asks"))?;
+        let visitor = parts
+            .extensions
+            .get::<Visitor>()
+            .cloned()
+            .ok_or_else(|| Problem::internal("the connection of the request is unknown"))?;
         let login = match parts.headers.get(AUTHORIZATION) {
             Some(header) => Some(log_in(shared, &visitor, header).await?),
-            // Nor does a session count where everybody on the way could read it.
+            // Sessions are not accepted over unencrypted remote connections either.
             None => session::user(shared.host.as_ref(), &parts.headers)
                 .filter(|_| visitor.may_log_in())
                 .or_else(|| visitor.certified.clone()),
@@ -50,11 +53,13 @@ impl FromRequestParts<Shared> for Asker {
 
 async fn log_in(shared: &Shared, visitor: &Visitor, header: &axum::http::HeaderValue) -> Result<LoginName, Problem> {
     if !visitor.may_log_in() {
-        return Err(Problem::forbidden("a login needs https://: everybody on the way could read it"));
+        return Err(Problem::forbidden(
+            "authentication requires https://, because credentials would otherwise be sent unencrypted",
+        ));
     }
     let (name, secret) = credentials(header).ok_or_else(|| {
         Problem::not_logged_in(
-            "the header Authorization has no login: send Basic, as curl --user NAME:SECRET does, or Bearer NAME:SECRET",
+            "the Authorization header has no valid credentials: send Basic, as curl --user NAME:SECRET does, or Bearer NAME:SECRET",
         )
     })?;
     shared.host.log_in(visitor, &name, &secret).await.map_err(|refused| match refused {

@@ -52,7 +52,7 @@ pub use partition::{
     Append, AppendError, AppendKind, AppendTicket, Appended, EpochEnd, IdleProducer, KeyTable, KeyedBatch, LookupError,
     Outcome, PartitionReplica, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
 };
-pub use repair::Mended;
+pub use repair::RepairOutcome;
 pub use replacement::{GroupMembers, Replacement, ReplacementStep, StepError, StepProgress};
 pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica, RaftStatus, Role};
 pub use retention::Retention;

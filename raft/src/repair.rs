@@ -25,7 +25,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of a round of repair.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Mended {
+pub struct RepairOutcome {
     /// Segments repaired.
     pub segments: u64,
     /// Entries fetched for them.
@@ -62,9 +62,9 @@ impl RaftReplica {
     /// call repairs it. Blocks.
     ///
     /// `pace` gets the bytes of each fetch and blocks as long as they may take.
-    pub fn mend(&self, runtime: &Handle, pace: &mut dyn FnMut(u64)) -> Mended {
+    pub fn repair_damage(&self, runtime: &Handle, pace: &mut dyn FnMut(u64)) -> RepairOutcome {
         let log = self.store().log();
-        let mut mended = Mended::default();
+        let mut repaired = RepairOutcome::default();
         let damaged = log.damaged_segments();
         if damaged.iter().any(|segment| !segment.finished) {
             self.store().seal();
@@ -78,8 +78,8 @@ impl RaftReplica {
             let number = segment.number;
             match segment.finished.then(|| log.repair(number, &mut fetch)) {
                 Some(Ok(report)) => {
-                    mended.segments += 1;
-                    mended.entries += report.entries;
+                    repaired.segments += 1;
+                    repaired.entries += report.entries;
                 }
                 Some(Err(error)) => {
                     tracing::warn!(
@@ -88,13 +88,13 @@ impl RaftReplica {
                         %error,
                         "a damaged segment could not be repaired yet"
                     );
-                    mended.left += 1;
+                    repaired.left += 1;
                 }
-                None => mended.left += 1,
+                None => repaired.left += 1,
             }
         }
         self.notes().note(Change::Role);
-        mended
+        repaired
     }
 
     /// Entries from `indexes.start` on, from the first peer that has them.

@@ -1,4 +1,4 @@
-//! Logins of browsers and scripts: with a login in the header `Authorization` once, and with a cookie from then on.
+//! The session endpoints: exchange the credentials in the `Authorization` header for a cookie.
 
 use axum::{
     extract::State,
@@ -18,25 +18,25 @@ use crate::{Shared, asker::Asker, problem::Problem, query::Query, session};
 /// A session.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct SessionView {
-    /// The user, with the token that was shown.
+    /// The user, with the token that was presented.
     #[schema(example = "anna/ci")]
     login: String,
-    /// How long it lasts.
+    /// The lifetime of the session.
     expires_in_ms: u64,
 }
 
 /// Log in
 ///
-/// The answer sets a cookie that every node accepts. It ends after twelve hours, and once the password or token is changed or revoked.
+/// The response sets a cookie that every node accepts. It expires after twelve hours, or when the password or token is changed or revoked.
 #[utoipa::path(
     post,
     path = "/v1/session",
     tag = "session",
     responses((
         status = 200,
-        description = "The session has begun",
+        description = "The session was created",
         body = SessionView,
-        headers(("Set-Cookie" = String, description = "The session")),
+        headers(("Set-Cookie" = String, description = "The session cookie")),
     )),
 )]
 pub(super) async fn begin(
@@ -46,13 +46,16 @@ pub(super) async fn begin(
     uri: Uri,
 ) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
-    // A cookie must not live on by itself: it would outlast whoever lost it.
+    // A cookie cannot renew itself, or a stolen one would never expire.
     let shown = asker.login.as_ref().filter(|_| headers.contains_key(AUTHORIZATION));
     let login = shown.ok_or_else(|| {
-        Problem::not_logged_in("who is it? Send the login in the header Authorization, as curl -u NAME:SECRET does")
+        Problem::not_logged_in(
+            "authentication required: send credentials in the Authorization header, as curl -u NAME:SECRET does",
+        )
     })?;
-    let cookie = session::begin(shared.host.as_ref(), login, &asker.visitor)
-        .ok_or_else(|| Problem::not_logged_in(format!("{login} was revoked a moment ago: log in with another one")))?;
+    let cookie = session::begin(shared.host.as_ref(), login, &asker.visitor).ok_or_else(|| {
+        Problem::not_logged_in(format!("{login} has just been revoked: log in with other credentials"))
+    })?;
     let view = SessionView { login: login.to_string(), expires_in_ms: milliseconds(session::LIFETIME) };
     Ok(([(SET_COOKIE, cookie)], Line(view)).into_response())
 }
@@ -64,8 +67,8 @@ pub(super) async fn begin(
     tag = "session",
     responses((
         status = 204,
-        description = "The session is over",
-        headers(("Set-Cookie" = String, description = "Removes the session")),
+        description = "The session was ended",
+        headers(("Set-Cookie" = String, description = "Removes the session cookie")),
     )),
 )]
 pub(super) async fn end(asker: Asker, uri: Uri) -> Result<Response, Problem> {

@@ -1,6 +1,6 @@
-//! Logging in and out with a browser.
+//! The login and logout pages.
 //!
-//! The node keeps no session: see `session.rs`. It counts wrong secrets itself, for all ways to log in together.
+//! Sessions are not stored on the node: see `session.rs`. The node throttles failed logins across all protocols.
 
 use axum::{
     Router,
@@ -22,14 +22,14 @@ use super::{
 };
 use crate::{Shared, asker::Asker, host::LoginRefused, session};
 
-/// Where to go if nobody says.
+/// The default page after a login.
 const CONSOLE: &str = "/console";
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new().route("/console/login", get(show).post(log_in)).route("/console/logout", post(log_out))
 }
 
-/// The address of the form. After the login, the browser returns to the page that is asked for now.
+/// Returns the URL of the login form, which redirects back to the requested page.
 pub(super) fn address(asker: &Asker) -> String {
     let to = asker.page.as_deref().unwrap_or(CONSOLE);
     format!("/console/login?to={}", utf8_percent_encode(to, NON_ALPHANUMERIC))
@@ -48,7 +48,7 @@ async fn log_in(State(shared): State<Shared>, asker: Asker, fields: Fields) -> R
         page
     };
     if !asker.visitor.may_log_in() {
-        return refuse(StatusCode::FORBIDDEN, "Nothing was checked.");
+        return refuse(StatusCode::FORBIDDEN, "The credentials were not checked.");
     }
     // A secret may begin or end with a space.
     let login = match shared.host.log_in(&asker.visitor, name, fields.raw("secret").unwrap_or_default()).await {
@@ -68,7 +68,7 @@ async fn log_in(State(shared): State<Shared>, asker: Asker, fields: Fields) -> R
     };
     match session::begin(shared.host.as_ref(), &login, &asker.visitor) {
         Some(cookie) => with_cookie(layout::go_to(to), cookie),
-        None => refuse(StatusCode::UNAUTHORIZED, "This login was revoked just now."),
+        None => refuse(StatusCode::UNAUTHORIZED, "These credentials have just been revoked."),
     }
 }
 
@@ -85,14 +85,14 @@ fn with_cookie(mut page: Response, cookie: HeaderValue) -> Response {
     page
 }
 
-/// A page of the console, and of nobody else: the address may come from a link that somebody has sent.
+/// Restricts the redirect target to console pages, because it may come from an untrusted link.
 fn own_page(to: &str) -> &str {
     let rest = to.strip_prefix(CONSOLE).filter(|rest| rest.is_empty() || rest.starts_with(['/', '?']));
     let is_plain = to.bytes().all(|byte| byte.is_ascii_graphic());
     if rest.is_some_and(|rest| !rest.starts_with("/login")) && is_plain { to } else { CONSOLE }
 }
 
-/// A login that leads to the page that is asked for now.
+/// Renders a login form that redirects to the requested page.
 pub(super) fn form(asker: &Asker) -> Markup {
     form_for(asker, asker.page.as_deref().unwrap_or(CONSOLE), "")
 }
@@ -105,7 +105,7 @@ fn form_for(asker: &Asker, to: &str, name: &str) -> Markup {
                 label {
                     span { "Name" }
                     input name="name" value=(name) required autofocus autocomplete="username" autocapitalize="off" spellcheck="false";
-                    small { "Such as anna, or anna/ci for the token ci of anna." }
+                    small { "For example anna, or anna/ci for anna's token ci." }
                 }
                 label {
                     span { "Password or token" }
@@ -115,7 +115,7 @@ fn form_for(asker: &Asker, to: &str, name: &str) -> Markup {
             }
         } @else {
             p.note {
-                "A login needs " code { "https://" } ", since everybody on the way could read it. Give the node a certificate, or reach it through "
+                "Logging in requires " code { "https://" } ", because credentials would otherwise be sent unencrypted. Give the node a certificate, or connect through "
                 "an encrypted tunnel at " code { "localhost" } "."
             }
         }

@@ -122,7 +122,7 @@ async fn follow(member: &Arc<Member>, WatchedFiles { kind, meanwhile, read }: Wa
                 unhealthy: false,
                 message: format!("{meanwhile}: {why}"),
             });
-            member.noted.set(kind, condition);
+            member.task_conditions.set(kind, condition);
             last_error = now;
         }
     }

@@ -21,7 +21,7 @@ use crate::{
     budget::Budget,
     certificates::Certificates,
     health::{
-        clocks::SharedClock, conditions::Noted, failure_detector::FailureDetector, peer_details::PeerDetails,
+        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, peer_details::PeerDetails,
         peer_status::PeerStatusTable,
     },
     identity::Identity,
@@ -180,13 +180,13 @@ impl Cluster {
             peer_details: PeerDetails::new(),
             clock,
             detector: FailureDetector::default(),
-            noted: Noted::default(),
+            task_conditions: TaskConditions::default(),
             client_slots,
             certificates: self.certificates.clone(),
             elections: AtomicU64::new(0),
             began: Instant::now(),
             producer_ids: Mutex::new(0..0),
-            said: parking_lot::Mutex::default(),
+            cached_status: parking_lot::Mutex::default(),
         });
         assert!(self.member.set(member.clone()).is_ok(), "a node joins its cluster once");
         member

@@ -18,7 +18,7 @@ use crate::{
     budget::Budget,
     certificates::Certificates,
     health::{
-        clocks::SharedClock, conditions::Noted, failure_detector::FailureDetector, peer_details::PeerDetails,
+        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, peer_details::PeerDetails,
         peer_status::PeerStatusTable,
     },
     identity::Identity,
@@ -66,7 +66,7 @@ pub struct Member {
     /// The free space on the disk that holds the logs.
     pub space: DiskSpace,
     /// The conditions that background tasks have set.
-    pub(crate) noted: Noted,
+    pub(crate) task_conditions: TaskConditions,
     /// The slots for client connections. The node reports a condition when none is free.
     pub(crate) client_slots: Arc<Budget>,
     /// The TLS certificates that this node presents to clients.
@@ -76,7 +76,7 @@ pub struct Member {
     /// The time at which this node became active in the cluster, since startup.
     pub began: Instant,
     pub(crate) producer_ids: Mutex<Range<u64>>,
-    pub(crate) said: parking_lot::Mutex<CachedStatus>,
+    pub(crate) cached_status: parking_lot::Mutex<CachedStatus>,
 }
 
 /// The status that this node last published.
@@ -119,7 +119,7 @@ impl Member {
     }
 
     fn cached_status(&self) -> MutexGuard<'_, CachedStatus> {
-        let mut cached = self.said.lock();
+        let mut cached = self.cached_status.lock();
         if cached.at.is_none_or(|at| at.elapsed() >= STATUS_AGE_MAX) {
             let status = self.status();
             cached.at = Some(Instant::now());

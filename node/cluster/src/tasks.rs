@@ -6,10 +6,10 @@
 //! | `begin_metadata_group` | the first seed, once | initializes the metadata group |
 //! | `register`, `register_key` | every node | its own row and key in the metadata |
 //! | `keep_directory` | every node | its copy of the peer addresses and keys |
-//! | `move_links` | every node | switches its peer connections to TLS during the migration |
-//! | `close_new_cluster` | **metadata leader** | once, if formed with a secret: level, required authentication |
-//! | `watch_nodes`, `compare_clocks` | every node | only local health state |
-//! | `ask_peers` | every node | local health state; stops the node if it was removed |
+//! | `migrate_connections` | every node | switches its peer connections to TLS during the migration |
+//! | `require_authentication` | **metadata leader** | once, if formed with a secret: level, required authentication |
+//! | `ping_peers`, `compare_clocks` | every node | only local health state |
+//! | `poll_peers` | every node | local health state; stops the node if it was removed |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
 //! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
@@ -22,7 +22,7 @@
 //! | `plan_moves`, `drive_moves` | **metadata leader** | reassignments, removals, metadata level, internal topics |
 //! | `keep_certificate`, `keep_client_authorities` | every node | its server certificate, and the trusted client CAs |
 //! | `keep_authority` | **metadata leader** | the cluster's certificate authority, once |
-//! | `seal_peers` | **metadata leader** | requires mutual TLS between nodes |
+//! | `require_mutual_tls` | **metadata leader** | requires mutual TLS between nodes |
 //! | `keep_metadata_voters` | **metadata leader** | the membership of the metadata group |
 
 use std::sync::Arc;
@@ -44,13 +44,13 @@ use crate::{
 /// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
 pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>) {
     tasks.spawn(forming::begin_metadata_group(cluster.clone(), member.rpc.clone()));
-    tasks.spawn(initial_auth::close_new_cluster(member.clone()));
+    tasks.spawn(initial_auth::require_authentication(member.clone()));
     tasks.spawn(registration::register(member.clone()));
     tasks.spawn(registration::register_key(member.clone()));
-    tasks.spawn(tls_migration::move_links(member.clone()));
+    tasks.spawn(tls_migration::migrate_connections(member.clone()));
     tasks.spawn(registration::keep_directory(member.clone()));
-    tasks.spawn(pings::watch_nodes(member.clone()));
-    tasks.spawn(polling::ask_peers(member.clone()));
+    tasks.spawn(pings::ping_peers(member.clone()));
+    tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));
     tasks.spawn(reconciler::reconcile(member.clone()));
     tasks.spawn(maintenance::delete_old_records(member.clone()));
@@ -65,7 +65,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(plan::plan_moves(member.clone()));
     tasks.spawn(mover::drive_moves(member.clone()));
     tasks.spawn(voters::keep_metadata_voters(member.clone()));
-    tasks.spawn(mutual_tls::seal_peers(member.clone()));
+    tasks.spawn(mutual_tls::require_mutual_tls(member.clone()));
     tasks.spawn(certificate_renewal::keep_certificate(member.clone()));
     tasks.spawn(certificate_renewal::keep_client_authorities(member.clone()));
     tasks.spawn(certificate_renewal::keep_authority(member.clone()));

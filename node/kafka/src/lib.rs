@@ -22,4 +22,4 @@ mod session;
 mod wire;
 
 pub use connection::serve;
-pub use wire::frames::is_size;
+pub use wire::{error::error_code, frames::is_size};

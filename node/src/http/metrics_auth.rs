@@ -27,7 +27,7 @@ use quorate_node_cluster::{Member, certificates::names};
 use quorate_protocol::{ApiError, scram::ScramError};
 
 use super::probes;
-use crate::metrics::requests::answered_http;
+use crate::metrics::requests::count_http_response;
 
 /// The reason that access to the metrics is denied.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +57,7 @@ pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Part
     let is_public = matches!(request.uri.path(), "/livez" | "/readyz");
     let admitted = if is_public { Ok(()) } else { admit(&broker, caller, request).await };
     let Err((status, why)) = admitted else { return probes::respond(broker, caller, request).await };
-    answered_http(status.as_u16());
+    count_http_response(status.as_u16());
     let mut response = Response::new(Full::new(Bytes::from(format!("{why}\n"))));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));

@@ -24,7 +24,7 @@ use super::{
     caught_up,
     metrics_auth::{self, AuthError},
 };
-use crate::metrics::{self, requests::answered_http};
+use crate::metrics::{self, requests::count_http_response};
 
 /// The number of bytes needed to recognize a probe. No request is shorter.
 pub(super) const FIRST_BYTES: usize = b"HEAD /metrics ".len();
@@ -49,7 +49,7 @@ pub(super) fn has(path: &str) -> bool {
 
 pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
     let response = route(broker, caller, request).await;
-    answered_http(response.status().as_u16());
+    count_http_response(response.status().as_u16());
     response
 }
 

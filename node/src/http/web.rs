@@ -28,7 +28,7 @@ use tokio::{
 use tower::ServiceExt;
 
 use super::{host::NodeHost, metrics_auth, probes, request_body::TimedBody, write_timeout::WriteTimeout};
-use crate::metrics::requests::answered_http;
+use crate::metrics::requests::count_http_response;
 
 const THREADS: usize = 2;
 /// The timeout for an idle connection, and for reading a request header.
@@ -218,7 +218,7 @@ impl Web {
         request.extensions_mut().insert(Visitor { from: caller.from, is_encrypted, certified });
         let Some(server) = self.server.get() else { return status(StatusCode::SERVICE_UNAVAILABLE) };
         let response = server.router.clone().oneshot(request).await.unwrap_or_else(|never| match never {});
-        answered_http(response.status().as_u16());
+        count_http_response(response.status().as_u16());
         response
     }
 

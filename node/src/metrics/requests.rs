@@ -13,7 +13,7 @@ use super::{
 static HTTP_REQUESTS: Mutex<BTreeMap<u16, u64>> = Mutex::new(BTreeMap::new());
 
 /// Counts a response of the HTTP port.
-pub(crate) fn answered_http(status: u16) {
+pub(crate) fn count_http_response(status: u16) {
     *HTTP_REQUESTS.lock().entry(status).or_default() += 1;
 }
 

@@ -31,10 +31,10 @@ use quorate_planted_bugs::PlantedBug;
 /// Bytes per read when an offset is looked up by time.
 const LOOKUP_BYTES: usize = 64 << 10;
 
-/// Why an offset was not looked up.
+/// The error of an offset lookup.
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
-    /// The replica does not lead, or no majority answers.
+    /// The replica does not lead, or no majority responds.
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// The log cannot be read.
@@ -74,14 +74,14 @@ pub struct Appended {
     pub base_offset: u64,
     /// The term it was appended in, or a later one if it is a duplicate.
     pub leader_epoch: u64,
-    /// Whether an earlier try of the same append wrote the batch.
+    /// True if an earlier attempt wrote the batch.
     pub duplicate: bool,
 }
 
-/// Why a batch was not appended, as far as is known.
+/// The error of an append.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The partition's state refuses the batch.
+    /// The partition's state rejects the batch.
     #[error("refused: {0:?}")]
     Refused(Outcome),
     /// The batch was not proposed, or its outcome is unknown.
@@ -92,14 +92,14 @@ pub enum AppendError {
 /// An admitted append; its place in the order is fixed.
 #[derive(Debug)]
 pub enum AppendTicket {
-    /// The answer was known at once.
+    /// The result was known immediately.
     Known(Result<Appended, AppendError>),
     /// The batch is proposed; the result is still to come.
     Pending(ProposalResult),
 }
 
 impl AppendTicket {
-    /// Waits for the answer.
+    /// Waits for the result.
     ///
     /// # Errors
     /// See [`AppendError`].
@@ -148,7 +148,7 @@ impl PartitionReplica {
     /// Opens or creates the replica and starts it.
     ///
     /// # Errors
-    /// See [`ReplicaOpenError`]. In doubt the replica is refused, and its files stay as they are.
+    /// See [`ReplicaOpenError`]. A replica that may be corrupt is not started, and its files are not changed.
     pub async fn open(environment: &Environment, record: &ReplicaRecord) -> Result<Self, ReplicaOpenError> {
         debug_assert!(matches!(record.group, GroupId::Partition(_)));
         let (env, rec) = (environment.clone(), record.clone());
@@ -207,7 +207,7 @@ impl PartitionReplica {
         let leader_time_ms = self.clock.now_ms();
         let append = Append { index: 0, batch: header, kind, expected_end_offset, leader_time_ms };
         if self.refusal(&append).is_some() {
-            // Only the leader may refuse, and a later leader must not accept the same batch. So confirm leadership first.
+            // Only the leader may reject, and a later leader must not accept the same batch. So confirm leadership first.
             if let Err(error) = self.raft.linearize().await {
                 return AppendTicket::Known(Err(error.into()));
             }
@@ -230,7 +230,7 @@ impl PartitionReplica {
         }
     }
 
-    /// The sequence with which a producer goes on in this replica's log. `None` if the log does not know it in this epoch.
+    /// Returns the next sequence number of a producer in this replica's log, or `None` if it is unknown in this epoch.
     #[must_use]
     pub fn next_sequence(&self, producer_id: i64, epoch: i16) -> Option<i32> {
         let tracker = self.machine.tracker();
@@ -305,7 +305,7 @@ impl PartitionReplica {
     /// An end offset that covers everything acknowledged before this call.
     ///
     /// # Errors
-    /// When this replica does not lead, or no majority answers.
+    /// When this replica does not lead, or no majority responds.
     pub async fn linearizable_end_offset(&self) -> Result<u64, ProposeError> {
         #[cfg(feature = "planted-bugs")]
         if PlantedBug::StaleEndOffsets.is_planted() {
@@ -319,7 +319,7 @@ impl PartitionReplica {
     /// the linearizable end offset if there is none.
     ///
     /// # Errors
-    /// When this replica does not lead, no majority answers, or the log cannot be read.
+    /// When this replica does not lead, no majority responds, or the log cannot be read.
     pub async fn offset_at_time(&self, time_ms: i64) -> Result<u64, LookupError> {
         let end = self.linearizable_end_offset().await?;
         let end_index = self.machine.committed().borrow().end_index;
@@ -337,12 +337,12 @@ impl PartitionReplica {
         }
     }
 
-    /// Whether this replica leads, as far as it knows; otherwise the node that does.
+    /// Checks that this replica considers itself the leader.
     ///
     /// # Errors
     /// [`ProposeError::NotLeader`] or [`ProposeError::Stopped`].
     pub fn check_leader(&self) -> Result<(), ProposeError> {
-        // Asked for each batch, so without the rest of the status.
+        // Called for every batch, so it avoids building the whole status.
         if self.raft.is_leader() {
             return Ok(());
         }
@@ -358,7 +358,7 @@ impl PartitionReplica {
     /// rejected batches and Raft's own entries are left out. Reads from the disk run off the async threads.
     ///
     /// # Errors
-    /// When the disk fails or the log is damaged there, or the read is broken off.
+    /// When the disk fails or the log is damaged there, or the read is cancelled.
     pub async fn read(&self, offset: u64, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
         let first = self.raft.store().log().start().offset;
         if offset < first {
@@ -371,7 +371,7 @@ impl PartitionReplica {
             false => end_index,
         };
         let mut start = ReadStart::Offset(offset);
-        // Stretches without any accepted batch are skipped; each round moves on in the log.
+        // Ranges without any accepted batch are skipped; each round moves on in the log.
         loop {
             let frames = self.frames(start, end_index, bytes_max).await?;
             let Some(last) = frames.last().map(|frame| frame.index) else {
@@ -385,7 +385,7 @@ impl PartitionReplica {
         }
     }
 
-    /// As [`read`](Self::read), but only what is still in memory, and at once. Empty if `offset` is not.
+    /// As [`read`](Self::read), but only what is still in memory, without waiting. Empty if `offset` is not.
     #[must_use]
     pub fn read_recent(&self, offset: u64, bytes_max: usize) -> Vec<Frame> {
         let end_index = self.machine.committed().borrow().end_index;

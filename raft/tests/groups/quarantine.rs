@@ -132,7 +132,7 @@ async fn a_leader_that_finds_its_log_damaged_lets_another_lead() {
 /// Repairs a node's replica until no damage is left.
 async fn mended(cluster: &TestCluster, id: NodeId) {
     eventually("a sound log", async || {
-        cluster.mend(id).await;
+        cluster.repair_damage(id).await;
         cluster.partition(id).raft().status().damage.is_none().then_some(())
     })
     .await;
@@ -189,7 +189,7 @@ async fn what_no_peer_has_any_more_stays_damaged() {
     known(&cluster, damaged, &path).await;
     let others: Vec<NodeId> = cluster.all().into_iter().filter(|node| *node != damaged).collect();
     others.iter().for_each(|node| cluster.net.cut(damaged, *node));
-    let mended = cluster.mend(damaged).await;
+    let mended = cluster.repair_damage(damaged).await;
     assert_eq!((mended.segments, mended.left), (0, 1));
     assert!(cluster.partition(damaged).raft().status().damage.is_some());
     // A trim removes the damaged records, so the damage is gone, too.

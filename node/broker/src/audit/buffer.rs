@@ -96,7 +96,7 @@ impl Buffer {
 
     /// Emits the repeat counts of the period, and the number of events that were not recorded individually.
     fn end_period(&mut self, now: Instant) {
-        for (rest, whose) in [(self.users.end(), "users"), (self.unauthenticated.end(), "strangers")] {
+        for (rest, whose) in [(self.users.end(), "users"), (self.unauthenticated.end(), "unauthenticated clients")] {
             for (event, count) in rest.repeats {
                 self.push(event, count, now);
             }

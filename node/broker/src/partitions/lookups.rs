@@ -6,7 +6,8 @@ use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse};
-use quorate_raft::{EpochEnd, LookupError, PartitionReplica};
+pub use quorate_raft::EpochEnd;
+use quorate_raft::{LookupError, PartitionReplica};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{errors, locate::find};

@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Revokes all permissions of unauthenticated clients, once. Acts only on the metadata leader.
-pub(crate) async fn close_new_cluster(member: Arc<Member>) {
+pub(crate) async fn require_authentication(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     // The operator who created the secret also owns the data directories.
     let change = ChangeUsers { by: Identity::Owner, change: UserChange::Close };

@@ -7,9 +7,9 @@ use quorate_protocol::Condition;
 
 /// The conditions that background tasks of this node have set, by kind.
 #[derive(Debug, Default)]
-pub(crate) struct Noted(Mutex<BTreeMap<&'static str, Condition>>);
+pub(crate) struct TaskConditions(Mutex<BTreeMap<&'static str, Condition>>);
 
-impl Noted {
+impl TaskConditions {
     /// Sets the condition of a kind, or clears it.
     pub(crate) fn set(&self, kind: &'static str, condition: Option<Condition>) {
         let mut conditions = self.0.lock();

@@ -58,7 +58,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         let to_lead_nothing = us.drained || us.leaving.is_some();
         if !to_lead_nothing {
             resignation = None;
-            member.noted.set(STILL_LEADS, None);
+            member.task_conditions.set(STILL_LEADS, None);
             if since.elapsed() < STABLE_FOR {
                 continue;
             }

@@ -147,7 +147,7 @@ impl Resignation {
         self.waiting = partitions;
         let (node, kind) = (member.identity.node, STILL_LEADS.to_owned());
         let condition = Condition { node, kind, unhealthy: false, message };
-        member.noted.set(STILL_LEADS, (!waiting.is_empty()).then_some(condition));
+        member.task_conditions.set(STILL_LEADS, (!waiting.is_empty()).then_some(condition));
     }
 }
 

@@ -64,7 +64,7 @@ impl Member {
             exposure::condition(self),
             certificate_expiry::condition(self),
         ];
-        found.into_iter().flatten().chain(self.noted.all()).collect()
+        found.into_iter().flatten().chain(self.task_conditions.all()).collect()
     }
 
     fn unhealthy(&self, kind: &str, message: String) -> Condition {

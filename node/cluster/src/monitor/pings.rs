@@ -18,7 +18,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(1);
 /// A gap of this length between two iterations means that this node itself was stalled. It then suspects no other node.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
 /// Pings all other nodes, and updates the failure detector from the responses.
-pub(crate) async fn watch_nodes(member: Arc<Member>) {
+pub(crate) async fn ping_peers(member: Arc<Member>) {
     let mut ticks = every(PING_INTERVAL);
     let mut last_update = Instant::now();
     loop {

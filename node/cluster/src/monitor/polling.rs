@@ -48,7 +48,7 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
 
 /// Polls all other nodes for their status and report, twice per second. Stops this node if they report that it was
 /// removed.
-pub(crate) async fn ask_peers(member: Arc<Member>) {
+pub(crate) async fn poll_peers(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;

@@ -21,7 +21,7 @@ const ROUND: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Switches the outgoing connections of this node to TLS whenever a migration is in progress.
-pub(crate) async fn move_links(member: Arc<Member>) {
+pub(crate) async fn migrate_connections(member: Arc<Member>) {
     let mut changes = member.keyring().changes();
     let mut last_errors = BTreeMap::new();
     loop {

@@ -145,7 +145,7 @@ pub enum HandshakeError {
     NoKey,
     /// The connecting peer did not present the key of the node that it claims to be.
     #[error("it claims to be node {0:?}, but does not have the key registered for that node")]
-    Stranger(Option<NodeId>),
+    UnknownKey(Option<NodeId>),
     /// The connection could not be opened.
     #[error("{0}")]
     Unreachable(io::Error),
@@ -264,7 +264,7 @@ pub(crate) async fn respond(
         let status = match (us.cluster, hello.who.cluster) {
             // Send nothing: an untrusted peer must not even learn which node this is.
             _ if access == PeerAccess::Untrusted => {
-                return Err(HandshakeError::Stranger(hello.who.node));
+                return Err(HandshakeError::UnknownKey(hello.who.node));
             }
             _ if version.is_none() || purpose.is_none() => Status::Version,
             (Some(ours), Some(theirs)) if ours != theirs => Status::OtherCluster,
@@ -380,7 +380,7 @@ mod tests {
         let hello = Message { code: Purpose::Rpc as u8, who: member(7, 8), to: None }.encode();
         near.write_all(&hello[4..]).await.unwrap();
         let refused = respond(&mut far, &hello[..4], member(7, 2), authorize).await;
-        assert!(matches!(refused, Err(HandshakeError::Stranger(_))), "{refused:?}");
+        assert!(matches!(refused, Err(HandshakeError::UnknownKey(_))), "{refused:?}");
         drop(far);
         let mut message = Vec::new();
         near.read_to_end(&mut message).await.unwrap();

@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Enforces mutual TLS if the cluster is migrating to TLS or was formed with it. Runs on the metadata leader.
-pub(crate) async fn seal_peers(member: Arc<Member>) {
+pub(crate) async fn require_mutual_tls(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
         ticks.tick(&member).await;

@@ -116,7 +116,7 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
             let runtime = Handle::current();
             let repair = move || {
                 let (started, mut fetched) = (Instant::now(), 0);
-                replica.raft().mend(&runtime, &mut |bytes| {
+                replica.raft().repair_damage(&runtime, &mut |bytes| {
                     fetched += bytes;
                     let due = Duration::from_secs_f64(fetched as f64 / REPAIR_BYTES_PER_SECOND as f64);
                     std::thread::sleep(due.saturating_sub(started.elapsed()));

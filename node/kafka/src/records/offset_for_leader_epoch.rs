@@ -19,7 +19,6 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_broker::partitions::lookups;
 use quorate_node_cluster::Member;
-use quorate_raft::EpochEnd;
 use tokio::{task::consume_budget, time::Instant};
 
 use crate::{
@@ -92,7 +91,7 @@ async fn find(
 ) -> Result<(i32, i64), KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(requested.partition)? };
     let epoch = u64::try_from(requested.leader_epoch).map_err(|_| ErrorCode::INVALID_REQUEST)?;
-    let EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;
+    let lookups::EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;
     // The client's leader epoch is older or newer than this leader's.
     match u64::try_from(requested.current_leader_epoch) {
         Ok(known) if known < current => return Err(ErrorCode::FENCED_LEADER_EPOCH.into()),

@@ -36,7 +36,7 @@ impl From<&Self> for KafkaError {
 impl From<ApiError> for KafkaError {
     fn from(error: ApiError) -> Self {
         COUNTERS.count_error(error.code);
-        Self::new(code(error.code), error.message)
+        Self::new(error_code(error.code), error.message)
     }
 }
 
@@ -55,7 +55,9 @@ impl From<AppendRejection> for KafkaError {
     }
 }
 
-fn code(code: ApiCode) -> ErrorCode {
+/// Returns the usual Kafka error code for an error of the broker layer.
+#[must_use]
+pub fn error_code(code: ApiCode) -> ErrorCode {
     match code {
         ApiCode::UnknownTopic | ApiCode::TopicDeleted | ApiCode::UnknownPartition => {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

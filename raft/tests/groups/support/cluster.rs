@@ -13,9 +13,9 @@ use quorate_faulty_vfs::{Disk, PowerCut};
 use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, RecoveredEntry, Recovery, ScrubOptions};
 use quorate_metadata::{KeyedBatches, LEVELS, MetadataCommand, MetadataState, NodePlace};
 use quorate_raft::{
-    AppendKind, AppendTicket, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore, Mended,
-    MetadataReplica, PartitionReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords, Role,
-    SystemClock, WallClock,
+    AppendKind, AppendTicket, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore,
+    MetadataReplica, PartitionReplica, RepairOutcome, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords,
+    Role, SystemClock, WallClock,
 };
 use quorate_record::{BatchBuilder, BatchHeader, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
 use tokio::runtime::Runtime;
@@ -177,10 +177,10 @@ impl TestCluster {
     }
 
     /// Repairs the damage known in a node's replica of the partition, as the node itself does.
-    pub(crate) async fn mend(&self, id: NodeId) -> Mended {
+    pub(crate) async fn repair_damage(&self, id: NodeId) -> RepairOutcome {
         let running = self.nodes[&id].running.as_ref().unwrap();
         let (partition, runtime) = (running.partition.clone(), running.runtime.handle().clone());
-        let mend = move || partition.raft().mend(&tokio::runtime::Handle::current(), &mut |_| ());
+        let mend = move || partition.raft().repair_damage(&tokio::runtime::Handle::current(), &mut |_| ());
         runtime.spawn_blocking(mend).await.unwrap()
     }
 
