@@ -32,7 +32,7 @@ RENDERED = {
     "outside": ["outside.domain=kafka.example.com", "outside.annotations.host=POD.kafka.example.com"],
     "monitored": ["monitor.enabled=true", "monitor.endpoint.scheme=https", "priorityClassName=high", "nodeSelector.disk=ssd"],
 }
-REFUSED = {"replicas=2": "wait for the others for ever", "seeds=1": "a second cluster", "acess=open": "acess", "access=closd": "access"}
+REFUSED = {"replicas=2": "wait for the others forever", "seeds=1": "a second cluster", "acess=open": "acess", "access=closd": "access"}
 # What is set for a release that has five pods, and why that is refused; None if it is not.
 SCALED = {
     "replicas=3": "confirmScaleDown=3",

@@ -53,7 +53,7 @@ fn a_group_is_listed_reset_and_deleted() {
     let unasked = local.refused(&[&reset[..], &["first"]].concat(), b"y\n");
     assert!(unasked.starts_with("quorate: group billing was not reset, cannot ask for confirmation"), "{unasked}");
     let outside = local.refused(&[&reset[..], &["7", "--yes"]].concat(), b"");
-    assert!(outside.contains("partition 0 holds offsets from 0 to before 3"), "{outside}");
+    assert!(outside.contains("offset 7 is out of range for partition 0, use an offset between 0 and 3"), "{outside}");
     let one = json(&local, &[&reset[..], &["1", "--partition", "0", "--yes"]].concat());
     assert_eq!(one["partitions"], json!([{ "partition": 0, "before": 3, "now": 1 }]));
     assert_eq!(text(&local, &["consume", "orders", "--group", "billing"]), "1\n2\n");
@@ -88,7 +88,7 @@ fn a_reset_by_time_knows_seconds_and_says_where_it_leads() {
     let to_first = reset(now - 3_600);
     assert_eq!(offset(&to_first), 0);
     let told = String::from_utf8(to_first.stderr).unwrap();
-    assert!(told.starts_with("topic orders holds no record from before 20"), "{told}");
+    assert!(told.starts_with("topic orders has no records from before 20"), "{told}");
     let ahead = reset(now + 3_600);
     assert_eq!(ahead.status.code(), Some(2), "{ahead:?}");
     assert_eq!(json(&local, &["group", "describe", "billing"])["partitions"][0]["committed"], 0);

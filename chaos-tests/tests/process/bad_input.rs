@@ -58,7 +58,7 @@ async fn wrong_use_is_told_in_one_line() {
     let told = cli.refused(1, &["produce", "orders", "--partition", "1"], b"a\n").await;
     assert!(told.contains("partition 1"), "{told}");
     let told = cli.refused(1, &["consume", "orders", "--from", "1"], b"").await;
-    assert!(told.contains("above its end"), "{told}");
+    assert!(told.contains("beyond its end offset"), "{told}");
     let told = cli.refused(1, &["produce", "orders", "--file", "/nowhere/file"], b"").await;
     assert!(told.contains("/nowhere/file"), "{told}");
     assert_eq!(cli.ok(&["consume", "orders"], b"").await, b"", "nothing of it was appended");

@@ -30,7 +30,7 @@ async fn a_drained_node_leads_nothing_until_it_is_undrained() {
     let number = id.to_string();
 
     let said = cluster.cli().ok(&["node", "drain", &number], b"").await;
-    assert!(String::from_utf8(said).unwrap().contains("leads nothing"));
+    assert!(String::from_utf8(said).unwrap().contains("is drained and will not be a leader"));
     let leads_nothing = async || {
         let (nodes, metadata_leader) = nodes(&client).await;
         let node = nodes.iter().find(|node| node.id == id).unwrap().clone();

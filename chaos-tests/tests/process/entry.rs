@@ -132,7 +132,7 @@ async fn seeds_with_one_secret_form_a_closed_cluster_which_takes_only_nodes_that
     wait_until_up(&anna, 4).await;
     let reason = refusal(&mut fixture.newcomer("late", seed.clone(), Some(&invitation))).await;
     println!("{reason}");
-    assert!(reason.contains("used already, by node 4"), "{reason}");
+    assert!(reason.contains("already used by node 4"), "{reason}");
 
     // As the pods of a set start: with the settings of the seeds, and an invitation once there is one.
     let seeds = nodes.iter().map(Node::peer_address).collect::<Vec<_>>().join(",");
@@ -164,14 +164,15 @@ async fn seeds_without_a_common_secret_say_so_and_form_a_cluster_once_they_have_
     let (secret, other) = (fixture.secret("secret").await, fixture.secret("other").await);
     let mut nodes = fixture.seeds(NodeKind::Shipped, &[Some(secret.as_path()), Some(other.as_path())]);
     for node in &nodes {
-        wait_until_logged(node, "it has another cluster secret: give all seeds the same file").await;
+        wait_until_logged(node, "it has a different cluster secret: give all seeds the same file").await;
     }
     nodes[1].kill_9();
     set_secret(&mut nodes[1], None);
     nodes[1].start();
     wait_until_logged(&nodes[0], "it has no cluster secret").await;
-    wait_until_logged(&nodes[1], "forms a closed cluster: give this node the same secret").await;
-    assert!(nodes.iter().all(|node| !node.log().contains("accepts the formation")));
+    wait_until_logged(&nodes[1], "is forming a cluster that requires authentication: give this node the same secret")
+        .await;
+    assert!(nodes.iter().all(|node| !node.log().contains("accepting the cluster formation")));
     nodes[1].kill_9();
     set_secret(&mut nodes[1], Some(&secret));
     nodes[1].start();
@@ -215,7 +216,7 @@ async fn a_node_that_is_none_of_the_seeds_joins_their_cluster() {
     // As the pods of a set start: all with the same settings, in any order.
     let mut later = fixture.newcomer("later", way_in(&seed), None);
     later.start();
-    wait_until_logged(&later, "none of the seeds, so it joins").await;
+    wait_until_logged(&later, "not a seed, so it is joining").await;
     let mut first = Node::new(NodeKind::Shipped, &fixture.0.path().join("first"), (ports[0], ports[1]), way_in(&seed));
     first.start();
     wait_until_up(&Cli::new(&servers(&[first, later])), 2).await;
@@ -229,17 +230,17 @@ health() { "$bin/quorate" --server 10.83.0.2:7101 cluster health; }
 metrics() { exec 3<>/dev/tcp/127.0.0.1/7301 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && cat <&3; }
 until_up() { for _ in $(seq 200); do health >health 2>&1 && return; sleep 0.1; done; return 1; }
 (node) 2>refused; [ $? = 1 ] || exit 11
-grep 'others can reach 10.83.0.2:7101, and nobody would have to log in: .*--cluster-secret-file, or say --open$' refused || exit 12
+grep '10.83.0.2:7101 is reachable from other machines, and the cluster would not require authentication: .*--cluster-secret-file, or use --open$' refused || exit 12
 (node --open) 2>open & until_up || exit 13
-grep 'anybody who reaches 10.83.0.2:7101 can read, write and delete everything; `quorate security status`' health || exit 14
+grep 'anyone who can reach 10.83.0.2:7101 can read, write and delete everything; `quorate security status`' health || exit 14
 metrics | grep '^quorate_open_to_everyone 1' || exit 20
 kill $! && wait $! || exit 15
-grep 'anybody who reaches' open || exit 16
+grep 'anyone who can reach' open || exit 16
 (node) 2>again & until_up || exit 17
 # A restarted node is healthy before it has registered again, and warns only after that.
-for _ in $(seq 200); do grep -q 'anybody who reaches' again && break; sleep 0.1; done
+for _ in $(seq 200); do grep -q 'anyone who can reach' again && break; sleep 0.1; done
 kill $! && wait $! || exit 18
-[ "$(grep -c 'anybody who reaches' again)" = 1 ] || exit 19
+[ "$(grep -c 'anyone who can reach' again)" = 1 ] || exit 19
 "#;
 
 #[test]

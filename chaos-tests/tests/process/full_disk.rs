@@ -22,7 +22,7 @@ async fn records_are_refused_reads_and_trims_go_on_and_all_heals_when_there_is_r
     cluster.wait_until_up().await;
     until("the disks are looked at", Duration::from_secs(20), async || {
         let ran = cluster.cli().run(&["--timeout", "2s", "produce", "orders"], b"four\n").await;
-        let refused = ran.code == Some(1) && ran.stderr.contains("left on its disk and keeps");
+        let refused = ran.code == Some(1) && ran.stderr.contains("left on its disk and reserves");
         if refused { Ok(()) } else { Err(format!("{ran:?}")) }
     })
     .await;

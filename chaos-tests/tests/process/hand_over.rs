@@ -21,7 +21,7 @@ async fn producers_hardly_notice_that_the_busiest_leader_is_stopped() {
     let victim = busiest_leader(&client, &topic).await;
     cluster.nodes[victim].stop().await;
     let log = cluster.nodes[victim].log();
-    assert!(!log.contains("not all leadership could be handed over"), "{log}");
+    assert!(!log.contains("not all leadership transfers completed"), "{log}");
     let went_on = writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 50).await;
     show("50 records acknowledged on every partition after SIGTERM of its busiest leader", went_on);
     let journal = writers.stop().await;

@@ -93,7 +93,7 @@ async fn a_node_whose_disk_hangs_stops_all_the_same_and_loses_nothing() {
     let status = cluster.nodes[0].exited(Duration::from_secs(10)).await;
     assert_eq!(status.code(), Some(1), "{}", cluster.nodes[0].log_tail());
     let log = cluster.nodes[0].log();
-    assert!(log.contains("the node has not stopped within 2s, as when its disk hangs"), "{log}");
+    assert!(log.contains("the node has not stopped within 2s, possibly because its disk hangs"), "{log}");
     cluster.nodes[0].hold_sync(false);
     cluster.nodes[0].start();
     cluster.wait_until_up().await;

@@ -94,7 +94,7 @@ async fn add(cluster: &mut Cluster) {
 
 async fn remove(cluster: &mut Cluster, id: usize) {
     let said = run(cluster, &["node", "remove", &id.to_string()]).await;
-    assert!(said.starts_with(&format!("node {id} is no part of the cluster any more")), "{said}");
+    assert!(said.starts_with(&format!("node {id} was removed from the cluster")), "{said}");
     let status = cluster.nodes[id - 1].exited(WITHIN).await;
     assert!(status.success(), "{status}: {}", cluster.nodes[id - 1].log_tail());
     assert!(cluster.nodes[id - 1].log().contains("was removed from the cluster"));
@@ -367,7 +367,7 @@ async fn a_node_that_others_could_not_do_without_stays() {
     until("node 4 is up", WITHIN, joined).await;
     run(&cluster, &["node", "remove", "2", "--wait", "0s"]).await;
     let said = run(&cluster, &["node", "remove", "2", "--cancel"]).await;
-    assert_eq!(said, "node 2 stays\n");
+    assert_eq!(said, "node 2 remains in the cluster\n");
     run(&cluster, &["cluster", "tasks", "--watch"]).await;
     assert_eq!(ids(&info(&cluster).await), [1, 2, 3, 4]);
     // A node of another cluster cannot be added.

@@ -70,5 +70,5 @@ async fn a_topic_that_takes_all_files_harms_no_other_and_all_heals_when_there_ar
         assert!(!records.is_empty(), "only {read} records are there");
         read += records.len() as u32;
     }
-    assert!(!node.log().contains("takes no further writes"), "{}", node.log_tail());
+    assert!(!node.log().contains("accepts no further writes"), "{}", node.log_tail());
 }

@@ -15,7 +15,7 @@ async fn an_operator_seals_a_cluster_and_opens_it_again() {
     let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
     let cli = cluster.cli();
     let status = String::from_utf8(cli.ok(&["security", "status"], b"").await).unwrap();
-    assert!(status.contains("not encrypted: whoever reaches a peer port"), "{status}");
+    assert!(status.contains("not encrypted: anyone who can reach a peer port"), "{status}");
     let registered = async || {
         let nodes = json(&cli, &["node", "list", "--keys"]).await;
         let keys = nodes.as_array().unwrap().iter().filter_map(|node| node["key"].as_str());

@@ -109,11 +109,11 @@ async fn a_service_manager_and_health_checks_hear_how_far_a_node_is() {
     nodes[0].settings.push(("NOTIFY_SOCKET".to_owned(), socket.to_str().unwrap().to_owned()));
     let silent = ready(&nodes[0], &[]);
     let error = String::from_utf8_lossy(&silent.stderr);
-    assert!(silent.status.code() == Some(1) && error.contains("is it started"), "{error}");
+    assert!(silent.status.code() == Some(1) && error.contains("check that it is running"), "{error}");
 
     nodes[0].start();
     until_told(&manager, "READY=1\n").await;
-    until_told(&manager, "STATUS=waits for 1 of 2 seeds").await;
+    until_told(&manager, "STATUS=waiting for 1 of 2 seeds").await;
     let waiting = ready(&nodes[0], &[]);
     let error = String::from_utf8_lossy(&waiting.stderr);
     assert!(waiting.status.code() == Some(1) && error.contains("not part of a cluster yet"), "{error}");
@@ -239,7 +239,7 @@ async fn the_doctor_names_a_node_that_lacks_a_listener_of_the_others() {
     until("the doctor warns", WITHIN, async || {
         let found = String::from_utf8_lossy(&cli.run(&arguments, b"").await.stdout).into_owned();
         let line = found.lines().find(|line| line.contains("node 2: it lacks the listener outside, which node 1 has"));
-        let warns = line.is_some_and(|line| line.contains("a note"));
+        let warns = line.is_some_and(|line| line.contains(" note "));
         if warns { Ok(()) } else { Err(found) }
     })
     .await;
@@ -251,7 +251,7 @@ async fn the_doctor_names_a_node_that_lacks_a_listener_of_the_others() {
     until_ready(&nodes[1], &["--caught-up"]).await;
     until("the doctor finds the cluster healthy", WITHIN, async || {
         let found = String::from_utf8_lossy(&cli.run(&arguments, b"").await.stdout).into_owned();
-        let complaints = ["lacks the listener", "unhealthy", "no answer"];
+        let complaints = ["lacks the listener", "unhealthy", "no response"];
         let is_well = found.contains("\ncluster ") && !complaints.iter().any(|complaint| found.contains(complaint));
         if is_well { Ok(()) } else { Err(found) }
     })

@@ -60,7 +60,7 @@ async fn replicas_are_moved_to_span_racks_while_producers_go_on() {
     let after = placed(&client, &topic).await;
     assert!(after.values().all(|nodes| nodes.len() == 2 && nodes.contains(&3)), "{after:?}");
     let said = cluster.cli().ok(&["cluster", "rebalance"], b"").await;
-    assert_eq!(String::from_utf8(said).unwrap(), "nothing is to be moved\n");
+    assert_eq!(String::from_utf8(said).unwrap(), "no replicas to move\n");
     writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 50).await;
     let journal = writers.stop().await;
     assert_exactly_once("after the moves", &cluster, &topic, &journal).await;
@@ -86,7 +86,7 @@ async fn moves_go_on_when_the_metadata_leader_is_killed() {
     let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
     writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 50).await;
     let said = cluster.cli().ok(&["cluster", "rebalance", "--wait", "0s"], b"").await;
-    assert!(String::from_utf8(said).unwrap().contains("is being rebalanced"));
+    assert!(String::from_utf8(said).unwrap().contains("rebalance in progress"));
     let leader = client.cluster_info().await.unwrap().metadata_leader.unwrap();
     let victim = leader.0 as usize - 1;
     cluster.nodes[victim].kill_9();

@@ -63,7 +63,7 @@ async fn wait_until_whole(cluster: &Cluster) {
 async fn recover(cluster: &Cluster) -> String {
     let recovered = async || {
         let ran = cluster.cli().run(&["topic", "recover", "orders", "--accept-data-loss"], b"").await;
-        if ran.stderr.contains("try again when that is over") { Err(ran.stderr) } else { Ok(ok(ran)) }
+        if ran.stderr.contains("wait and try again") { Err(ran.stderr) } else { Ok(ok(ran)) }
     };
     until("the topic is recovered", WITHIN, recovered).await.0
 }
@@ -84,7 +84,7 @@ async fn partitions_without_a_majority_go_on_from_what_is_left() {
     write(&cluster, &twice, 0, &mut of_twice).await;
     write(&cluster, &thrice, 0, &mut of_thrice).await;
     let healthy = ok(cluster.cli().run(&["topic", "recover", "twice", "--accept-data-loss"], b"").await);
-    assert!(healthy.matches("a majority of its replicas is there").count() == PARTITIONS as usize, "{healthy}");
+    assert!(healthy.matches("a majority of its replicas is available").count() == PARTITIONS as usize, "{healthy}");
 
     // One node is gone. Partitions with two replicas, one of them there, cannot acknowledge records any more.
     cluster.nodes[2].kill_9();
@@ -94,19 +94,22 @@ async fn partitions_without_a_majority_go_on_from_what_is_left() {
     assert!(hit > 0 && hit < PARTITIONS as usize, "{placed:?}");
     let told = ok(cluster.cli().run(&["topic", "recover", "twice"], b"").await);
     println!("{told}");
-    assert!(told.matches("could go on from replica").count() == hit && told.contains("nothing was changed"), "{told}");
-    assert!(told.contains("that only node 3 had"), "{told}");
+    assert!(
+        told.matches("can be recovered from replica").count() == hit && told.contains("nothing was changed"),
+        "{told}"
+    );
+    assert!(told.contains("that existed only on node 3"), "{told}");
     let unhurt = ok(cluster.cli().run(&["topic", "recover", "thrice", "--accept-data-loss"], b"").await);
-    assert!(!unhurt.contains("go on"), "{unhurt}");
+    assert!(!unhurt.contains("recovered from replica"), "{unhurt}");
 
     let done = cluster.cli().run(&["topic", "recover", "twice", "--accept-data-loss"], b"").await;
     show("recovered", done.took);
     let done = ok(done);
-    assert!(done.matches("goes on from replica").count() == hit, "{done}");
+    assert!(done.matches(": recovered from replica").count() == hit, "{done}");
     write(&cluster, &twice, 10, &mut of_twice).await;
     write(&cluster, &thrice, 10, &mut of_thrice).await;
     let audited = ok(cluster.cli().run(&["topic", "describe", "twice"], b"").await);
-    assert_eq!(audited.matches("alone, which ended at offset").count(), hit, "{audited}");
+    assert_eq!(audited.matches("alone, with log end offset").count(), hit, "{audited}");
 
     // The node returns with its old data. None of it is used, and none of it is deleted.
     let before = cluster.nodes[2].replica_directories();
@@ -115,11 +118,11 @@ async fn partitions_without_a_majority_go_on_from_what_is_left() {
     wait_until_whole(&cluster).await;
     assert_exactly_once("with two replicas", &cluster, &twice, &of_twice).await;
     assert_exactly_once("with three replicas", &cluster, &thrice, &of_thrice).await;
-    let aside = async || match cluster.nodes[2].log().matches("was put aside").count() {
+    let aside = async || match cluster.nodes[2].log().matches("was set aside").count() {
         count if count == hit => Ok(()),
         count => Err(format!("{count} of {hit} replicas")),
     };
-    until("what it had is put aside", WITHIN, aside).await;
+    until("its old data is set aside", WITHIN, aside).await;
     assert!(before.iter().all(|directory| directory.exists()), "its files are kept");
 }
 
@@ -147,7 +150,7 @@ async fn lost_replicas_that_come_back_together_elect_nobody() {
     }
     wait_until_down(&cluster, &pair).await;
     let done = recover(&cluster).await;
-    assert_eq!(done.matches("goes on from replica").count(), hit(&pair), "{done}");
+    assert_eq!(done.matches(": recovered from replica").count(), hit(&pair), "{done}");
     // The two nodes were a majority of those partitions. They return at the same moment, while producers write.
     let writers = Writers::start(&cluster, &topic, 10, 3, PARTITIONS).await;
     writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 30).await;
@@ -188,12 +191,12 @@ async fn the_metadata_go_on_from_one_node_when_their_majority_is_gone() {
     let needless = rescue(&cluster, &["--lost", "3", "--accept-data-loss"]).await;
     assert!(needless.code == Some(1) && needless.stderr.contains("nodes 1, 2 are a majority"), "{needless:?}");
     let itself = rescue(&cluster, &["--lost", "1,2"]).await;
-    assert!(itself.code == Some(1) && itself.stderr.contains("it cannot be lost"), "{itself:?}");
+    assert!(itself.code == Some(1) && itself.stderr.contains("cannot be listed in --lost"), "{itself:?}");
     let told = ok(rescue(&cluster, &["--lost", "2,3"]).await);
     println!("{told}");
     assert!(told.contains("nothing was changed") && told.contains("topics known: 1"), "{told}");
     let done = ok(rescue(&cluster, &["--lost", "2,3", "--accept-data-loss"]).await);
-    assert!(done.contains("the metadata go on from this node"), "{done}");
+    assert!(done.contains("the metadata was recovered from this node"), "{done}");
 
     cluster.nodes[0].start();
     // The other nodes do not belong to the cluster any more. Two new ones replace them.
@@ -214,13 +217,13 @@ async fn the_metadata_go_on_from_one_node_when_their_majority_is_gone() {
     show("the metadata go on, and two nodes have joined", took);
     assert!(info.metadata_recoveries.len() == 1 && info.metadata_recoveries[0].lost.len() == 2, "{info:?}");
     let done = recover(&cluster).await;
-    assert_eq!(done.matches("goes on from replica").count(), PARTITIONS as usize, "{done}");
+    assert_eq!(done.matches(": recovered from replica").count(), PARTITIONS as usize, "{done}");
     write(&cluster, &topic, 10, &mut journal).await;
     wait_until_whole(&cluster).await;
     // All replicas had every record when the majority was lost, so nothing is missing.
     assert_exactly_once("afterwards", &cluster, &topic, &journal).await;
     let info = ok(cluster.cli().run(&["cluster", "info"], b"").await);
-    assert!(info.contains("the metadata went on from node 1 alone; given up: nodes 2, 3"), "{info}");
+    assert!(info.contains("metadata was recovered from node 1 alone; abandoned: nodes 2, 3"), "{info}");
 }
 
 /// Flips a byte in the first header of the newest log file, so that the log is in doubt.
@@ -273,7 +276,7 @@ async fn a_replica_whose_log_is_in_doubt_is_replaced_and_its_files_are_kept() {
     wait_until_whole(&cluster).await;
     assert_exactly_once("afterwards", &cluster, &topic, &journal).await;
     let aside = async || match cluster.nodes[1].log() {
-        log if log.contains("was put aside") => Ok(()),
+        log if log.contains("was set aside") => Ok(()),
         log => Err(log),
     };
     until("the old one is put aside", WITHIN, aside).await;

@@ -81,7 +81,7 @@ async fn a_topic_keeps_so_many_bytes_and_a_node_that_was_down_follows() {
         assert!(numbers[0] >= start.min(7_000), "{serve_from:?} begins at {}", numbers[0]);
     }
     let line = cluster.cli().refused(1, &["consume", "orders", "--from", "5"], b"").await;
-    assert!(line.contains("below its first retained offset"), "{line}");
+    assert!(line.contains("below its log start offset"), "{line}");
     // All nodes lose power.
     cluster.nodes.iter_mut().for_each(quorate_chaos_tests::harness::Node::kill_9);
     cluster.nodes.iter_mut().for_each(quorate_chaos_tests::harness::Node::start);

@@ -86,7 +86,7 @@ async fn a_secure_cluster_serves_its_owner_by_the_same_commands_and_nobody_else(
     assert_eq!(mode(&home.join(".local/state/quorate/local/node-4")), 0o700);
 
     let stopped = anna.run("local stop").await.stderr;
-    assert!(stopped.contains(&format!("the context local-{port} is still the current one")), "{stopped}");
+    assert!(stopped.contains(&format!("the context local-{port} is still current")), "{stopped}");
     anna.run("local start --detach").await;
     assert_eq!(anna.reads("orders").await, "one cup\n");
 

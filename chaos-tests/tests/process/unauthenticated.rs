@@ -34,7 +34,7 @@ async fn ten_thousand_refusals_write_fewer_than_ten_lines() {
     println!("{REFUSALS} connections were refused within {:.1?}", began.elapsed());
     let refused = || {
         let log = node.log().split_off(before);
-        log.lines().filter(|line| line.contains("refused a ")).map(str::to_owned).collect::<Vec<_>>()
+        log.lines().filter(|line| line.contains("rejected a ")).map(str::to_owned).collect::<Vec<_>>()
     };
     until("a line for each port", Duration::from_secs(10), async || {
         let lines = refused();

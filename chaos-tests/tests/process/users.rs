@@ -36,13 +36,13 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let login = format!("anna:{}", text(&created["password"]));
     let anna = anonymous.with_login(&login);
     anna.ok(&["security", "require"], b"").await;
-    assert_eq!(anna.ok(&["grant", "list", "anonymous"], b"").await, b"anonymous has no rights\n");
+    assert_eq!(anna.ok(&["grant", "list", "anonymous"], b"").await, b"anonymous has no permissions\n");
     // A client that is refused tries the other nodes, which may hear of the change a moment later.
     for node in &cluster.nodes[1..] {
         let there = Cli::new(&node.client_address()).with_login(&login);
         until("the node knows that the cluster is closed", WITHIN, async || {
             let ran = there.run(&["grant", "list", "anonymous"], b"").await;
-            if ran.stdout == b"anonymous has no rights\n" { Ok(()) } else { Err(format!("{ran:?}")) }
+            if ran.stdout == b"anonymous has no permissions\n" { Ok(()) } else { Err(format!("{ran:?}")) }
         })
         .await;
     }
@@ -73,7 +73,7 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let refused = reader.refused(1, &["produce", "shop/orders"], b"no\n").await;
     assert!(refused.contains("the token bob/ci is limited"), "{refused}");
     let refused = reader.refused(1, &["user", "password"], b"").await;
-    assert!(refused.contains("log in with that and not with a token"), "{refused}");
+    assert!(refused.contains("log in with the password instead of a token"), "{refused}");
     let may = async |who, right| {
         let ran = anna.run(&["grant", "check", who, right, "shop/orders", "--output", "json"], b"").await;
         let checked: Value = serde_json::from_slice(&ran.stdout).unwrap();
@@ -88,7 +88,7 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let refused = bob.refused(1, &["topic", "describe", "shop/orders"], b"").await;
     assert!(refused.contains("does not exist"), "{refused}");
     let refused = anna.refused(1, &["user", "delete", "anna", "--yes"], b"").await;
-    assert!(refused.contains("would not be an administrator any more"), "{refused}");
+    assert!(refused.contains("would no longer be an administrator"), "{refused}");
     anna.ok(&["user", "delete", "bob", "--yes"], b"").await;
     let users = json(&anna, &["user", "list"]).await;
     let names: Vec<&str> = users.as_array().unwrap().iter().map(|user| text(&user["name"])).collect();

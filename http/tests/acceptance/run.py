@@ -207,7 +207,7 @@ def errors(cluster):
         expect(429, "raise limits.http_connections", cluster.ask("GET", path))
     cluster.local("restart", "all", QUORATE_LOG__RESERVE_BYTES="1TiB")
     if shutil.disk_usage(cluster.directory).free < 1 << 40:
-        expect(507, "make room", cluster.ask("POST", path, "x"))
+        expect(507, "free disk space", cluster.ask("POST", path, "x"))
     cluster.local("restart", "all")
     cluster.ok("POST", path, "x")
     # The leader takes an append and cannot commit it.

@@ -30,7 +30,7 @@ impl Host for Open {
         Box::pin(async move {
             match (LoginName::parse(name), secret) {
                 (Ok(login), "hush") => Ok(login),
-                _ => Err(LoginRefused::Wrong("the name or the secret is wrong".to_owned())),
+                _ => Err(LoginRefused::Wrong("invalid user name or secret".to_owned())),
             }
         })
     }

@@ -144,7 +144,8 @@ async fn a_certificate_is_a_login_with_limits_until_it_is_revoked() {
     let refused = known.connect(&login).await.err().unwrap();
     assert_eq!(refused.code(), Some(ErrorCode::NotAuthenticated));
     assert!(
-        refused.to_string().contains("does not know the certificate") && refused.to_string().contains("laptop.pem"),
+        refused.to_string().contains("is not registered with the cluster")
+            && refused.to_string().contains("laptop.pem"),
         "{refused}"
     );
 

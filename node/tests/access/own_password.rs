@@ -20,7 +20,7 @@ async fn who_has_logged_in_with_a_password_may_change_it_and_a_token_may_not() {
     let (token, secret) = closed.token("bob/ci", None).await;
     let program = log_in(&closed.addresses, &token.to_string(), &secret).await.unwrap();
     let refused = program.change_own_password(None).await.err().unwrap();
-    assert!(refused.to_string().contains("and not with a token"), "{refused}");
+    assert!(refused.to_string().contains("instead of a token"), "{refused}");
     let third = bob.change_own_password(None).await.unwrap();
     let bob = log_in(&closed.addresses, "bob", &third).await.unwrap();
     assert_eq!(bob.security().await.unwrap().logged_in_as, Some(LoginName::parse("bob").unwrap()));

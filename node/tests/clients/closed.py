@@ -50,7 +50,7 @@ def check_kcat(cluster, secret):
         tls.expect(False, "a missing right", [*client, "-t", "prices", *write], work, "Topic authorization failed")
         tls.expect(False, "a topic of others", [*client, "-t", "salaries", "-C", "-e"], work, "Unknown topic")
         wrong = kcat(cluster, mechanism, "bob/ci", "wrong")
-        tls.expect(False, "a wrong secret", [*wrong, "-L", "-m", "2"], work, "the name or the secret is wrong")
+        tls.expect(False, "a wrong secret", [*wrong, "-L", "-m", "2"], work, "invalid user name or secret")
     tls.expect(False, "no login", ["kcat", "-b", cluster.servers, "-L", "-m", "2"], work)
 
 

@@ -52,5 +52,5 @@ def test(folder, cluster, kept, work):
             judge.expect(f"{mechanism} {name}" in printed.splitlines(), f"{name} cannot read with {mechanism}: {printed.strip()}")
         # Another name each time: after some wrong secrets, a name has to wait.
         _, printed = Kcat(cluster, work, mechanism, f"{user}/{mechanism}", "wrong").run("-L", "-m", "5")
-        judge.expect("the name or the secret is wrong" in printed, f"a wrong password with {mechanism} is reported as: {printed.strip()}")
+        judge.expect("invalid user name or secret" in printed, f"a wrong password with {mechanism} is reported as: {printed.strip()}")
     return ", ".join(MECHANISMS)

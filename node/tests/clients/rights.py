@@ -62,7 +62,7 @@ def test(folder, cluster, kept, work):
     judge.compare("given by kafka-acls", [f"write {topic}"], "listed by quorate", rights)
     expect_writing(True)
     code, printed = tools.run("AclCommand", "--add", "--deny-principal", f"User:{user}", "--operation", "Read", "--topic", topic)
-    judge.expect("nothing can be denied" in printed, f"a denial is answered with {code}: {printed.strip()}")
+    judge.expect("DENY ACLs are not supported" in printed, f"a denial is answered with {code}: {printed.strip()}")
     tools.ok("AclCommand", "--remove", "--force", *words)
     expect_writing(False)
     return "kafka-configs and kafka-acls of Apache Kafka"

@@ -142,7 +142,7 @@ async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_don
     let (server, mut client) = administered().await;
     let (read, cluster) = (|| acl(TOPIC, "orders", READ), "kafka-cluster");
     let refused = [
-        (CreateAclsRequestAcl { permission_type: DENY, ..read() }, "denied"),
+        (CreateAclsRequestAcl { permission_type: DENY, ..read() }, "DENY ACLs are not supported"),
         (CreateAclsRequestAcl { host: "10.0.0.1".to_owned(), ..read() }, "10.0.0.1"),
         (CreateAclsRequestAcl { principal: "Group:staff".to_owned(), ..read() }, "User:NAME"),
         (acl(CLUSTER, cluster, 9), "ClusterAction"),
@@ -167,7 +167,7 @@ async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_don
     let deleted = client.call(3, &DeleteAclsRequest { filters: vec![filter(&last)] }).await.filter_results;
     let kept = &deleted[0].matching_acls[0];
     assert_eq!(kept.error_code, ErrorCode::INVALID_REQUEST);
-    assert!(kept.error_message.as_ref().unwrap().contains("would not be an administrator"), "{kept:?}");
+    assert!(kept.error_message.as_ref().unwrap().contains("would no longer be an administrator"), "{kept:?}");
     server.stop().await;
 }
 

@@ -182,7 +182,7 @@ async fn the_sdk_logs_in_on_all_connections_and_says_what_is_wrong() {
     quorate::Client::connect(&text).await.unwrap();
 
     for (login, part) in
-        [(None, "give a login"), (Some(Login::password("anna", "wrong")), "the name or the secret is wrong")]
+        [(None, "authentication required"), (Some(Login::password("anna", "wrong")), "invalid user name or secret")]
     {
         let refused = connect(login).await.unwrap_err();
         assert!(matches!(&refused, Error::Refused { code: ApiCode::NotAuthenticated, .. }), "{refused:?}");

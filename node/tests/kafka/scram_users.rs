@@ -103,7 +103,7 @@ async fn the_last_administrator_keeps_his_password() {
         AlterUserScramCredentialsRequest { deletions: vec![deletion(1), deletion(2)], upsertions: Vec::new() };
     let refused = client.call(0, &request).await.results.remove(0);
     assert_eq!(refused.error_code, ErrorCode::INVALID_REQUEST);
-    assert!(refused.error_message.unwrap().contains("would not be an administrator"));
+    assert!(refused.error_message.unwrap().contains("would no longer be an administrator"));
     assert!(is_served(&mut client).await);
 
     let bob = Name::parse("bob").unwrap();

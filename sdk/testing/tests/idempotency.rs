@@ -110,9 +110,8 @@ async fn a_key_that_was_used_for_other_records_is_refused_and_the_answer_says_wh
     assert_eq!((error.code(), error.has_no_side_effects()), (Some(ErrorCode::KeyReused), true));
     assert_eq!(
         error.to_string(),
-        "cannot append to partition 0 of topic orders: partition 0 has other records under this idempotency key, \
-         from offset 0 on; \
-         repeat those, or take another key"
+        "cannot append to partition 0 of topic orders: partition 0 has different records under this idempotency key, \
+         starting at offset 0; resend the same records, or use another key"
     );
     // Without a key, the same records are appended as often as they come.
     for first_offset in 1..4 {

@@ -111,7 +111,7 @@ mod tests {
         assert!(files.read_changed().unwrap().is_none(), "nothing has changed");
         std::fs::write(&certificate, &second.0).unwrap();
         let half = files.read_changed().unwrap_err().to_string();
-        assert!(half.ends_with("the key does not belong to the first certificate"), "{half}");
+        assert!(half.ends_with("the key does not match the first certificate"), "{half}");
         std::fs::write(&key, &second.1).unwrap();
         assert!(files.read_changed().unwrap().is_some());
     }

@@ -14,7 +14,7 @@
 {{- end }}
 {{- $new := not (or $present $pods) }}
 {{- if and $new (gt (int .Values.seeds) (int .Values.replicas)) }}
-{{- fail (printf "seeds is %d, but there are only %d replicas: the cluster would wait for the others for ever" (int .Values.seeds) (int .Values.replicas)) }}
+{{- fail (printf "seeds is %d, but there are only %d replicas: the cluster would wait for the others forever" (int .Values.seeds) (int .Values.replicas)) }}
 {{- end }}
 {{- if and (eq (int .Values.seeds) 1) (gt (int .Values.replicas) 1) }}
 {{- fail (printf "seeds is 1, so the first pod would form a second cluster if it lost its volume: set seeds=%d" (min 3 (int .Values.replicas))) }}
