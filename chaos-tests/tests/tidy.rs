@@ -247,6 +247,8 @@ fn first_segments(tree: &str) -> Vec<&str> {
             _ => {}
         }
     }
+    // A trailing comma is followed by no path.
+    segments.retain(|segment| !segment.is_empty());
     segments
 }
 
