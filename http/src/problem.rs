@@ -140,8 +140,10 @@ impl Problem {
 }
 
 /// The problem types that have no [`ErrorCode`], each with its status and description.
-pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 7] = [
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 9] = [
+    (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
     (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset."),
+    (StatusCode::METHOD_NOT_ALLOWED, "wrong-method", "The endpoint does not support that method."),
     (StatusCode::REQUEST_TIMEOUT, "too-slow", "The request body arrived too slowly."),
     (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
     (StatusCode::CONFLICT, "partly-appended", "The append succeeded on some of its partitions only."),
