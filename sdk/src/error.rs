@@ -256,8 +256,8 @@ mod tests {
         assert_eq!(
             timed_out.to_string(),
             "cannot delete topic orders within 3.0s; the outcome is unknown, so check whether the request took \
-             effect before you retry; last \
-             problem (node 2): no leader; check which nodes are up with `quorate node list`, or increase the timeout"
+             effect before you retry; last error (node 2): no leader; check which nodes are up with \
+             `quorate node list`, or increase the timeout"
         );
     }
 

@@ -177,7 +177,8 @@ async fn nodes_are_drained_and_what_harms_is_refused() {
 async fn a_session_is_as_good_as_a_login() {
     let api = Api::start(1).await;
     assert_refused(&api.call("POST", "/v1/session", &[], "").await, 401, "curl -u");
-    assert_refused(&api.call("POST", "/v1/session", &[("authorization", "Bearer anna:wrong")], "").await, 401, "wrong");
+    let rejected = api.call("POST", "/v1/session", &[("authorization", "Bearer anna:wrong")], "").await;
+    assert_refused(&rejected, 401, "invalid user name or secret");
     let begun = api.call("POST", "/v1/session", &[("authorization", "Bearer anna:hush")], "").await;
     assert_eq!((begun.status.as_u16(), &begun.json()["login"]), (200, &json!("anna")));
     let cookie = begun.header("set-cookie").split(';').next().unwrap().to_owned();
