@@ -283,10 +283,12 @@ fn the_modules_of_the_node_have_no_import_cycle() {
         let mut imports = module_imports(&root().join("node").join(layer));
         assert!(imports.values().filter(|used| !used.is_empty()).count() > 4, "node/{layer}: {imports:?}");
         // Remove modules that import none of the rest, or that none of the rest imports. Only cycles remain.
-        while let Some(module) = imports.keys().cloned().find(|module| {
-            !imports[module].iter().any(|used| imports.contains_key(used))
-                || !imports.values().any(|used| used.contains(module))
-        }) {
+        loop {
+            let imports_none = |module: &String| !imports[module].iter().any(|used| imports.contains_key(used));
+            let is_unused = |module: &String| !imports.values().any(|used| used.contains(module));
+            let Some(module) = imports.keys().find(|module| imports_none(module) || is_unused(module)).cloned() else {
+                break;
+            };
             imports.remove(&module);
         }
         assert!(imports.is_empty(), "an import cycle in node/{layer}: {imports:#?}");

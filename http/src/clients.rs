@@ -26,7 +26,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 type Key = (Option<(LoginName, Option<[u8; 32]>, bool)>, IpAddr);
 
 #[derive(Debug)]
-struct Kept {
+struct CachedClient {
     client: Client,
     used: Instant,
 }
@@ -35,7 +35,7 @@ struct Kept {
 #[derive(Debug)]
 pub(crate) struct Clients {
     host: Arc<dyn Host>,
-    kept: Mutex<LruCache<Key, Kept>>,
+    kept: Mutex<LruCache<Key, CachedClient>>,
     /// A client that never connects. All clients share its producers, because a partition tracks a limited number of
     /// producers and HTTP clients are short-lived.
     producers: OnceLock<Client>,
@@ -56,7 +56,7 @@ impl Clients {
         }
         let new = || {
             let producers = self.producers.get_or_init(|| self.host.client(None, visitor));
-            Kept { client: self.host.client(login, visitor).sharing_producers(producers), used: Instant::now() }
+            CachedClient { client: self.host.client(login, visitor).sharing_producers(producers), used: Instant::now() }
         };
         let found = kept.get_or_insert_mut(key, new);
         found.used = Instant::now();

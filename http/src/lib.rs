@@ -7,8 +7,8 @@
 //! Sockets, TLS, `/livez`, `/readyz` and `/metrics` are implemented in the node.
 
 mod admin;
-mod asker;
 mod budget;
+mod caller;
 mod clients;
 mod compression;
 mod console;

@@ -8,7 +8,7 @@ use quorate_node_broker::{Broker, audit, quotas};
 use quorate_node_cluster::{ClientServices, Member, net::Stream, peers::PeerFailure};
 use quorate_protocol::AnonymousClient;
 
-use crate::native::forwarded;
+use crate::listener::forwarded;
 
 #[derive(Debug)]
 pub(crate) struct BrokerServices(pub(crate) Arc<Broker>);

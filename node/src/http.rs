@@ -44,8 +44,7 @@ use tokio::{io::AsyncReadExt, time::timeout};
 
 use self::{probes::FIRST_BYTES, revocable::RevocableStream};
 
-pub(crate) use web::Web;
-pub(crate) use web::WebGuard;
+pub(crate) use web::{Web, WebGuard};
 
 /// The maximum number of connections that have not been routed yet. After a node restart, all subscribers reconnect
 /// simultaneously.

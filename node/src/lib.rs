@@ -8,6 +8,7 @@ mod client_services;
 mod error;
 mod http;
 mod journal;
+mod listener;
 mod metrics;
 mod native;
 mod node;
@@ -23,30 +24,18 @@ pub use error::NodeError;
 pub use node::Node;
 pub use quorate_log_engine::Vfs;
 pub use quorate_metadata::Levels;
-pub use quorate_node_cluster::Build;
-pub use quorate_node_cluster::FormError;
-pub use quorate_node_cluster::SecretFileError;
-pub use quorate_node_cluster::certificates::CertificatesError;
-pub use quorate_node_cluster::data_dir::DataDir;
-pub use quorate_node_cluster::data_dir::DataDirError;
-pub use quorate_node_cluster::identity::Formation;
-pub use quorate_node_cluster::identity::Identity;
-pub use quorate_node_cluster::identity::Origin;
-pub use quorate_node_cluster::net::ByteStream;
-pub use quorate_node_cluster::net::Listener;
-pub use quorate_node_cluster::net::Net;
-pub use quorate_node_cluster::net::Stream;
-pub use quorate_node_cluster::net::TcpNet;
-pub use quorate_node_cluster::node_key::NodeKeyError;
-pub use quorate_node_cluster::open_files::raise_open_files_limit;
-pub use quorate_node_cluster::peers::Expulsion;
-pub use quorate_node_cluster::peers::PEER_VERSIONS;
-pub use quorate_node_cluster::peers::PeerVersions;
+pub use quorate_node_cluster::{
+    Build, FormError, SecretFileError,
+    certificates::CertificatesError,
+    data_dir::{DataDir, DataDirError},
+    identity::{Formation, Identity, Origin},
+    net::{ByteStream, Listener, Net, Stream, TcpNet},
+    node_key::NodeKeyError,
+    open_files::raise_open_files_limit,
+    peers::{Expulsion, PEER_VERSIONS, PeerVersions},
+};
 pub use quorate_raft::{BoxFuture, MemoryStore, SystemClock, WallClock};
-pub use recover_metadata::MetadataRescue;
-pub use recover_metadata::RescueError;
-pub use recover_metadata::recover_metadata;
-pub use seams::OpenStore;
-pub use seams::Seams;
+pub use recover_metadata::{MetadataRescue, RescueError, recover_metadata};
+pub use seams::{OpenStore, Seams};
 pub use service_manager::tell_service_manager;
 pub use shutdown_deadline::end_process_after;

@@ -28,7 +28,7 @@ use crate::{
     client_services::BrokerServices,
     error::NodeError,
     http::{self, Web, WebGuard},
-    journal, native,
+    journal,
     seams::Seams,
     service_manager, store_format,
 };
@@ -100,7 +100,7 @@ impl Node {
         let mut tasks = JoinSet::new();
         tasks.spawn(PeerServer::run(cluster.clone(), Arc::new(BrokerServices(broker.clone())), peer_listener));
         for (kind, listener) in client_listeners {
-            tasks.spawn(native::listener::run(broker.clone(), kind, listener));
+            tasks.spawn(crate::listener::run(broker.clone(), kind, listener));
         }
         let mut web = None;
         if let Some(listener) = http_listener {

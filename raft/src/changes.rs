@@ -45,10 +45,10 @@ pub(crate) enum Change {
 
 /// The changed replicas of a node, for each [`Watcher`].
 #[derive(Clone, Debug, Default)]
-pub struct Changes(Arc<[Mutex<Noted>; WATCHERS.len()]>);
+pub struct Changes(Arc<[Mutex<Pending>; WATCHERS.len()]>);
 
 #[derive(Debug, Default)]
-struct Noted {
+struct Pending {
     /// The replicas that recorded a change themselves.
     own: Vec<Arc<Flags>>,
     /// The replicas for which the node recorded a change.
@@ -85,7 +85,7 @@ impl Changes {
     /// The replicas that have changed since the last call for this watcher.
     #[must_use]
     pub fn take(&self, watcher: Watcher) -> BTreeSet<ReplicaId> {
-        let Noted { own, others: mut changed } = std::mem::take(&mut *self.0[watcher as usize].lock());
+        let Pending { own, others: mut changed } = std::mem::take(&mut *self.0[watcher as usize].lock());
         for flags in own {
             // Cleared before the caller looks: a change from now on is noted again.
             flags.noted.fetch_and(!watcher.bit(), AcqRel);

@@ -30,7 +30,7 @@ use crate::{
 mod pipeline;
 
 pub(crate) use pipeline::IN_FLIGHT_REQUESTS_MAX;
-use pipeline::{Pipeline, Rpc, Way, unreachable};
+use pipeline::{LaneSelector, Pipeline, Rpc, unreachable};
 
 /// A vote waits for its voter's `fsync`, which a loaded disk may hold up far longer than a heartbeat takes.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -106,7 +106,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         Box::pin(async move {
             // openraft sends a heartbeat as a separate stream that holds exactly one request.
             let lane = if input.size_hint().1 == Some(1) { Lane::Heartbeat } else { Lane::Append };
-            let way = Way {
+            let way = LaneSelector {
                 transport: self.transport.clone(),
                 route: self.route,
                 is_old: self.is_old.clone(),

@@ -82,7 +82,7 @@ impl Retention {
         Some((self.time? / 10).max(interval) - interval / 2)
     }
 
-    /// Decides which records to delete. Without a shared time only the limit on bytes counts.
+    /// Decides which records to delete. Without a cluster time only the limit on bytes counts.
     ///
     /// `own_ms` returns the time that [`Decision::LookAt`] asks for: `None` if not looked up yet, `Some(None)` if no
     /// entry there has one.
@@ -133,7 +133,7 @@ fn is_too_old(
     for later in at + 1..=log.segments.len() {
         match own_ms(later) {
             None => return Err(Decision::LookAt(later)),
-            // As long as the greatest leader time is possible, only a shared time outweighs it.
+            // As long as the greatest leader time is possible, only a cluster time outweighs it.
             Some(Some(own_ms)) if own_ms <= latest_ms && (is_ahead || own_ms >= time.since_ms) => {
                 return Ok(is_due(own_ms, kept, time));
             }

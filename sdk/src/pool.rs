@@ -23,11 +23,11 @@ pub(crate) struct Pool {
 struct Slot {
     connection: Option<Connection>,
     backoff: Backoff,
-    refusal: Option<Refusal>,
+    refusal: Option<RecentFailure>,
 }
 
 #[derive(Debug)]
-struct Refusal {
+struct RecentFailure {
     failure: CallFailure,
     until: Instant,
 }
@@ -60,7 +60,7 @@ impl Pool {
             }
             Err(failure) => {
                 let pause = slot.backoff.next();
-                slot.refusal = Some(Refusal { failure: failure.clone(), until: Instant::now() + pause });
+                slot.refusal = Some(RecentFailure { failure: failure.clone(), until: Instant::now() + pause });
                 Err(failure)
             }
         }

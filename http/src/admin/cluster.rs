@@ -4,7 +4,7 @@ use axum::http::Uri;
 use quorate_views::{CancelledView, ClusterView, Health, RebalanceView, TasksView};
 
 use super::Line;
-use crate::{asker::Asker, problem::Problem, query::Query};
+use crate::{caller::Caller, problem::Problem, query::Query};
 
 /// Describe the cluster
 #[utoipa::path(
@@ -13,9 +13,9 @@ use crate::{asker::Asker, problem::Problem, query::Query};
     tag = "cluster",
     responses((status = 200, description = "The cluster as this node sees it", body = ClusterView)),
 )]
-pub(super) async fn info(asker: Asker, uri: Uri) -> Result<Line<ClusterView>, Problem> {
+pub(super) async fn info(caller: Caller, uri: Uri) -> Result<Line<ClusterView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(ClusterView::new(&asker.client.cluster_info().await?)))
+    Ok(Line(ClusterView::new(&caller.client.cluster_info().await?)))
 }
 
 /// Check cluster health
@@ -28,10 +28,10 @@ pub(super) async fn info(asker: Asker, uri: Uri) -> Result<Line<ClusterView>, Pr
     tag = "cluster",
     responses((status = 200, description = "The health report, whether or not the cluster is healthy", body = Health)),
 )]
-pub(super) async fn health(asker: Asker, uri: Uri) -> Result<Line<Health>, Problem> {
+pub(super) async fn health(caller: Caller, uri: Uri) -> Result<Line<Health>, Problem> {
     Query::read(&uri, &[])?;
-    let info = asker.client.cluster_info().await?;
-    Ok(Line(Health::new(&info, asker.client.conditions().await?)))
+    let info = caller.client.cluster_info().await?;
+    Ok(Line(Health::new(&info, caller.client.conditions().await?)))
 }
 
 /// List background tasks
@@ -43,9 +43,9 @@ pub(super) async fn health(asker: Asker, uri: Uri) -> Result<Line<Health>, Probl
     tag = "cluster",
     responses((status = 200, description = "The tasks in progress", body = TasksView)),
 )]
-pub(super) async fn tasks(asker: Asker, uri: Uri) -> Result<Line<TasksView>, Problem> {
+pub(super) async fn tasks(caller: Caller, uri: Uri) -> Result<Line<TasksView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(TasksView::new(&asker.client.tasks().await?)))
+    Ok(Line(TasksView::new(&caller.client.tasks().await?)))
 }
 
 /// Rebalance replicas evenly across the nodes
@@ -57,10 +57,10 @@ pub(super) async fn tasks(asker: Asker, uri: Uri) -> Result<Line<TasksView>, Pro
     tag = "cluster",
     responses((status = 200, description = "The rebalance has been scheduled", body = RebalanceView)),
 )]
-pub(super) async fn rebalance(asker: Asker, uri: Uri) -> Result<Line<RebalanceView>, Problem> {
+pub(super) async fn rebalance(caller: Caller, uri: Uri) -> Result<Line<RebalanceView>, Problem> {
     Query::read(&uri, &[])?;
-    asker.client.rebalance().await?;
-    let tasks = asker.client.tasks().await?;
+    caller.client.rebalance().await?;
+    let tasks = caller.client.tasks().await?;
     let done = !tasks.evening && tasks.moves.is_empty();
     Ok(Line(RebalanceView { moved: 0, left: tasks.moves.len(), done }))
 }
@@ -75,7 +75,7 @@ pub(super) async fn rebalance(asker: Asker, uri: Uri) -> Result<Line<RebalanceVi
     tag = "cluster",
     responses((status = 200, description = "The rebalance has been canceled", body = CancelledView)),
 )]
-pub(super) async fn cancel(asker: Asker, uri: Uri) -> Result<Line<CancelledView>, Problem> {
+pub(super) async fn cancel(caller: Caller, uri: Uri) -> Result<Line<CancelledView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(CancelledView { cancelled: asker.client.cancel_moves().await? }))
+    Ok(Line(CancelledView { cancelled: caller.client.cancel_moves().await? }))
 }

@@ -8,9 +8,9 @@ use quorate_views::{GroupDeletedView, GroupSummaryView, GroupView};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Line, lag, page, places::OfGroup};
+use super::{Line, lag, page, path_params::OfGroup};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{InPath, Query},
 };
@@ -47,17 +47,17 @@ pub(super) struct GroupWithLag {
         headers(("Link" = Option<String>, description = "The next page, if there is one")),
     )),
 )]
-pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<GroupWithLag>>), Problem> {
+pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Vec<GroupWithLag>>), Problem> {
     let query = Query::read(&uri, &["after", "limit"])?;
     let after = query.text("after")?.map(Name::parse).transpose();
     let after = after.map_err(|error| Problem::malformed(format!("after: {error}")))?;
     let limit = page::limit(&query, LIMIT_MAX)?;
-    let mut groups = asker.client.groups().await?;
+    let mut groups = caller.client.groups().await?;
     groups.retain(|group| after.as_ref().is_none_or(|after| group.name > *after));
     let has_more = groups.len() > limit;
     groups.truncate(limit);
     let last = groups.last().filter(|_| has_more).map(|group| group.name.to_string());
-    let lags = lag::lags(&asker.client, &groups).await?;
+    let lags = lag::lags(&caller.client, &groups).await?;
     let groups = groups.iter().zip(lags).map(|(group, lag)| GroupWithLag { group: GroupSummaryView::new(group), lag });
     Ok((page::next(&uri, last.as_deref()), Line(groups.collect())))
 }
@@ -75,9 +75,9 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
         (status = 404, description = "The group does not exist"),
     ),
 )]
-pub(super) async fn get(asker: Asker, InPath(group): InPath<OfGroup>, uri: Uri) -> Result<Line<GroupView>, Problem> {
+pub(super) async fn get(caller: Caller, InPath(group): InPath<OfGroup>, uri: Uri) -> Result<Line<GroupView>, Problem> {
     Query::read(&uri, &[])?;
-    let client = &asker.client;
+    let client = &caller.client;
     let group = client.group(&group.name()?).await?;
     let topics = client.topics().await?;
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
@@ -99,12 +99,12 @@ pub(super) async fn get(asker: Asker, InPath(group): InPath<OfGroup>, uri: Uri) 
     ),
 )]
 pub(super) async fn delete(
-    asker: Asker,
+    caller: Caller,
     InPath(group): InPath<OfGroup>,
     uri: Uri,
 ) -> Result<Line<GroupDeletedView>, Problem> {
     Query::read(&uri, &[])?;
     let group = group.name()?;
-    asker.client.delete_group(&group).await?;
+    caller.client.delete_group(&group).await?;
     Ok(Line(GroupDeletedView { group: group.to_string() }))
 }

@@ -5,7 +5,7 @@
 //! * `topics.rs`, `settings.rs`: topics and their settings. `partitions.rs`: trimming and recovery.
 //! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, their offsets and their lag.
 //! * `nodes.rs`, `cluster.rs`: nodes and the cluster.
-//! * `places.rs`: path parameters. `fields.rs`: request bodies. `page.rs`: pagination.
+//! * `path_params.rs`: path parameters. `fields.rs`: request bodies. `page.rs`: pagination.
 
 mod cluster;
 mod fields;
@@ -15,7 +15,7 @@ mod nodes;
 mod offsets;
 mod page;
 mod partitions;
-mod places;
+mod path_params;
 mod session;
 mod settings;
 mod start;

@@ -10,9 +10,9 @@ use quorate_views::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Line, fields::Fields, places::OfNode};
+use super::{Line, fields::Fields, path_params::OfNode};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{InPath, Query},
 };
@@ -25,13 +25,13 @@ use crate::{
     params(("keys" = Option<bool>, Query, description = "Include the keys with which nodes authenticate each other")),
     responses((status = 200, description = "The nodes, sorted by ID", body = Vec<NodeView>)),
 )]
-pub(super) async fn list(asker: Asker, uri: Uri) -> Result<Line<Vec<NodeView>>, Problem> {
+pub(super) async fn list(caller: Caller, uri: Uri) -> Result<Line<Vec<NodeView>>, Problem> {
     let with_keys = Query::read(&uri, &["keys"])?.flag("keys")?;
-    let info = asker.client.cluster_info().await?;
+    let info = caller.client.cluster_info().await?;
     let view = |node: &NodeInfo| NodeView::new(node, info.metadata_leader == Some(node.id));
     let mut nodes: Vec<NodeView> = info.nodes.iter().map(view).collect();
     if with_keys {
-        let keys = asker.client.peers().await?.keys;
+        let keys = caller.client.peers().await?.keys;
         for node in &mut nodes {
             node.key = Some(keys.get(&NodeId(node.id)).map(ToString::to_string));
         }
@@ -63,7 +63,7 @@ pub(super) struct NewNode {
         (status = 409, description = "The node is unreachable"),
     ),
 )]
-pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Result<Line<AddedView>, Problem> {
+pub(super) async fn add(caller: Caller, uri: Uri, given: Fields<NewNode>) -> Result<Line<AddedView>, Problem> {
     Query::read(&uri, &[])?;
     let missing = || {
         Problem::malformed(
@@ -73,7 +73,7 @@ pub(super) async fn add(asker: Asker, uri: Uri, given: Fields<NewNode>) -> Resul
     let address = given.parsed::<NewNode>()?.peer_address.ok_or_else(missing)?;
     let peer_address =
         Address::parse(&address).map_err(|error| Problem::malformed(format!("peer_address: {error}")))?;
-    let client = &asker.client;
+    let client = &caller.client;
     let id = client.add_node(&peer_address).await?;
     let (info, tasks) = (client.cluster_info().await?, client.tasks().await?);
     let node = info.nodes.iter().find(|node| node.id == id);
@@ -114,9 +114,9 @@ pub(super) enum Removal {
         (status = 409, description = "Too few nodes would remain, or the node has already been removed"),
     ),
 )]
-pub(super) async fn remove(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Response, Problem> {
+pub(super) async fn remove(caller: Caller, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Response, Problem> {
     let query = Query::read(&uri, &["dead", "cancel"])?;
-    let (node, client) = (node.id(), &asker.client);
+    let (node, client) = (node.id(), &caller.client);
     let departure = match (query.flag("dead")?, query.flag("cancel")?) {
         (true, true) => return Err(Problem::malformed("dead and cancel are mutually exclusive: use only one of them")),
         (false, true) => None,
@@ -146,9 +146,13 @@ pub(super) async fn remove(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri)
         (status = 404, description = "The node does not exist"),
     ),
 )]
-pub(super) async fn drain(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Line<DrainedView>, Problem> {
+pub(super) async fn drain(
+    caller: Caller,
+    InPath(node): InPath<OfNode>,
+    uri: Uri,
+) -> Result<Line<DrainedView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(set_drained(&asker.client, &node, true).await?))
+    Ok(Line(set_drained(&caller.client, &node, true).await?))
 }
 
 /// Undrain a node
@@ -163,12 +167,12 @@ pub(super) async fn drain(asker: Asker, InPath(node): InPath<OfNode>, uri: Uri) 
     ),
 )]
 pub(super) async fn undrain(
-    asker: Asker,
+    caller: Caller,
     InPath(node): InPath<OfNode>,
     uri: Uri,
 ) -> Result<Line<DrainedView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(set_drained(&asker.client, &node, false).await?))
+    Ok(Line(set_drained(&caller.client, &node, false).await?))
 }
 
 async fn set_drained(client: &Client, node: &OfNode, drained: bool) -> Result<DrainedView, Error> {

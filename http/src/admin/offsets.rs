@@ -14,9 +14,9 @@ use utoipa::{
     },
 };
 
-use super::{Line, fields::Fields, places::OfGroup};
+use super::{Line, fields::Fields, path_params::OfGroup};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
     records::{self, Position},
@@ -92,13 +92,13 @@ pub(super) struct Reset {
     ),
 )]
 pub(super) async fn put(
-    asker: Asker,
+    caller: Caller,
     InPath(group): InPath<OfGroup>,
     uri: Uri,
     given: Fields<Reset>,
 ) -> Result<Line<ResetView>, Problem> {
     Query::read(&uri, &[])?;
-    let (group, client) = (group.name()?, &asker.client);
+    let (group, client) = (group.name()?, &caller.client);
     let Reset { topic, partitions, to } = given.parsed()?;
     let (Some(topic), Some(to)) = (topic, to) else {
         return Err(Problem::malformed(

@@ -12,10 +12,10 @@ use super::{
     Line,
     fields::Fields,
     offsets::TextOrNumber,
-    places::{OfPartition, OfTopic},
+    path_params::{OfPartition, OfTopic},
 };
 use crate::{
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{InPath, Query},
     records::{self, Position},
@@ -46,13 +46,13 @@ pub(super) struct Trim {
     ),
 )]
 pub(super) async fn trim(
-    asker: Asker,
+    caller: Caller,
     InPath(of): InPath<OfPartition>,
     uri: Uri,
     given: Fields<Trim>,
 ) -> Result<Line<TrimmedView>, Problem> {
     Query::read(&uri, &[])?;
-    let (topic, partition, client) = (of.name()?, of.partition, &asker.client);
+    let (topic, partition, client) = (of.name()?, of.partition, &caller.client);
     let missing = || {
         Problem::malformed(
             "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \"@-7d\"}",
@@ -90,13 +90,13 @@ pub(super) async fn trim(
     ),
 )]
 pub(super) async fn outlook(
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
 ) -> Result<Line<RecoverView>, Problem> {
     Query::read(&uri, &[])?;
     let topic = topic.name()?;
-    Ok(Line(RecoverView::new(&topic, &asker.client.outlook(&topic).await?)))
+    Ok(Line(RecoverView::new(&topic, &caller.client.outlook(&topic).await?)))
 }
 
 /// The options of a partition recovery.
@@ -127,13 +127,13 @@ pub(super) struct Recovery {
     ),
 )]
 pub(super) async fn recover(
-    asker: Asker,
+    caller: Caller,
     InPath(of): InPath<OfPartition>,
     uri: Uri,
     given: Fields<Recovery>,
 ) -> Result<Line<RecoverView>, Problem> {
     Query::read(&uri, &[])?;
-    let (topic, partition, client) = (of.name()?, of.partition, &asker.client);
+    let (topic, partition, client) = (of.name()?, of.partition, &caller.client);
     let Recovery { accept_data_loss, from } = given.parsed()?;
     if !accept_data_loss {
         return Err(Problem::malformed(format!(

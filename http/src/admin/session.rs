@@ -13,7 +13,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Line;
-use crate::{Shared, asker::Asker, problem::Problem, query::Query, session};
+use crate::{Shared, caller::Caller, problem::Problem, query::Query, session};
 
 /// A session.
 #[derive(Debug, Serialize, ToSchema)]
@@ -41,19 +41,19 @@ pub(super) struct SessionView {
 )]
 pub(super) async fn begin(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
     // A cookie cannot renew itself, or a stolen one would never expire.
-    let shown = asker.login.as_ref().filter(|_| headers.contains_key(AUTHORIZATION));
+    let shown = caller.login.as_ref().filter(|_| headers.contains_key(AUTHORIZATION));
     let login = shown.ok_or_else(|| {
         Problem::not_logged_in(
             "authentication required: send credentials in the Authorization header, as curl -u NAME:SECRET does",
         )
     })?;
-    let cookie = session::begin(shared.host.as_ref(), login, &asker.visitor).ok_or_else(|| {
+    let cookie = session::begin(shared.host.as_ref(), login, &caller.visitor).ok_or_else(|| {
         Problem::not_logged_in(format!("{login} has just been revoked: log in with other credentials"))
     })?;
     let view = SessionView { login: login.to_string(), expires_in_ms: milliseconds(session::LIFETIME) };
@@ -71,8 +71,8 @@ pub(super) async fn begin(
         headers(("Set-Cookie" = String, description = "Removes the session cookie")),
     )),
 )]
-pub(super) async fn end(asker: Asker, uri: Uri) -> Result<Response, Problem> {
+pub(super) async fn end(caller: Caller, uri: Uri) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
-    let cookie = session::end(&asker.visitor).map(|cookie| [(SET_COOKIE, cookie)]);
+    let cookie = session::end(&caller.visitor).map(|cookie| [(SET_COOKIE, cookie)]);
     Ok((StatusCode::NO_CONTENT, cookie, ()).into_response())
 }

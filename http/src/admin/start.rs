@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
 };
 
-use crate::{asker::Asker, problem::Problem, query::Query};
+use crate::{caller::Caller, problem::Problem, query::Query};
 
 /// Get started
 ///
@@ -22,13 +22,13 @@ use crate::{asker::Asker, problem::Problem, query::Query};
         (status = 303, description = "A redirect to the console, for browsers"),
     ),
 )]
-pub(super) async fn start(asker: Asker, headers: HeaderMap, uri: Uri) -> Result<Response, Problem> {
+pub(super) async fn start(caller: Caller, headers: HeaderMap, uri: Uri) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if text(ACCEPT).contains("text/html") {
         return Ok(([(VARY, "accept")], Redirect::to("/console")).into_response());
     }
-    let steps = steps(text(HOST), asker.visitor.is_encrypted);
+    let steps = steps(text(HOST), caller.visitor.is_encrypted);
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8"), (VARY, "accept")], steps).into_response())
 }
 

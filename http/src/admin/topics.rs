@@ -11,11 +11,11 @@ use super::{
     Line,
     fields::Fields,
     page,
-    places::OfTopic,
+    path_params::OfTopic,
     settings::{self, TopicChange, TopicSettings},
 };
 use crate::{
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
 };
@@ -42,12 +42,12 @@ const LIMIT_MAX: usize = 1_000;
         headers(("Link" = Option<String>, description = "The next page, if there is one")),
     )),
 )]
-pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<TopicSummaryView>>), Problem> {
+pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Vec<TopicSummaryView>>), Problem> {
     let query = Query::read(&uri, &["after", "limit", "all"])?;
     let after = query.text("after")?.map(query::topic).transpose()?;
     let limit = page::limit(&query, LIMIT_MAX)?;
     let all = query.flag("all")?;
-    let (mut topics, mut next) = asker.client.topics_after(after).await?;
+    let (mut topics, mut next) = caller.client.topics_after(after).await?;
     topics.retain(|topic| all || !topic.name.is_system());
     if topics.len() > limit {
         topics.truncate(limit);
@@ -71,9 +71,9 @@ pub(super) async fn list(asker: Asker, uri: Uri) -> Result<(HeaderMap, Line<Vec<
         (status = 404, description = "The topic does not exist"),
     ),
 )]
-pub(super) async fn get(asker: Asker, InPath(topic): InPath<OfTopic>, uri: Uri) -> Result<Line<TopicView>, Problem> {
+pub(super) async fn get(caller: Caller, InPath(topic): InPath<OfTopic>, uri: Uri) -> Result<Line<TopicView>, Problem> {
     Query::read(&uri, &[])?;
-    Ok(Line(TopicView::new(&asker.client.topic(&topic.name()?).await?)))
+    Ok(Line(TopicView::new(&caller.client.topic(&topic.name()?).await?)))
 }
 
 /// Create a topic
@@ -93,14 +93,14 @@ pub(super) async fn get(asker: Asker, InPath(topic): InPath<OfTopic>, uri: Uri) 
     ),
 )]
 pub(super) async fn put(
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
     given: Fields<TopicSettings>,
 ) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
-    let client = &asker.client;
+    let client = &caller.client;
     let found = |topic| settings::agree(&given, &topic).map(|()| Line(CreatedView::new(&topic)).into_response());
     match client.topic(&name).await {
         Ok(topic) => return found(topic),
@@ -136,16 +136,16 @@ pub(super) async fn put(
     ),
 )]
 pub(super) async fn patch(
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
     given: Fields<TopicChange>,
 ) -> Result<Line<AlteredView>, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
-    asker.client.alter_topic(&name, &settings::change(&given)?).await?;
-    let topic = asker.client.topic(&name).await?;
-    let done = has_all_replicas(&asker.client, &topic).await;
+    caller.client.alter_topic(&name, &settings::change(&given)?).await?;
+    let topic = caller.client.topic(&name).await?;
+    let done = has_all_replicas(&caller.client, &topic).await;
     Ok(Line(AlteredView::new(&topic, done)))
 }
 
@@ -168,12 +168,12 @@ async fn has_all_replicas(client: &Client, topic: &TopicInfo) -> bool {
     ),
 )]
 pub(super) async fn delete(
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
 ) -> Result<Line<TopicDeletedView>, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
-    asker.client.delete_topic(&name).await?;
+    caller.client.delete_topic(&name).await?;
     Ok(Line(TopicDeletedView { deleted: name.to_string() }))
 }

@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 use maud::{Markup, html};
 
-use super::shown::{rate, size};
+use super::display::{rate, size};
 
 /// The size of the SVG view box. The page scales it.
 const WIDTH: f64 = 600.0;

@@ -30,7 +30,7 @@ use super::{
     layout::{self, Section},
     text::text,
 };
-use crate::asker::Asker;
+use crate::caller::Caller;
 
 /// The phrase that the user must also type when the only copy of records may be lost.
 const LOSE_RECORDS: &str = "lose records";
@@ -68,9 +68,9 @@ enum Objection {
 
 impl Danger {
     /// Returns the confirmation page, or `None` once the action is confirmed.
-    pub(super) fn ask(&self, asker: &Asker, section: Section, fields: &Fields) -> Option<Response> {
+    pub(super) fn ask(&self, caller: &Caller, section: Section, fields: &Fields) -> Option<Response> {
         let objection = self.objection(fields)?;
-        let mut page = layout::page(asker, section, &self.action, self.form(&fields.path, objection));
+        let mut page = layout::page(caller, section, &self.action, self.form(&fields.path, objection));
         *page.status_mut() = match objection {
             Objection::NotAsked if !fields.is_posted => StatusCode::OK,
             Objection::NotAsked => StatusCode::PRECONDITION_REQUIRED,

@@ -12,14 +12,14 @@ use quorate::{NodeInfo, OutlookInfo, PartitionIndex, PartitionInfo, ReplicaInfo,
 
 use super::{
     confirm::Danger,
+    display::{self, count, number, when},
     fields::Fields,
     layout::{self, Section},
-    shown::{self, count, number, when},
     snapshot::{Snapshot, see},
     text::text,
     topics::{self, ReplicaHealth},
 };
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Shared, caller::Caller, problem::Problem};
 
 /// The maximum number of replicas listed. Larger numbers share a cause, such as a lost disk.
 const LISTED_MAX: usize = 200;
@@ -30,13 +30,14 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/damage/{topic}/{partition}", get(recover).post(recover))
 }
 
-async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
-    let page = content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Damage, "Repairs", content));
-    layout::page_or_problem(&asker, Section::Damage, page)
+async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
+    let page =
+        content(&shared, &caller).await.map(|content| layout::page(&caller, Section::Damage, "Repairs", content));
+    layout::page_or_problem(&caller, Section::Damage, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Snapshot { rights, info, topics, .. } = see(shared, asker).await?;
+async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
+    let Snapshot { rights, info, topics, .. } = see(shared, caller).await?;
     let partitions =
         || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let leaderless: Vec<_> = partitions().filter(|(_, partition)| partition.leader.is_none()).collect();
@@ -124,7 +125,7 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
                                     a href=(format!("{}/partitions", topics::address(&topic.name))) { (text(&topic.name.to_string())) }
                                     "\u{a0}" (partition.index)
                                 }
-                                td { (shown::node(replica.node)) }
+                                td { (display::node(replica.node)) }
                                 td { (state.show()) }
                                 td.text { @if let Some(reason) = topics::reason(*state) { (reason) } }
                             }
@@ -162,21 +163,21 @@ fn recoveries(info: &quorate::ClusterInfo, topics: &[TopicInfo]) -> Markup {
     }
 }
 
-async fn recover(asker: Asker, Path((topic, partition)): Path<(String, PartitionIndex)>, fields: Fields) -> Response {
-    let page = recover_partition(&asker, &topic, partition, &fields).await;
-    layout::page_or_problem(&asker, Section::Damage, page)
+async fn recover(caller: Caller, Path((topic, partition)): Path<(String, PartitionIndex)>, fields: Fields) -> Response {
+    let page = recover_partition(&caller, &topic, partition, &fields).await;
+    layout::page_or_problem(&caller, Section::Damage, page)
 }
 
 async fn recover_partition(
-    asker: &Asker,
+    caller: &Caller,
     topic: &str,
     partition: PartitionIndex,
     fields: &Fields,
 ) -> Result<Response, Problem> {
     let topic = topics::named(topic)?;
-    let outlook = asker.client.outlook(&topic).await?;
+    let outlook = caller.client.outlook(&topic).await?;
     let title = format!("Recover partition {partition} of {topic}");
-    let say = |what: &str| Ok(layout::page(asker, Section::Damage, &title, html! { p.verdict { (what) } }));
+    let say = |what: &str| Ok(layout::page(caller, Section::Damage, &title, html! { p.verdict { (what) } }));
     let Some(outlook) = outlook.into_iter().find(|outlook| outlook.partition == partition) else {
         return say("This partition does not exist.");
     };
@@ -187,10 +188,10 @@ async fn recover_partition(
         return say("No replica of this partition is available. Start a node that has one, or delete the topic.");
     };
     let danger = danger(&topic, &outlook, survivor, title.clone());
-    if let Some(page) = danger.ask(asker, Section::Damage, fields) {
+    if let Some(page) = danger.ask(caller, Section::Damage, fields) {
         return Ok(page);
     }
-    asker.client.recover_partition(&topic, partition, survivor).await?;
+    caller.client.recover_partition(&topic, partition, survivor).await?;
     Ok(layout::go_to("/console/damage"))
 }
 

@@ -7,7 +7,7 @@ use axum::{
 use maud::{DOCTYPE, Markup, html};
 
 use super::{assets, login, text::text};
-use crate::{asker::Asker, problem::Problem};
+use crate::{caller::Caller, problem::Problem};
 
 /// The content security policy: no external resources and no inline scripts, so record contents cannot execute.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -34,30 +34,30 @@ const SECTIONS: [(Section, &str, &str); 6] = [
 ];
 
 /// A whole page.
-pub(super) fn page(asker: &Asker, section: Section, title: &str, content: Markup) -> Response {
-    answer(StatusCode::OK, frame(asker, section, title, content))
+pub(super) fn page(caller: &Caller, section: Section, title: &str, content: Markup) -> Response {
+    answer(StatusCode::OK, frame(caller, section, title, content))
 }
 
 /// Renders an error page.
-pub(super) fn problem_page(asker: &Asker, section: Section, problem: &Problem) -> Response {
+pub(super) fn problem_page(caller: &Caller, section: Section, problem: &Problem) -> Response {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     // An unauthenticated user may have the permission after logging in.
-    let needs_login = asker.login.is_none() && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+    let needs_login = caller.login.is_none() && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
     let content = html! {
         @if status == StatusCode::UNAUTHORIZED {
             p.note role="status" { "This cluster requires authentication. If you were logged in, your session has expired." }
         } @else {
             p.problem role="alert" { (text(&problem.detail)) }
         }
-        @if needs_login { (login::form(asker)) }
+        @if needs_login { (login::form(caller)) }
     };
     let title = if status == StatusCode::UNAUTHORIZED { "Log in" } else { &*problem.title };
-    answer(status, frame(asker, section, title, content))
+    answer(status, frame(caller, section, title, content))
 }
 
 /// Returns the page or an error page.
-pub(super) fn page_or_problem(asker: &Asker, section: Section, page: Result<Response, Problem>) -> Response {
-    page.unwrap_or_else(|problem| problem_page(asker, section, &problem))
+pub(super) fn page_or_problem(caller: &Caller, section: Section, page: Result<Response, Problem>) -> Response {
+    page.unwrap_or_else(|problem| problem_page(caller, section, &problem))
 }
 
 /// Redirects after a successful form submission, so that reloading does not repeat the action.
@@ -70,7 +70,7 @@ pub(super) fn action_button(path: &str, words: &str) -> Markup {
     html! { form method="post" action=(path) { button.quiet { (words) } } }
 }
 
-fn frame(asker: &Asker, section: Section, title: &str, content: Markup) -> Markup {
+fn frame(caller: &Caller, section: Section, title: &str, content: Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -93,13 +93,13 @@ fn frame(asker: &Asker, section: Section, title: &str, content: Markup) -> Marku
                             a href=(path) aria-current=[(of == section).then_some("page")] { (name) }
                         }
                     }
-                    @if let Some(login) = &asker.login {
+                    @if let Some(login) = &caller.login {
                         form method="post" action="/console/logout" {
                             (text(&login.to_string()))
                             button.quiet { "Log out" }
                         }
                     } @else {
-                        a.who href=(login::address(asker)) { "Log in" }
+                        a.who href=(login::address(caller)) { "Log in" }
                     }
                 }
                 p #stale .stale role="status" hidden {}

@@ -20,7 +20,7 @@ use super::{
     layout::{self, Section},
     text::text,
 };
-use crate::{Shared, asker::Asker, host::LoginRefused, session};
+use crate::{Shared, caller::Caller, host::LoginRefused, session};
 
 /// The default page after a login.
 const CONSOLE: &str = "/console";
@@ -30,28 +30,28 @@ pub(super) fn routes() -> Router<Shared> {
 }
 
 /// Returns the URL of the login form, which redirects back to the requested page.
-pub(super) fn address(asker: &Asker) -> String {
-    let to = asker.page.as_deref().unwrap_or(CONSOLE);
+pub(super) fn address(caller: &Caller) -> String {
+    let to = caller.page.as_deref().unwrap_or(CONSOLE);
     format!("/console/login?to={}", utf8_percent_encode(to, NON_ALPHANUMERIC))
 }
 
-async fn show(asker: Asker, fields: Fields) -> Response {
-    layout::page(&asker, Section::Overview, "Log in", form_for(&asker, fields.get("to"), ""))
+async fn show(caller: Caller, fields: Fields) -> Response {
+    layout::page(&caller, Section::Overview, "Log in", form_for(&caller, fields.get("to"), ""))
 }
 
-async fn log_in(State(shared): State<Shared>, asker: Asker, fields: Fields) -> Response {
+async fn log_in(State(shared): State<Shared>, caller: Caller, fields: Fields) -> Response {
     let (name, to) = (fields.get("name"), own_page(fields.get("to")));
     let refuse = |status, why: &str| {
-        let content = html! { p.problem role="alert" { (text(why)) } (form_for(&asker, to, name)) };
-        let mut page = layout::page(&asker, Section::Overview, "Log in", content);
+        let content = html! { p.problem role="alert" { (text(why)) } (form_for(&caller, to, name)) };
+        let mut page = layout::page(&caller, Section::Overview, "Log in", content);
         *page.status_mut() = status;
         page
     };
-    if !asker.visitor.may_log_in() {
+    if !caller.visitor.may_log_in() {
         return refuse(StatusCode::FORBIDDEN, "The credentials were not checked.");
     }
     // A secret may begin or end with a space.
-    let login = match shared.host.log_in(&asker.visitor, name, fields.raw("secret").unwrap_or_default()).await {
+    let login = match shared.host.log_in(&caller.visitor, name, fields.raw("secret").unwrap_or_default()).await {
         Ok(login) => login,
         Err(refused) => {
             let why = refused.to_string();
@@ -66,15 +66,15 @@ async fn log_in(State(shared): State<Shared>, asker: Asker, fields: Fields) -> R
             };
         }
     };
-    match session::begin(shared.host.as_ref(), &login, &asker.visitor) {
+    match session::begin(shared.host.as_ref(), &login, &caller.visitor) {
         Some(cookie) => with_cookie(layout::go_to(to), cookie),
         None => refuse(StatusCode::UNAUTHORIZED, "These credentials have just been revoked."),
     }
 }
 
-async fn log_out(asker: Asker) -> Response {
+async fn log_out(caller: Caller) -> Response {
     let page = layout::go_to(CONSOLE);
-    match session::end(&asker.visitor) {
+    match session::end(&caller.visitor) {
         Some(cookie) => with_cookie(page, cookie),
         None => page,
     }
@@ -93,13 +93,13 @@ fn own_page(to: &str) -> &str {
 }
 
 /// Renders a login form that redirects to the requested page.
-pub(super) fn form(asker: &Asker) -> Markup {
-    form_for(asker, asker.page.as_deref().unwrap_or(CONSOLE), "")
+pub(super) fn form(caller: &Caller) -> Markup {
+    form_for(caller, caller.page.as_deref().unwrap_or(CONSOLE), "")
 }
 
-fn form_for(asker: &Asker, to: &str, name: &str) -> Markup {
+fn form_for(caller: &Caller, to: &str, name: &str) -> Markup {
     html! {
-        @if asker.visitor.may_log_in() {
+        @if caller.visitor.may_log_in() {
             form.fields method="post" action="/console/login" {
                 input type="hidden" name="to" value=(own_page(to));
                 label {

@@ -2,8 +2,8 @@
 //!
 //! * `layout.rs`: the page layout. `assets.rs`: the embedded style sheet and scripts.
 //! * `text.rs`: untrusted text, such as client names and node messages. `control_chars.rs`: record contents.
-//! * `shown.rs`: formatting of numbers, sizes and times. `chart.rs`: charts. `pager.rs`: pagination.
-//! * `snapshot.rs`: the cluster state visible to the user. `rights.rs`: permissions. `login.rs`: login and logout.
+//! * `display.rs`: formatting of numbers, sizes and times. `chart.rs`: charts. `pager.rs`: pagination.
+//! * `snapshot.rs`: the cluster state visible to the user. `permissions.rs`: permissions. `login.rs`: login and logout.
 //! * `confirm.rs`: confirmation of irreversible actions. `fields.rs`: form fields.
 //! * `watch.rs`: periodic sampling of the cluster, for recent history.
 //!
@@ -15,6 +15,7 @@ mod chart;
 mod confirm;
 mod control_chars;
 mod damage;
+mod display;
 mod fields;
 mod first_seen;
 mod groups;
@@ -24,10 +25,9 @@ mod moves;
 mod nodes;
 mod overview;
 mod pager;
+mod permissions;
 mod rates;
 mod records;
-mod rights;
-mod shown;
 mod snapshot;
 mod text;
 mod topics;

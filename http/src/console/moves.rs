@@ -10,13 +10,13 @@ use maud::{Markup, html};
 use quorate::{Departure, MoveInfo, MoveState, Tasks};
 
 use super::{
+    display::{self, count, lasting, size},
     layout::{self, Section},
-    rights::Rights,
-    shown::{self, count, lasting, size},
+    permissions::Rights,
     text::text,
     topics,
 };
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Shared, caller::Caller, problem::Problem};
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
@@ -25,14 +25,14 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/moves/cancel", post(cancel))
 }
 
-async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
+async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
     let page =
-        content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Moves, "Reassignments", content));
-    layout::page_or_problem(&asker, Section::Moves, page)
+        content(&shared, &caller).await.map(|content| layout::page(&caller, Section::Moves, "Reassignments", content));
+    layout::page_or_problem(&caller, Section::Moves, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let (rights, tasks) = (Rights::of(asker).await?, asker.client.tasks().await?);
+async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
+    let (rights, tasks) = (Rights::of(caller).await?, caller.client.tasks().await?);
     Ok(html! {
         div #moves data-live {
             div.verdict { (why(&tasks)) }
@@ -78,7 +78,7 @@ fn why(tasks: &Tasks) -> Markup {
 
 fn table(shared: &Shared, moves: &[MoveInfo]) -> Markup {
     let left: Vec<_> = shared.watch.history(|history| moves.iter().map(|of| history.time_left(of)).collect());
-    let node = |node: Option<quorate::NodeId>| node.map_or_else(|| "–".to_owned(), shown::node);
+    let node = |node: Option<quorate::NodeId>| node.map_or_else(|| "–".to_owned(), display::node);
     html! {
         div.scroll tabindex="0" {
             table {
@@ -127,15 +127,15 @@ fn state(of: MoveState) -> &'static str {
     }
 }
 
-async fn rebalance(asker: Asker) -> Response {
-    done(&asker, asker.client.rebalance().await)
+async fn rebalance(caller: Caller) -> Response {
+    done(&caller, caller.client.rebalance().await)
 }
 
-async fn cancel(asker: Asker) -> Response {
-    done(&asker, asker.client.cancel_moves().await.map(drop))
+async fn cancel(caller: Caller) -> Response {
+    done(&caller, caller.client.cancel_moves().await.map(drop))
 }
 
-fn done(asker: &Asker, done: Result<(), quorate::Error>) -> Response {
+fn done(caller: &Caller, done: Result<(), quorate::Error>) -> Response {
     let page = done.map(|()| layout::go_to("/console/moves")).map_err(Problem::from);
-    layout::page_or_problem(asker, Section::Moves, page)
+    layout::page_or_problem(caller, Section::Moves, page)
 }

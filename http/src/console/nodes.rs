@@ -13,14 +13,14 @@ use quorate::{ClusterInfo, Condition, Departure, NodeId, NodeInfo, NodeState, Re
 
 use super::{
     confirm::Danger,
+    display::{self, count, size},
     fields::Fields,
     layout::{self, Section, action_button},
-    shown::{self, count, size},
     snapshot::{Snapshot, see},
     text::text,
     topics::ReplicaHealth,
 };
-use crate::{Machine, Shared, asker::Asker, problem::Problem};
+use crate::{Machine, Shared, caller::Caller, problem::Problem};
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
@@ -31,13 +31,13 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/nodes/{node}/remove", get(remove).post(remove))
 }
 
-async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
-    let page = content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Nodes, "Nodes", content));
-    layout::page_or_problem(&asker, Section::Nodes, page)
+async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
+    let page = content(&shared, &caller).await.map(|content| layout::page(&caller, Section::Nodes, "Nodes", content));
+    layout::page_or_problem(&caller, Section::Nodes, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Snapshot { rights, info, topics, conditions, machines } = see(shared, asker).await?;
+async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
+    let Snapshot { rights, info, topics, conditions, machines } = see(shared, caller).await?;
     Ok(html! {
         div #nodes data-live {
             (table(&info, &topics, &machines, rights.is_admin()))
@@ -61,7 +61,7 @@ fn reported(conditions: &[Condition]) -> Markup {
             ul {
                 @for condition in conditions {
                     li {
-                        span.state.warn[condition.unhealthy].off[!condition.unhealthy] { (shown::node(condition.node)) } ": "
+                        span.state.warn[condition.unhealthy].off[!condition.unhealthy] { (display::node(condition.node)) } ": "
                         (text(&condition.message))
                     }
                 }
@@ -100,7 +100,7 @@ pub(super) fn table(
                 tbody {
                     @for node in &info.nodes {
                         tr #(format!("node-{}", node.id)) {
-                            th scope="row" { (shown::node(node.id)) }
+                            th scope="row" { (display::node(node.id)) }
                             td { (state(node)) }
                             td.n { (node.leader_count) }
                             td.n { (node.replica_count) }
@@ -171,30 +171,30 @@ fn actions(node: &NodeInfo) -> Markup {
     }
 }
 
-async fn drain(asker: Asker, Path(node): Path<u64>) -> Response {
-    done(&asker, asker.client.drain_node(NodeId(node), true).await)
+async fn drain(caller: Caller, Path(node): Path<u64>) -> Response {
+    done(&caller, caller.client.drain_node(NodeId(node), true).await)
 }
 
-async fn undrain(asker: Asker, Path(node): Path<u64>) -> Response {
-    done(&asker, asker.client.drain_node(NodeId(node), false).await)
+async fn undrain(caller: Caller, Path(node): Path<u64>) -> Response {
+    done(&caller, caller.client.drain_node(NodeId(node), false).await)
 }
 
-async fn keep(asker: Asker, Path(node): Path<u64>) -> Response {
-    done(&asker, asker.client.remove_node(NodeId(node), None).await)
+async fn keep(caller: Caller, Path(node): Path<u64>) -> Response {
+    done(&caller, caller.client.remove_node(NodeId(node), None).await)
 }
 
-fn done(asker: &Asker, done: Result<(), quorate::Error>) -> Response {
+fn done(caller: &Caller, done: Result<(), quorate::Error>) -> Response {
     let page = done.map(|()| layout::go_to("/console/nodes")).map_err(Problem::from);
-    layout::page_or_problem(asker, Section::Nodes, page)
+    layout::page_or_problem(caller, Section::Nodes, page)
 }
 
-async fn remove(asker: Asker, Path(node): Path<u64>, fields: Fields) -> Response {
-    let page = remove_node(&asker, NodeId(node), &fields).await;
-    layout::page_or_problem(&asker, Section::Nodes, page)
+async fn remove(caller: Caller, Path(node): Path<u64>, fields: Fields) -> Response {
+    let page = remove_node(&caller, NodeId(node), &fields).await;
+    layout::page_or_problem(&caller, Section::Nodes, page)
 }
 
-async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Response, Problem> {
-    let (info, topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+async fn remove_node(caller: &Caller, id: NodeId, fields: &Fields) -> Result<Response, Problem> {
+    let (info, topics) = tokio::try_join!(caller.client.cluster_info(), caller.client.topics())?;
     let Some(node) = info.nodes.iter().find(|node| node.id == id) else {
         return Err(Problem::new(
             axum::http::StatusCode::NOT_FOUND,
@@ -231,11 +231,11 @@ async fn remove_node(asker: &Asker, id: NodeId, fields: &Fields) -> Result<Respo
         keep: Vec::new(),
         back: "/console/nodes".to_owned(),
     };
-    if let Some(page) = danger.ask(asker, Section::Nodes, fields) {
+    if let Some(page) = danger.ask(caller, Section::Nodes, fields) {
         return Ok(page);
     }
     let departure = if is_down { Departure::Dead } else { Departure::Serving };
-    asker.client.remove_node(id, Some(departure)).await?;
+    caller.client.remove_node(id, Some(departure)).await?;
     Ok(layout::go_to("/console/nodes"))
 }
 

@@ -9,15 +9,15 @@ use quorate_views::Health;
 
 use super::{
     chart::{Series, Unit, chart},
+    display::{number, size, when},
     groups,
     layout::{self, Section},
     nodes,
     rates::Rate,
-    shown::{number, size, when},
     snapshot::{Snapshot, see},
     text::text,
 };
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Shared, caller::Caller, problem::Problem};
 
 /// The number of lagging consumer groups shown.
 const GROUPS: usize = 5;
@@ -26,14 +26,14 @@ pub(super) fn routes() -> Router<Shared> {
     Router::new().route("/console", get(show))
 }
 
-async fn show(State(shared): State<Shared>, asker: Asker) -> Response {
+async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
     let page =
-        content(&shared, &asker).await.map(|content| layout::page(&asker, Section::Overview, "Overview", content));
-    layout::page_or_problem(&asker, Section::Overview, page)
+        content(&shared, &caller).await.map(|content| layout::page(&caller, Section::Overview, "Overview", content));
+    layout::page_or_problem(&caller, Section::Overview, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
-    let Snapshot { rights, info, topics, conditions, machines } = see(shared, asker).await?;
+async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
+    let Snapshot { rights, info, topics, conditions, machines } = see(shared, caller).await?;
     let nodes = nodes::table(&info, &topics, &machines, false);
     let topics: Vec<TopicInfo> = topics.into_iter().filter(|topic| !topic.name.is_system()).collect();
     let (since, rates) = shared.watch.history(|history| {
@@ -43,7 +43,7 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
         };
         (history.since(&info, &conditions), rates)
     });
-    let behind = groups::furthest(shared, asker, GROUPS).await;
+    let behind = groups::furthest(shared, caller, GROUPS).await;
     Ok(html! {
         // A separate live region, so that focus on a link below does not pause health updates.
         div #health data-live { (verdict(&info, conditions, &since)) }
@@ -56,7 +56,7 @@ async fn content(shared: &Shared, asker: &Asker) -> Result<Markup, Problem> {
                 (nodes)
             }
         }
-        @if asker.login.is_none() && rights.is_admin() {
+        @if caller.login.is_none() && rights.is_admin() {
             p.note { "This cluster does not require authentication: anyone who can reach it has full access. " code { "quorate security status" } " explains how to secure it." }
         }
     })

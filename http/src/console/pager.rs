@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{fields::Fields, shown::number};
+use super::{display::number, fields::Fields};
 
 /// The number of rows per page.
 const ROWS: usize = 100;

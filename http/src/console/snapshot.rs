@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate::{ClusterInfo, Condition, NodeId, NodeState, PartitionInfo, ReplicaRole, TopicInfo};
 
-use super::rights::Rights;
-use crate::{Machine, Shared, asker::Asker, problem::Problem};
+use super::permissions::Rights;
+use crate::{Machine, Shared, caller::Caller, problem::Problem};
 
 /// The data from which a page is rendered.
 #[derive(Clone, Debug)]
@@ -23,8 +23,8 @@ pub(super) struct Snapshot {
 ///
 /// Users with the monitor permission get this node's local state. That is cheaper than client requests, and pages poll
 /// every two seconds.
-pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Snapshot, Problem> {
-    let rights = Rights::of(asker).await?;
+pub(super) async fn see(shared: &Shared, caller: &Caller) -> Result<Snapshot, Problem> {
+    let rights = Rights::of(caller).await?;
     if rights.may_monitor() {
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
         drop_leaders_without_majority(&sight.info, &mut sight.topics);
@@ -36,7 +36,7 @@ pub(super) async fn see(shared: &Shared, asker: &Asker) -> Result<Snapshot, Prob
             machines: sight.machines,
         });
     }
-    let (info, mut topics) = tokio::try_join!(asker.client.cluster_info(), asker.client.topics())?;
+    let (info, mut topics) = tokio::try_join!(caller.client.cluster_info(), caller.client.topics())?;
     drop_leaders_without_majority(&info, &mut topics);
     Ok(Snapshot { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
 }

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use quorate::{ClusterInfo, Condition, MoveInfo, NodeId, PartitionId, Problem};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
-use super::{first_seen::FirstSeen, rates::Rates, shown::now_ms, snapshot::drop_leaders_without_majority};
+use super::{display::now_ms, first_seen::FirstSeen, rates::Rates, snapshot::drop_leaders_without_majority};
 use crate::host::{Host, Sight};
 
 /// The sampling interval while the console is in use.

@@ -20,12 +20,12 @@ use serde::Serialize;
 
 use super::{
     decode::{self, Parsed},
-    distribute::{Part, Wishes, append_to, distribute},
+    distribute::{AppendOptions, Part, append_to, distribute},
     json, receive,
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
 };
@@ -74,7 +74,7 @@ pub(super) struct Answer {
 )]
 pub(super) async fn append(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<String>,
     uri: Uri,
     headers: HeaderMap,
@@ -83,19 +83,19 @@ pub(super) async fn append(
     let topic = query::topic(&topic)?;
     let query = Query::read(&uri, &["partition", "key", "split"])?;
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
-    let wishes =
-        Wishes { partition, expected_end: expected_end(&headers)?, idempotency_key: idempotency_key(&headers)? };
+    let options =
+        AppendOptions { partition, expected_end: expected_end(&headers)?, idempotency_key: idempotency_key(&headers)? };
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
     let bytes_max = if form == Form::One { RECORD_BYTES_MAX } else { BATCH_BYTES_MAX };
     let too_large = || too_large(form, &uri);
     // Reject unauthorized requests before the body uses any memory.
-    let partition_count = asker.client.topic(&topic).await?.config.partitions;
+    let partition_count = caller.client.topic(&topic).await?.config.partitions;
     let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
     let bytes = std::mem::take(&mut received.bytes);
     if form == Form::One {
         let record = Record { key, value: Some(bytes), headers: Vec::new(), timestamp_ms: now_ms() };
-        let appended = append_to(&asker.client, &topic, &wishes, wishes.partition, vec![record]).await?;
+        let appended = append_to(&caller.client, &topic, &options, options.partition, vec![record]).await?;
         return json(&Answer { appended: vec![appended] });
     }
     let bytes = text(bytes)?;
@@ -114,7 +114,7 @@ pub(super) async fn append(
         return Err(Problem::malformed("the body contains no records: send at least one"));
     }
     let appended =
-        distribute(&asker.client, (&topic, partition_count), &wishes, records).await.map_err(|mut problem| {
+        distribute(&caller.client, (&topic, partition_count), &options, records).await.map_err(|mut problem| {
             // A record is a few bytes larger in a batch than in the request body.
             if problem.status == StatusCode::PAYLOAD_TOO_LARGE {
                 problem.detail = format!("{}; {}", problem.detail, in_parts(&uri));
@@ -197,6 +197,8 @@ fn lines(text: &Bytes, key: Option<&Bytes>, now_ms: i64) -> Vec<Parsed> {
 }
 
 /// Parses the offset in `If-Match: "42"`. The quotes are optional, and `*` matches any end offset.
+///
+/// `headers::IfMatch` cannot be used: it only compares tags, but the offset must be sent to the leader.
 fn expected_end(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let Some(value) = headers.get(IF_MATCH) else { return Ok(None) };
     let text = value.to_str().unwrap_or_default().trim();

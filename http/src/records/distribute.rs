@@ -14,7 +14,7 @@ use crate::problem::{Effect, Partitions, Problem};
 
 /// The options of an append request.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct AppendOptions {
     pub(super) partition: Option<PartitionIndex>,
     /// The expected end offset of the partition.
     pub(super) expected_end: Option<u64>,
@@ -37,16 +37,16 @@ pub(super) struct Part {
 pub(super) async fn distribute(
     client: &Client,
     (topic, count): (&TopicName, u32),
-    wishes: &Wishes,
+    options: &AppendOptions,
     records: Vec<Parsed>,
 ) -> Result<Vec<Part>, Problem> {
     let is_free = |record: &Parsed| record.partition.is_none() && record.record.key.is_none();
-    if wishes.partition.is_some() || records.iter().all(is_free) {
+    if options.partition.is_some() || records.iter().all(is_free) {
         let records = records.into_iter().map(|parsed| parsed.record).collect();
-        return Ok(vec![append_to(client, topic, wishes, wishes.partition, records).await?]);
+        return Ok(vec![append_to(client, topic, options, options.partition, records).await?]);
     }
     // A retry must send the same records to the same partitions.
-    let of_the_others = wishes.idempotency_key.as_ref().map_or(0, |key| partition_of_key(key, count));
+    let of_the_others = options.idempotency_key.as_ref().map_or(0, |key| partition_of_key(key, count));
     let mut parts = BTreeMap::<PartitionIndex, Vec<Record>>::new();
     for Parsed { record, partition } in records {
         let by_key = || record.key.as_ref().map(|key| partition_of_key(key, count));
@@ -60,14 +60,14 @@ pub(super) async fn distribute(
         );
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail));
     }
-    if wishes.expected_end.is_some() && parts.len() > 1 {
+    if options.expected_end.is_some() && parts.len() > 1 {
         return Err(Problem::malformed(
             "If-Match applies to one partition, but these records belong to several: specify one, as in ?partition=0",
         ));
     }
     let appends: Vec<_> = parts
         .into_iter()
-        .map(|(index, records)| (index, prepare(client, topic, wishes, Some(index), records)))
+        .map(|(index, records)| (index, prepare(client, topic, options, Some(index), records)))
         .collect();
     // An oversized record must fail the request before any partition is written. A single append validates itself.
     if appends.len() > 1 {
@@ -95,7 +95,7 @@ pub(super) async fn distribute(
     match failed {
         None => Ok(appended),
         Some(problem) if appended.is_empty() => Err(problem),
-        Some(problem) => Err(partly(problem, partitions, wishes.idempotency_key.is_some())),
+        Some(problem) => Err(partly(problem, partitions, options.idempotency_key.is_some())),
     }
 }
 
@@ -130,17 +130,17 @@ fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Proble
 pub(super) async fn append_to(
     client: &Client,
     topic: &TopicName,
-    wishes: &Wishes,
+    options: &AppendOptions,
     partition: Option<PartitionIndex>,
     records: Vec<Record>,
 ) -> Result<Part, Problem> {
-    send(client, topic, partition, prepare(client, topic, wishes, partition, records)).await
+    send(client, topic, partition, prepare(client, topic, options, partition, records)).await
 }
 
 fn prepare(
     client: &Client,
     topic: &TopicName,
-    wishes: &Wishes,
+    options: &AppendOptions,
     partition: Option<PartitionIndex>,
     records: Vec<Record>,
 ) -> Append {
@@ -148,10 +148,10 @@ fn prepare(
     if let Some(partition) = partition {
         append = append.partition(partition);
     }
-    if let Some(end) = wishes.expected_end {
+    if let Some(end) = options.expected_end {
         append = append.expect_end(end);
     }
-    if let Some(key) = &wishes.idempotency_key {
+    if let Some(key) = &options.idempotency_key {
         append = append.idempotency_key(key.clone());
     }
     append

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
 };
@@ -103,7 +103,7 @@ impl ReadOptions {
 )]
 pub(super) async fn get(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     InPath(topic): InPath<String>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -116,9 +116,9 @@ pub(super) async fn get(
     };
     let (is_socket, is_events) = (has(header::UPGRADE, "websocket"), has(header::ACCEPT, "text/event-stream"));
     let start = async {
-        let info = asker.client.topic(&topic).await?;
+        let info = caller.client.topic(&topic).await?;
         let partitions = position::partitions(&info, options.partition)?;
-        let cursor = position::resolve(&asker.client, &info, &partitions, options.from).await?;
+        let cursor = position::resolve(&caller.client, &info, &partitions, options.from).await?;
         Ok::<_, Problem>((info, cursor))
     };
     let (info, cursor) = match start.await {
@@ -128,25 +128,25 @@ pub(super) async fn get(
     let only = options.partition;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
-        read::check(&asker.client, &info, &cursor).await?;
+        read::check(&caller.client, &info, &cursor).await?;
     }
     if is_socket {
         let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &shared).await;
         let upgrade = upgrade.map_err(|rejected| Problem::malformed(rejected.body_text()))?;
-        let subscriber = Subscriber::new(shared, asker, info, only, cursor);
+        let subscriber = Subscriber::new(shared, caller, info, only, cursor);
         // It only reads, and there may be thousands.
         let upgrade = upgrade.read_buffer_size(4 << 10).max_message_size(4 << 10);
         return Ok(upgrade.on_upgrade(move |socket| socket::serve(socket, subscriber, options.limit)));
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };
-        return Ok(answer(Subscriber::new(shared, asker, info, only, cursor), form, options.limit));
+        return Ok(answer(Subscriber::new(shared, caller, info, only, cursor), form, options.limit));
     }
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
-    let mut page = page::gather(&shared, &asker.client, &info, cursor, limit).await?;
+    let mut page = page::gather(&shared, &caller.client, &info, cursor, limit).await?;
     if page.parts.is_empty() && !options.wait.is_zero() {
-        let mut subscriber = Subscriber::new(shared, asker, info, only, page.next.clone());
+        let mut subscriber = Subscriber::new(shared, caller, info, only, page.next.clone());
         match timeout_at(deadline, subscriber.next()).await {
             Ok(Ok(Step::Records(lines))) => {
                 let lines = lines.part(lines.first, limit);

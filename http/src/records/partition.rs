@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{json, position::unknown_partition, read};
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     problem::Problem,
     query::{self, InPath},
 };
@@ -44,12 +44,12 @@ pub(super) struct Offsets {
     )
 )]
 pub(super) async fn offsets(
-    asker: Asker,
+    caller: Caller,
     InPath((topic, partition)): InPath<(String, String)>,
 ) -> Result<Response, Problem> {
     let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
-    let start = asker.client.offset(&topic, partition, OffsetQuery::First).await?;
-    let end = asker.client.offset(&topic, partition, OffsetQuery::Last).await?;
+    let start = caller.client.offset(&topic, partition, OffsetQuery::First).await?;
+    let end = caller.client.offset(&topic, partition, OffsetQuery::Last).await?;
     let headers = [(header::ETAG, format!("\"{end}\"")), (header::CACHE_CONTROL, "no-store".to_owned())];
     Ok((headers, json(&Offsets { partition, start, end })?).into_response())
 }
@@ -76,16 +76,16 @@ pub(super) async fn offsets(
 )]
 pub(super) async fn value(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     InPath((topic, partition, offset)): InPath<(String, String, String)>,
 ) -> Result<Response, Problem> {
     let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
     let offset = number::<u64>(&offset, "offset")?;
-    let topic = asker.client.topic(&topic).await?;
+    let topic = caller.client.topic(&topic).await?;
     if partition >= topic.config.partitions {
         return Err(unknown_partition(&topic, partition));
     }
-    let Some(value) = read::value(&shared, &asker.client, &topic, partition, offset).await? else {
+    let Some(value) = read::value(&shared, &caller.client, &topic, partition, offset).await? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let file = format!("attachment; filename=\"{}-{partition}-{offset}\"", topic.name.topic);

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     host::{Host, Visitor},
     problem::Problem,
 };
@@ -67,19 +67,19 @@ pub(super) struct Subscriber {
 impl Subscriber {
     pub(super) fn new(
         shared: Shared,
-        asker: Asker,
+        caller: Caller,
         mut topic: TopicInfo,
         only: Option<PartitionIndex>,
         cursor: Cursor,
     ) -> Self {
-        let key = Key::new(&asker, topic.id, only);
+        let key = Key::new(&caller, topic.id, only);
         // Thousands of subscribers need no lists of replicas.
         topic.partitions = Vec::new();
-        let mark = asker.login.as_ref().and_then(|login| shared.host.login_mark(login));
+        let mark = caller.login.as_ref().and_then(|login| shared.host.login_mark(login));
         Self {
             shared,
-            login: asker.login.map(|login| (login, mark)),
-            visitor: asker.visitor,
+            login: caller.login.map(|login| (login, mark)),
+            visitor: caller.visitor,
             topic,
             key,
             only,

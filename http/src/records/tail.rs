@@ -26,7 +26,7 @@ use super::{
     outage::{self, LeftOut},
     read::decoded,
 };
-use crate::{asker::Asker, budget::ReadersBudget, problem::Problem};
+use crate::{budget::ReadersBudget, caller::Caller, problem::Problem};
 
 /// The number of parts that a subscriber may lag before it reads independently. Parts stay in memory until all
 /// subscribers have received them.
@@ -55,8 +55,8 @@ pub(super) struct Key {
 }
 
 impl Key {
-    pub(super) fn new(asker: &Asker, topic: TopicId, partition: Option<PartitionIndex>) -> Self {
-        let Asker { login, visitor, .. } = asker;
+    pub(super) fn new(caller: &Caller, topic: TopicId, partition: Option<PartitionIndex>) -> Self {
+        let Caller { login, visitor, .. } = caller;
         let certified_at = visitor.certified.is_some().then(|| visitor.from.ip());
         Self { login: login.clone(), certified_at, is_encrypted: visitor.is_encrypted, topic, partition }
     }

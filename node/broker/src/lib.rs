@@ -25,5 +25,7 @@ pub mod partitions;
 pub mod quotas;
 pub mod session;
 mod system_topic;
+#[cfg(test)]
+mod testing;
 
 pub use broker::Broker;

@@ -65,24 +65,18 @@ mod secrets;
 mod tasks;
 mod timer;
 
-pub use bootstrap::forming::FormError;
-pub use bootstrap::forming::check_seeds;
-pub use bootstrap::forming::form;
-pub use bootstrap::forming::read_secrets;
-pub use bootstrap::joining::InviteError;
-pub use bootstrap::joining::invite;
+pub use bootstrap::{
+    forming::{FormError, check_seeds, form, read_secrets},
+    joining::{InviteError, invite},
+};
 pub use build::Build;
 pub use cluster::Cluster;
 pub use leadership::transfer::transfer_all_leadership;
 pub use member::Member;
-pub use metadata::execute::ExecuteError;
-pub use metadata::leader_ticks::LeaderTicks;
-pub use peer_server::ClientServices;
-pub use peer_server::PeerServer;
-pub use planner::system_topics::replication_factor;
-pub use planner::system_topics::set_leaving;
-pub use registry::AnyReplica;
-pub use registry::Slot;
+pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
+pub use peer_server::{ClientServices, PeerServer};
+pub use planner::system_topics::{replication_factor, set_leaving};
+pub use registry::{AnyReplica, Slot};
 pub use secrets::secret_file::SecretFileError;
 pub use tasks::start_all;
 pub use timer::every;

@@ -89,7 +89,7 @@ pub(crate) struct CachedStatus {
 
 impl Member {
     /// Returns true if the cluster was formed with authentication required, but the metadata does not record that yet.
-    pub(crate) fn is_closing(&self) -> bool {
+    pub(crate) fn is_enabling_authentication(&self) -> bool {
         // Checking whether users exist would be wrong: the owner may create one first.
         self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
     }
@@ -151,18 +151,18 @@ impl Member {
 
     /// Returns the live nodes, except those that have just stopped responding. New partitions prefer these nodes: a
     /// partition that starts on a dead node has no leader until that node returns.
-    pub fn answering_nodes(&self) -> Vec<NodeId> {
+    pub fn responsive_nodes(&self) -> Vec<NodeId> {
         let (mut nodes, now) = (self.live_nodes(), Instant::now());
         nodes.retain(|node| !self.detector.misses(*node, now));
         nodes
     }
 
-    /// Returns [`Member::answering_nodes`] after giving unresponsive nodes time to respond. A node that has just
+    /// Returns [`Member::responsive_nodes`] after giving unresponsive nodes time to respond. A node that has just
     /// started counts as unresponsive until the next ping, and would permanently miss its share of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
         let deadline = Instant::now() + MISSED_WAIT;
         loop {
-            let answering = self.answering_nodes();
+            let answering = self.responsive_nodes();
             if answering.len() >= self.live_nodes().len() || Instant::now() >= deadline {
                 return answering;
             }
@@ -171,17 +171,17 @@ impl Member {
     }
 
     /// Stops this node if the other nodes credibly report that it was removed.
-    pub(crate) fn heed_removal(&self) {
+    pub(crate) fn stop_if_removed(&self) {
         let (us, state) = (self.identity.node, self.metadata.state());
         let leaves = state.is_shunned(us) || state.node(us).is_some_and(|row| row.leaving.is_some());
-        self.directory.heed_removal(us, |node| self.peer_statuses.last_heard(node), leaves);
+        self.directory.stop_if_removed(us, |node| self.peer_statuses.last_heard(node), leaves);
     }
 
     /// Returns true if this node's users and permissions can be used for authorization. After a restart they date from
     /// the shutdown, so the node first waits for current metadata. If none arrives, it serves clients after a timeout
     /// anyway: reads do not need a majority.
     pub fn knows_users(&self) -> bool {
-        !self.is_closing() && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
+        !self.is_enabling_authentication() && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
     }
 
     /// Returns true if this node has just started and is still waiting for current metadata.

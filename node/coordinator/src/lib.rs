@@ -5,11 +5,11 @@
 
 mod assign;
 mod client_name;
+mod error;
 mod group;
 mod kafka;
 mod owners;
 mod persistence;
-mod refusal;
 mod requests;
 mod rows;
 mod state;
@@ -19,14 +19,15 @@ mod topic_changes;
 
 pub use assign::{Subscriber, assign};
 pub use client_name::client_name;
+pub use error::Refusal;
 pub use group::{Group, Held, Member, Topics};
 pub use kafka::{
     Assignor, Caller, HEARTBEAT_INTERVAL, Holding, KafkaAnswer, KafkaGroup, KafkaGroupInfo, KafkaGroupSummary,
     KafkaJoin, KafkaMember, KafkaMemberInfo, KafkaOffset, KafkaRefusal, KafkaRequest, KafkaSync, ModernGroup,
-    ModernGroupInfo, ModernHeartbeat, ModernMember, ModernMemberInfo, OffsetNote, Phase, SESSION_TIMEOUT, Ticket, Wish,
+    ModernGroupInfo, ModernHeartbeat, ModernMember, ModernMemberInfo, OffsetNote, Phase, SESSION_TIMEOUT, Subscription,
+    Ticket,
 };
 pub use owners::Requester;
-pub use refusal::Refusal;
 pub use rows::Row;
 pub use state::CoordinatorState;
 pub use topic_changes::Recovered;

@@ -12,10 +12,10 @@ use quorate_protocol::{
 
 use crate::{
     client_name,
+    error::Refusal,
     group::{Group, Member, Topics},
     kafka::{KafkaAnswer, KafkaGroup, KafkaRefusal, MemoryUsage, ModernGroup, OffsetNote, Patterns, Ticket},
     owners::Owners,
-    refusal::Refusal,
 };
 
 /// A group and its committed offsets.

@@ -19,6 +19,8 @@ mod log;
 mod records;
 mod security;
 mod session;
+#[cfg(test)]
+mod testing;
 mod wire;
 
 pub use connection::serve;

@@ -13,7 +13,7 @@ use quorate_node_cluster::{
 };
 use tokio::runtime::Handle;
 
-use crate::native::forwarded::ForwardedClient;
+use crate::listener::forwarded::ForwardedClient;
 
 /// The buffer size, per direction, of an in-memory connection to this node.
 const BUFFER_BYTES: usize = 64 << 10;

@@ -14,7 +14,7 @@ use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
 
 use super::{dialer::Dialer, web::stopped};
-use crate::native::forwarded::ForwardedClient;
+use crate::listener::forwarded::ForwardedClient;
 
 #[derive(Debug)]
 pub(super) struct NodeHost {

@@ -12,7 +12,7 @@ use quorate_protocol::{
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Negotiates the protocol version, then authenticates and admits the client. The caller applies the timeout.
-pub(super) async fn handshake<S>(
+pub(crate) async fn handshake<S>(
     session: &mut ClientSession,
     stream: &mut S,
 ) -> Result<(Option<AdmissionGuard>, u16), HandshakeError>
@@ -20,7 +20,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let hello = hear_hello(stream).await?;
-    let (mut verdict, mut admission) = (judge(session, hello.wants_login), None);
+    let (mut verdict, mut admission) = (verdict_for(session, hello.wants_login), None);
     if verdict == Verdict::Accepted && !hello.wants_login {
         match session.admit_as(session.caller.who.clone()) {
             Ok(guard) => admission = Some(guard),
@@ -43,7 +43,7 @@ where
     }
 }
 
-fn judge(session: &ClientSession, wants_login: bool) -> Verdict {
+fn verdict_for(session: &ClientSession, wants_login: bool) -> Verdict {
     match wants_login {
         true if !session.caller.may_log_in() => Verdict::TlsNeeded,
         true if session.member().is_err() => Verdict::NotReady,

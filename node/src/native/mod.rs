@@ -1,11 +1,9 @@
-//! The client listeners and the native protocol (tarpc). Handlers translate; `quorate-node-broker` decides.
+//! The native protocol (tarpc). Its handlers translate, and `quorate-node-broker` decides.
 
 mod fetch;
-pub(crate) mod forwarded;
-mod handshake;
-pub(crate) mod listener;
-mod log;
+pub(crate) mod handshake;
+pub(crate) mod log;
 mod parked_fetches;
 mod permissions;
-mod server;
+pub(crate) mod server;
 mod transport;

@@ -40,7 +40,7 @@ use super::{
 };
 
 /// The time for which a client whose login was revoked still receives responses to its earlier requests.
-pub(super) const REVOCATION_GRACE: Duration = Duration::from_millis(500);
+pub(crate) const REVOCATION_GRACE: Duration = Duration::from_millis(500);
 
 /// The state of one connection. It is cloned for each request.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ struct Server {
 }
 
 /// Serves a connection that has completed its handshake, until it closes or its credentials are revoked.
-pub(super) async fn serve(session: ClientSession, version: u16, stream: Stream) {
+pub(crate) async fn serve(session: ClientSession, version: u16, stream: Stream) {
     let _seen = session.begin(ClientProtocol::Quorate(version));
     let session = Arc::new(session);
     let server = Server { session: session.clone(), version, connection: Connection::new(), parked: Arc::default() };
@@ -283,7 +283,7 @@ impl QuorateApi for Server {
     }
 
     async fn security(self, context: Context, request: SecurityRequest) -> Result<SecurityResponse, ApiError> {
-        security::answer(self.session.member()?, &self.session, request, work_until(context.deadline)).await
+        security::handle(self.session.member()?, &self.session, request, work_until(context.deadline)).await
     }
 
     async fn offsets(self, context: Context, request: OffsetsRequest) -> Result<OffsetsResponse, ApiError> {

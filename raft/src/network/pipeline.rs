@@ -48,7 +48,7 @@ pub(super) fn unreachable(error: impl std::error::Error + Send + Sync + 'static)
 }
 
 /// Opens sessions, and selects the lane for each request.
-pub(super) struct Way {
+pub(super) struct LaneSelector {
     pub(super) transport: Arc<dyn PeerTransport>,
     pub(super) route: Route,
     pub(super) is_old: IsOld,
@@ -56,7 +56,7 @@ pub(super) struct Way {
     pub(super) acknowledged: Arc<AtomicU64>,
 }
 
-impl Way {
+impl LaneSelector {
     /// Logs an error if the peer has lost entries it had acknowledged. openraft sends them again: see `allow_log_reversion`.
     fn note(&self, answer: &StreamAppendResult<TypeConfig>) {
         match answer {
@@ -97,7 +97,7 @@ impl Way {
 /// changes only when no request is in flight: requests keep their order within a lane, not across lanes.
 pub(super) struct Pipeline<S> {
     session: Session,
-    way: Way,
+    way: LaneSelector,
     lane: Lane,
     /// On the bulk lane: requests in a row whose entries were in memory.
     in_memory: u32,
@@ -154,7 +154,7 @@ impl InFlight {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
-    pub(super) async fn open(way: Way, lane: Lane, input: S) -> Result<Self, Rpc> {
+    pub(super) async fn open(way: LaneSelector, lane: Lane, input: S) -> Result<Self, Rpc> {
         Ok(Self {
             session: way.open(lane).await?,
             way,

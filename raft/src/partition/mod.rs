@@ -7,6 +7,7 @@ mod forgotten;
 mod keys;
 mod lookups;
 mod machine;
+mod maintenance;
 mod producers;
 mod recovery;
 mod replica;
@@ -15,7 +16,6 @@ mod retries;
 mod state;
 mod state_codec;
 mod tracker;
-mod upkeep;
 
 pub use entries::IdleProducer;
 pub use keys::{KeyTable, KeyedBatch};

@@ -107,7 +107,7 @@ fn a_time_in_the_future_that_has_come_does_not_count_either() {
 
 #[test]
 fn a_time_in_the_past_deletes_nothing_that_is_new() {
-    // Written right before there was a shared time, by a clock that was 30 days behind.
+    // Written right before there was a cluster time, by a clock that was 30 days behind.
     let since_ms = 1_000 * DAY;
     let times = [969 * DAY, 970 * DAY];
     let at = |now_ms| decide(WEEK, &times, AgreedTime { now_ms, since_ms }, &[None, None]);

@@ -48,7 +48,7 @@ pub(super) enum Pushed {
 
 /// The batches that a record may be added to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Room {
+pub(super) enum BatchChoice {
     /// Into the open batch, or a new one.
     Any,
     /// Into the open batch only.
@@ -85,23 +85,23 @@ impl Accumulator {
     }
 
     /// Adds a record for which `reserved` bytes of the producer's buffer are held.
-    pub(super) fn push(&self, record: &Record, reserved: usize, room: Room) -> Result<Pushed, ProduceError> {
+    pub(super) fn push(&self, record: &Record, reserved: usize, room: BatchChoice) -> Result<Pushed, ProduceError> {
         let mut state = self.lock();
         if state.closed {
             return Err(ProduceError::Closed);
         }
         let fits = state.open.as_ref().map(|open| open.builder.size_after(record) <= self.batching.batch_bytes);
         match (fits, room) {
-            (Some(true), _) | (None, Room::Any) => {}
+            (Some(true), _) | (None, BatchChoice::Any) => {}
             (Some(false), _) => {
                 let full = state.open.take();
                 state.ready.extend(full);
                 self.changed.notify_one();
-                if room == Room::InOpenBatch {
+                if room == BatchChoice::InOpenBatch {
                     return Ok(Pushed::NoRoom);
                 }
             }
-            (None, Room::InOpenBatch) => return Ok(Pushed::NoRoom),
+            (None, BatchChoice::InOpenBatch) => return Ok(Pushed::NoRoom),
         }
         let mut open = match state.open.take() {
             Some(open) => open,
@@ -264,7 +264,7 @@ mod tests {
 
     fn push(accumulator: &Accumulator, bytes: usize) {
         let record = Record::new(vec![0; bytes], 0);
-        assert!(matches!(accumulator.push(&record, bytes, Room::Any).unwrap(), Pushed::Taken(_)));
+        assert!(matches!(accumulator.push(&record, bytes, BatchChoice::Any).unwrap(), Pushed::Taken(_)));
     }
 
     #[test]
@@ -301,7 +301,8 @@ mod tests {
     #[test]
     fn a_sticky_record_never_opens_a_batch() {
         let accumulator = accumulator(300, Duration::from_secs(60));
-        let sticky = |bytes| accumulator.push(&Record::new(vec![0; bytes], 0), bytes, Room::InOpenBatch).unwrap();
+        let sticky =
+            |bytes| accumulator.push(&Record::new(vec![0; bytes], 0), bytes, BatchChoice::InOpenBatch).unwrap();
         assert!(matches!(sticky(10), Pushed::NoRoom));
         push(&accumulator, 10);
         assert!(matches!(sticky(10), Pushed::Taken(_)));
@@ -339,7 +340,7 @@ mod tests {
         assert!(!accumulator.is_drained());
         assert!(accumulator.take_due(Instant::now()).is_some());
         assert!(accumulator.is_drained());
-        assert!(accumulator.push(&Record::default(), 0, Room::Any).is_err());
+        assert!(accumulator.push(&Record::default(), 0, BatchChoice::Any).is_err());
         assert_eq!(accumulator.unfinished().len(), 2, "sent but not yet acknowledged");
     }
 

@@ -15,7 +15,7 @@ use quorate_record::{BatchBuilder, Compression, Record};
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    accumulator::{Accumulator, Pushed, Room},
+    accumulator::{Accumulator, BatchChoice, Pushed},
     builder::Settings,
     delivery::{Delivery, RecordMetadata, UnobservedFailures},
     error::ProduceError,
@@ -145,9 +145,11 @@ impl Producer {
             None => partitioner.choose(record.key.as_deref()),
         };
         let pushed = match choice {
-            Choice::Exactly(partition) => self.push(partition, &record, reserved, Room::Any),
-            Choice::Sticky(partition) => match self.push(partition, &record, reserved, Room::InOpenBatch) {
-                Ok(Pushed::NoRoom) => self.push(partitioner.next_sticky(partition), &record, reserved, Room::Any),
+            Choice::Exactly(partition) => self.push(partition, &record, reserved, BatchChoice::Any),
+            Choice::Sticky(partition) => match self.push(partition, &record, reserved, BatchChoice::InOpenBatch) {
+                Ok(Pushed::NoRoom) => {
+                    self.push(partitioner.next_sticky(partition), &record, reserved, BatchChoice::Any)
+                }
                 pushed => pushed,
             },
         };
@@ -254,7 +256,7 @@ impl Producer {
         partition: PartitionIndex,
         record: &Record,
         reserved: usize,
-        room: Room,
+        room: BatchChoice,
     ) -> Result<Pushed, ProduceError> {
         self.accumulator(partition)?.push(record, reserved, room)
     }

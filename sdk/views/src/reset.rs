@@ -13,7 +13,7 @@ use quorate::{
 use crate::milliseconds;
 
 /// The maximum number of partitions whose offsets are looked up concurrently.
-const CONCURRENT_LOOKUPS: usize = 32;
+const CONCURRENT_LOOKUPS: usize = 64;
 
 /// The new offset of each partition in a reset.
 pub type ResetOffsets = Vec<(PartitionIndex, u64)>;

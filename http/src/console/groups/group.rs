@@ -14,14 +14,14 @@ use quorate::{
 
 use super::{address, list::state_of, named};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     console::{
         confirm::Danger,
+        display::{count, lasting, number, when},
         fields::Fields,
         layout::{self, Section},
         pager::Part,
-        rights::Rights,
-        shown::{count, lasting, number, when},
+        permissions::Rights,
         text::text,
         topics,
     },
@@ -42,18 +42,18 @@ struct Row<'a> {
     is_given_up: bool,
 }
 
-pub(super) async fn show(asker: Asker, Path(group): Path<String>, fields: Fields) -> Response {
-    let page = content(&asker, &group, &fields).await;
-    let page = page.map(|(name, content)| layout::page(&asker, Section::Groups, name.as_ref(), content));
-    layout::page_or_problem(&asker, Section::Groups, page)
+pub(super) async fn show(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
+    let page = content(&caller, &group, &fields).await;
+    let page = page.map(|(name, content)| layout::page(&caller, Section::Groups, name.as_ref(), content));
+    layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn content(asker: &Asker, group: &str, fields: &Fields) -> Result<(Name, Markup), Problem> {
+async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name, Markup), Problem> {
     let name = named(group)?;
-    let (group, topics, rights) = tokio::join!(asker.client.group(&name), asker.client.topics(), Rights::of(asker));
+    let (group, topics, rights) = tokio::join!(caller.client.group(&name), caller.client.topics(), Rights::of(caller));
     let (group, topics, rights) = (group?, topics?, rights?);
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
-    let lags = asker.client.group_lag(&group, LAG_TIME).await;
+    let lags = caller.client.group_lag(&group, LAG_TIME).await;
     let rows = rows(&group, &lags);
     let part = Part::of(fields, rows.len());
     let behind: u64 = lags.values().map(|lag| lag.records).sum();
@@ -206,13 +206,13 @@ fn actions(group: &GroupInfo) -> Markup {
     }
 }
 
-pub(super) async fn delete(asker: Asker, Path(group): Path<String>, fields: Fields) -> Response {
-    let page = delete_group(&asker, &group, &fields).await;
-    layout::page_or_problem(&asker, Section::Groups, page)
+pub(super) async fn delete(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
+    let page = delete_group(&caller, &group, &fields).await;
+    layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn delete_group(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, Problem> {
-    let group = asker.client.group(&named(group)?).await?;
+async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
+    let group = caller.client.group(&named(group)?).await?;
     let danger = Danger {
         action: format!("Delete group {}", group.name),
         consequences: html! {
@@ -227,10 +227,10 @@ async fn delete_group(asker: &Asker, group: &str, fields: &Fields) -> Result<Res
         keep: Vec::new(),
         back: address(&group.name),
     };
-    if let Some(page) = danger.ask(asker, Section::Groups, fields) {
+    if let Some(page) = danger.ask(caller, Section::Groups, fields) {
         return Ok(page);
     }
-    asker.client.delete_group(&group.name).await?;
+    caller.client.delete_group(&group.name).await?;
     Ok(layout::go_to("/console/groups"))
 }
 

@@ -19,9 +19,9 @@ use tokio::time::timeout;
 use super::trend::{Trend, trend};
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
-        rights::Rights,
+        permissions::Rights,
         snapshot::{end, see},
     },
     problem::Problem,
@@ -84,21 +84,21 @@ impl Default for Lags {
 
 impl Lags {
     /// All groups that the user may see.
-    pub(super) async fn of(&self, shared: &Shared, asker: &Asker) -> Result<Arc<Vec<Group>>, Problem> {
+    pub(super) async fn of(&self, shared: &Shared, caller: &Caller) -> Result<Arc<Vec<Group>>, Problem> {
         // Reject a user who has lost access, even if a result is cached.
-        Rights::of(asker).await?;
-        let key = (asker.login.clone(), asker.visitor.from.ip().to_canonical().is_loopback());
+        Rights::of(caller).await?;
+        let key = (caller.login.clone(), caller.visitor.from.ip().to_canonical().is_loopback());
         let last = self.0.lock().get_or_insert(key, Arc::default).clone();
         let mut last = last.lock_owned().await;
         let begun = Instant::now();
         if last.fresh_until.is_some_and(|until| until > begun) {
             return Ok(last.groups.clone());
         }
-        let (shared, asker) = (shared.clone(), asker.clone());
+        let (shared, caller) = (shared.clone(), caller.clone());
         // Most pages time out early. The refresh continues in the background, so that the next page load has the
         // result.
         let looking = tokio::spawn(async move {
-            let looked = timeout(LOOK_TIME, look(&shared, &asker)).await;
+            let looked = timeout(LOOK_TIME, look(&shared, &caller)).await;
             last.take(begun, looked.map_err(|_| Problem::not_ready("timed out while querying the consumer groups"))??);
             last.fresh_until = Some(Instant::now() + (begun.elapsed() * SHARE).clamp(FRESH, PAUSE_MAX));
             Ok::<_, Problem>(last.groups.clone())
@@ -124,9 +124,9 @@ impl Last {
     }
 }
 
-async fn look(shared: &Shared, asker: &Asker) -> Result<Vec<Group>, Problem> {
-    let client = &asker.client;
-    let (seen, groups) = tokio::try_join!(see(shared, asker), async { Ok(client.groups().await?) })?;
+async fn look(shared: &Shared, caller: &Caller) -> Result<Vec<Group>, Problem> {
+    let client = &caller.client;
+    let (seen, groups) = tokio::try_join!(see(shared, caller), async { Ok(client.groups().await?) })?;
     let partitions =
         seen.topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let bounds: HashMap<PartitionId, (u64, u64)> = partitions

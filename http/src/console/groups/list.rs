@@ -17,12 +17,12 @@ use super::{
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
+        display::number,
         fields::Fields,
         layout::{self, Section},
         pager::Part,
-        shown::number,
         text::text,
         topics::{self, Tab},
     },
@@ -32,14 +32,14 @@ use crate::{
 /// The maximum time that other pages wait for the groups.
 const SOON: Duration = Duration::from_secs(1);
 
-pub(super) async fn show(State(shared): State<Shared>, asker: Asker, fields: Fields) -> Response {
-    let page = content(&shared, &asker, &fields).await;
-    let page = page.map(|content| layout::page(&asker, Section::Groups, "Groups", content));
-    layout::page_or_problem(&asker, Section::Groups, page)
+pub(super) async fn show(State(shared): State<Shared>, caller: Caller, fields: Fields) -> Response {
+    let page = content(&shared, &caller, &fields).await;
+    let page = page.map(|content| layout::page(&caller, Section::Groups, "Groups", content));
+    layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Markup, Problem> {
-    let rows = rows(shared, asker).await?;
+async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Markup, Problem> {
+    let rows = rows(shared, caller).await?;
     let part = Part::of(fields, rows.len());
     Ok(html! {
         div #groups data-live {
@@ -57,16 +57,16 @@ async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Mark
 }
 
 /// Returns the groups, highest lag first. Unknown lag sorts first, because it could be the highest.
-async fn rows(shared: &Shared, asker: &Asker) -> Result<Vec<Group>, Problem> {
-    let mut groups = shared.lags.of(shared, asker).await?.to_vec();
+async fn rows(shared: &Shared, caller: &Caller) -> Result<Vec<Group>, Problem> {
+    let mut groups = shared.lags.of(shared, caller).await?.to_vec();
     groups.sort_by_key(|group| Reverse(group.behind.as_ref().map_or(u64::MAX, |behind| behind.records)));
     Ok(groups)
 }
 
 /// Renders the groups with the highest lag as a section of another page. Renders nothing if no group lags or the query
 /// times out.
-pub(in crate::console) async fn furthest(shared: &Shared, asker: &Asker, most: usize) -> Markup {
-    let Ok(Ok(mut rows)) = timeout(SOON, rows(shared, asker)).await else { return html! {} };
+pub(in crate::console) async fn furthest(shared: &Shared, caller: &Caller, most: usize) -> Markup {
+    let Ok(Ok(mut rows)) = timeout(SOON, rows(shared, caller)).await else { return html! {} };
     rows.retain(|row| row.behind.as_ref().is_some_and(|behind| behind.records > 0));
     rows.truncate(most);
     html! {
@@ -80,15 +80,15 @@ pub(in crate::console) async fn furthest(shared: &Shared, asker: &Asker, most: u
 }
 
 /// The groups that read a topic, with their lags in it.
-pub(super) async fn of_topic(State(shared): State<Shared>, asker: Asker, Path(topic): Path<String>) -> Response {
-    let page = topic_content(&shared, &asker, &topic).await;
-    let page = page.map(|(topic, content)| topics::page(&asker, &topic, Tab::Groups, content));
-    layout::page_or_problem(&asker, Section::Topics, page)
+pub(super) async fn of_topic(State(shared): State<Shared>, caller: Caller, Path(topic): Path<String>) -> Response {
+    let page = topic_content(&shared, &caller, &topic).await;
+    let page = page.map(|(topic, content)| topics::page(&caller, &topic, Tab::Groups, content));
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn topic_content(shared: &Shared, asker: &Asker, topic: &str) -> Result<(TopicName, Markup), Problem> {
-    let topic = asker.client.topic(&topics::named(topic)?).await?;
-    let rows = rows(shared, asker).await?.into_iter().filter_map(|row| {
+async fn topic_content(shared: &Shared, caller: &Caller, topic: &str) -> Result<(TopicName, Markup), Problem> {
+    let topic = caller.client.topic(&topics::named(topic)?).await?;
+    let rows = rows(shared, caller).await?.into_iter().filter_map(|row| {
         let records = *row.behind.as_ref()?.topics.get(&topic.id)?;
         Some(Group { behind: row.behind.map(|behind| Behind { records, ..behind }), ..row })
     });

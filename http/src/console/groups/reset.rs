@@ -8,49 +8,49 @@ use quorate_views::{ResetError, ResetOffsets, ResetPartitionView, ResetView, app
 
 use super::{address, group::seen, named};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     console::{
         confirm::Danger,
+        display::{now_ms, number},
         fields::Fields,
         layout::{self, Section},
         records::{Cursor, Search, in_time, parse_search},
-        shown::{now_ms, number},
         text::text,
     },
     problem::Problem,
 };
 
-pub(super) async fn show(asker: Asker, Path(group): Path<String>, fields: Fields) -> Response {
-    let page = page(&asker, &group, &fields).await;
-    layout::page_or_problem(&asker, Section::Groups, page)
+pub(super) async fn show(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
+    let page = page(&caller, &group, &fields).await;
+    layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn page(asker: &Asker, group: &str, fields: &Fields) -> Result<Response, Problem> {
-    let group = asker.client.group(&named(group)?).await?;
+async fn page(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
+    let group = caller.client.group(&named(group)?).await?;
     let title = format!("Reset group {}", group.name);
     if group.state != GroupState::Empty {
         let content = html! {
             p.problem role="alert" { "The group has active members, which would continue from their current offsets. Stop them first." }
             p { a href=(address(&group.name)) { "Back to the group" } }
         };
-        return Ok(layout::page(asker, Section::Groups, &title, content));
+        return Ok(layout::page(caller, Section::Groups, &title, content));
     }
     let wanted = match fields.get("topic") {
         "" => Err(None),
-        topic => offsets_wanted(asker, topic, fields).await.map_err(|problem| Some(problem.detail)),
+        topic => offsets_wanted(caller, topic, fields).await.map_err(|problem| Some(problem.detail)),
     };
     match wanted {
-        Ok((topic, offsets)) => reset(asker, &group, &topic, offsets, fields).await,
+        Ok((topic, offsets)) => reset(caller, &group, &topic, offsets, fields).await,
         Err(why) => {
-            let topics = asker.client.topics().await?;
-            Ok(layout::page(asker, Section::Groups, &title, form(&group, &topics, fields, why.as_deref())))
+            let topics = caller.client.topics().await?;
+            Ok(layout::page(caller, Section::Groups, &title, form(&group, &topics, fields, why.as_deref())))
         }
     }
 }
 
 /// Asks the user to confirm the offsets, and commits them once confirmed.
 async fn reset(
-    asker: &Asker,
+    caller: &Caller,
     group: &GroupInfo,
     topic: &TopicInfo,
     offsets: ResetOffsets,
@@ -66,17 +66,17 @@ async fn reset(
         keep: vec![("topic".to_owned(), topic.name.to_string()), ("offsets".to_owned(), sent.to_string())],
         back: address(&group.name),
     };
-    if let Some(page) = danger.ask(asker, Section::Groups, fields) {
+    if let Some(page) = danger.ask(caller, Section::Groups, fields) {
         return Ok(page);
     }
-    apply_reset(&asker.client, &group.name, topic, &offsets).await?;
+    apply_reset(&caller.client, &group.name, topic, &offsets).await?;
     Ok(layout::go_to(&address(&group.name)))
 }
 
 /// Returns the offsets that the confirmation page showed, or else resolves the requested position.
-async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(TopicInfo, ResetOffsets), Problem> {
+async fn offsets_wanted(caller: &Caller, topic: &str, fields: &Fields) -> Result<(TopicInfo, ResetOffsets), Problem> {
     let topic = TopicName::parse(topic).map_err(|error| Problem::malformed(error.to_string()))?;
-    let topic = asker.client.topic(&topic).await?;
+    let topic = caller.client.topic(&topic).await?;
     let has = |partition: PartitionIndex| partition < topic.config.partitions;
     if let Some(shown) = fields.raw("offsets") {
         let shown =
@@ -96,7 +96,8 @@ async fn offsets_wanted(asker: &Asker, topic: &str, fields: &Fields) -> Result<(
     };
     let to = read(fields.get("to"), now_ms()).map_err(Problem::malformed)?;
     let positions = partitions.into_iter().map(|partition| (partition, to)).collect();
-    let planned = plan_reset(positions, |partition, query| in_time(asker.client.offset(&topic.name, partition, query)));
+    let planned =
+        plan_reset(positions, |partition, query| in_time(caller.client.offset(&topic.name, partition, query)));
     let offsets = planned.await.map_err(|error| match error {
         ResetError::Lookup(why) => Problem::not_ready(why),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(

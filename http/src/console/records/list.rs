@@ -21,13 +21,13 @@ use super::{
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
         assets,
+        display::{count, now_ms, number},
         fields::Fields,
         layout::{self, Section},
-        rights::Rights,
-        shown::{count, now_ms, number},
+        permissions::Rights,
         text::text,
         topics::{self, Tab, address, named},
     },
@@ -41,16 +41,16 @@ const NAMED_MAX: usize = 10;
 
 pub(super) async fn show(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     Path(topic): Path<String>,
     fields: Fields,
 ) -> Response {
-    let topic = async { Ok::<_, Problem>(asker.client.topic(&named(&topic)?).await?) };
-    let (topic, rights) = match tokio::try_join!(topic, Rights::of(&asker)) {
+    let topic = async { Ok::<_, Problem>(caller.client.topic(&named(&topic)?).await?) };
+    let (topic, rights) = match tokio::try_join!(topic, Rights::of(&caller)) {
         Ok(found) => found,
-        Err(problem) => return layout::problem_page(&asker, Section::Topics, &problem),
+        Err(problem) => return layout::problem_page(&caller, Section::Topics, &problem),
     };
-    let (status, found) = match find(&shared, &asker, &topic, &fields).await {
+    let (status, found) = match find(&shared, &caller, &topic, &fields).await {
         Ok(found) => (StatusCode::OK, found),
         Err(problem) => {
             let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -63,12 +63,12 @@ pub(super) async fn show(
         (found)
         script type="module" src=(assets::FOLLOW.path) {}
     };
-    let mut page = topics::page(&asker, &topic.name, Tab::Records, content);
+    let mut page = topics::page(&caller, &topic.name, Tab::Records, content);
     *page.status_mut() = status;
     page
 }
 
-async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
+async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
     let line = fields.get("q");
     let search = search::parse(line, now_ms()).map_err(Problem::malformed)?;
     let in_all = fields.raw("all").is_some();
@@ -82,10 +82,10 @@ async fn find(shared: &Shared, asker: &Asker, topic: &TopicInfo, fields: &Fields
     let _memory = shared.read_bytes.claim(MEMORY_BYTES).await?;
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
-    let plan = Plan::new(&asker.client, topic, &search, in_all, begin).await?;
+    let plan = Plan::new(&caller.client, topic, &search, in_all, begin).await?;
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
-    let scan = Scan { client: &asker.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
+    let scan = Scan { client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
     let found = scan.page(lanes, &before).await;
     let address = |name: &str, cursor: &Cursor| {
         paths::search(&topic.name, line, &format!("{}&{name}={cursor}", if in_all { "&all" } else { "" }))

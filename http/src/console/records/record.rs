@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
+        display::{number, size, when},
         fields::Fields,
         layout::{self, Section},
-        shown::{number, size, when},
         topics::{self, Tab, named},
     },
     problem::Problem,
@@ -38,28 +38,28 @@ struct Found {
 
 pub(super) async fn show(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     Path((topic, partition, offset)): Path<(String, PartitionIndex, u64)>,
     headers: HeaderMap,
     fields: Fields,
 ) -> Response {
-    let found = find(&shared, &asker, &topic, partition, offset).await;
-    let page =
-        found.map(|found| topics::page(&asker, &found.topic, Tab::Records, content(&found, &asker, &headers, &fields)));
-    layout::page_or_problem(&asker, Section::Topics, page)
+    let found = find(&shared, &caller, &topic, partition, offset).await;
+    let page = found
+        .map(|found| topics::page(&caller, &found.topic, Tab::Records, content(&found, &caller, &headers, &fields)));
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
 async fn find(
     shared: &Shared,
-    asker: &Asker,
+    caller: &Caller,
     topic: &str,
     partition: PartitionIndex,
     offset: u64,
 ) -> Result<Found, Problem> {
-    let topic = asker.client.topic(&named(topic)?).await?;
+    let topic = caller.client.topic(&named(topic)?).await?;
     let _memory = shared.read_bytes.claim(BATCH_BYTES_MAX).await?;
     // One byte is the whole batch with the record.
-    let read = asker.client.read_raw(&topic, partition, offset, 1).await?;
+    let read = caller.client.read_raw(&topic, partition, offset, 1).await?;
     let topic = topic.name;
     match records(read.raw.batches, offset).next() {
         Some(Ok(record)) => Ok(Found { topic, partition, offset, record }),
@@ -78,7 +78,7 @@ async fn find(
     }
 }
 
-fn content(found: &Found, asker: &Asker, headers: &HeaderMap, fields: &Fields) -> Markup {
+fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields) -> Markup {
     let Found { topic, partition, offset, record } = found;
     html! {
         section {
@@ -103,7 +103,7 @@ fn content(found: &Found, asker: &Asker, headers: &HeaderMap, fields: &Fields) -
             }
         }
         (value_of(found, record, fields))
-        (by_curl(topic, *partition, *offset, asker, headers))
+        (by_curl(topic, *partition, *offset, caller, headers))
     }
 }
 
@@ -169,12 +169,12 @@ fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
 }
 
 /// The command that gets the value.
-fn by_curl(topic: &TopicName, partition: PartitionIndex, offset: u64, asker: &Asker, headers: &HeaderMap) -> Markup {
+fn by_curl(topic: &TopicName, partition: PartitionIndex, offset: u64, caller: &Caller, headers: &HeaderMap) -> Markup {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".:-[]".contains(&byte);
     let host = if !host.is_empty() && host.bytes().all(is_plain) { host } else { "localhost" };
-    let scheme = if asker.visitor.is_encrypted { "https" } else { "http" };
-    let user = asker.login.as_ref().map_or_else(String::new, |login| format!("--user '{login}' "));
+    let scheme = if caller.visitor.is_encrypted { "https" } else { "http" };
+    let user = caller.login.as_ref().map_or_else(String::new, |login| format!("--user '{login}' "));
     html! {
         details.more {
             summary { "curl command" }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use quorate::{Record, TopicName};
 
 use super::{filter::Hit, paths, preview::Preview};
-use crate::console::shown::{count, size, when};
+use crate::console::display::{count, size, when};
 
 /// The displayed parts of a record. The rest is not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -121,8 +121,8 @@ impl Scan<'_> {
         }
     }
 
-    async fn read(&self, partition: u32, block: Range<u64>) -> Result<Looked, String> {
-        let mut looked = Looked { at: block.start..block.start, ..Looked::default() };
+    async fn read(&self, partition: u32, block: Range<u64>) -> Result<ScannedBlock, String> {
+        let mut looked = ScannedBlock { at: block.start..block.start, ..ScannedBlock::default() };
         // Without a filter, a page needs few bytes, and reading more would be wasted.
         let bytes = if *self.wanted == Filter::All { FEW_BYTES } else { READ_BYTES };
         while looked.at.end < block.end {
@@ -172,7 +172,7 @@ impl Scan<'_> {
 
 /// The result of scanning one block.
 #[derive(Debug, Default)]
-struct Looked {
+struct ScannedBlock {
     at: Range<u64>,
     /// The matches, in offset order.
     rows: Vec<Row>,
@@ -186,7 +186,7 @@ struct Looked {
     is_too_much: bool,
 }
 
-impl Looked {
+impl ScannedBlock {
     /// Returns true if a full page was found. A backward scan needs the last matches of the block, so it never stops
     /// early.
     fn is_full(&self, walk: Walk) -> bool {

@@ -6,11 +6,11 @@ use quorate::{Header, Record, TopicInfo};
 
 use super::paths;
 use crate::{
-    asker::Asker,
+    caller::Caller,
     console::{
+        display::now_ms,
         fields::Fields,
         layout::{self, Section},
-        shown::now_ms,
         text::text,
         topics::{self, Tab, address, named},
     },
@@ -20,26 +20,26 @@ use crate::{
 /// The maximum form size: a fully percent-encoded 1 MiB record, plus the other fields.
 pub(in crate::console) const FORM_BYTES_MAX: usize = 4 << 20;
 
-pub(super) async fn show(asker: Asker, Path(topic): Path<String>, fields: Fields) -> Response {
-    let page = page(&asker, &topic, &fields).await;
-    layout::page_or_problem(&asker, Section::Topics, page)
+pub(super) async fn show(caller: Caller, Path(topic): Path<String>, fields: Fields) -> Response {
+    let page = page(&caller, &topic, &fields).await;
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn page(asker: &Asker, topic: &str, fields: &Fields) -> Result<Response, Problem> {
-    let topic = asker.client.topic(&named(topic)?).await?;
+async fn page(caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
+    let topic = caller.client.topic(&named(topic)?).await?;
     let problem = match fields.is_posted {
-        true => match append(asker, &topic, fields).await {
+        true => match append(caller, &topic, fields).await {
             Ok(path) => return Ok(layout::go_to(&path)),
             Err(why) => Some(why),
         },
         false => None,
     };
-    Ok(topics::page(asker, &topic.name, Tab::Records, form(&topic, fields, problem.as_deref())))
+    Ok(topics::page(caller, &topic.name, Tab::Records, form(&topic, fields, problem.as_deref())))
 }
 
 /// Appends the record and returns the address of its page.
-async fn append(asker: &Asker, topic: &TopicInfo, fields: &Fields) -> Result<String, String> {
-    let mut append = asker.client.append(&topic.name).records([record(fields)?]);
+async fn append(caller: &Caller, topic: &TopicInfo, fields: &Fields) -> Result<String, String> {
+    let mut append = caller.client.append(&topic.name).records([record(fields)?]);
     if !fields.get("partition").is_empty() {
         let partition = fields.get("partition").parse().ok().filter(|partition| *partition < topic.config.partitions);
         let wanted =

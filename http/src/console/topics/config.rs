@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use quorate::TopicConfig;
 use serde_json::{Map, Value};
 
-use crate::console::{fields::Fields, shown::lasting};
+use crate::console::{display::lasting, fields::Fields};
 
 /// The name, label and hint of each field.
 const FIELDS: [(&str, &str, &str); 4] = [

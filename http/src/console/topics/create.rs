@@ -6,7 +6,7 @@ use quorate::{TopicConfig, TopicName};
 
 use super::{address, config};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     console::{
         fields::Fields,
         layout::{self, Section},
@@ -17,31 +17,31 @@ use crate::{
 
 const TITLE: &str = "Create a topic";
 
-pub(in crate::console) async fn show(asker: Asker, fields: Fields) -> Response {
-    let page = match defaults(&asker).await {
-        Ok(defaults) if fields.is_posted => match create(&asker, &fields, &defaults).await {
+pub(in crate::console) async fn show(caller: Caller, fields: Fields) -> Response {
+    let page = match defaults(&caller).await {
+        Ok(defaults) if fields.is_posted => match create(&caller, &fields, &defaults).await {
             Ok(topic) => Ok(layout::go_to(&address(&topic))),
-            Err(why) => Ok(layout::page(&asker, Section::Topics, TITLE, form(&fields, &defaults, Some(&why)))),
+            Err(why) => Ok(layout::page(&caller, Section::Topics, TITLE, form(&fields, &defaults, Some(&why)))),
         },
-        Ok(defaults) => Ok(layout::page(&asker, Section::Topics, TITLE, form(&fields, &defaults, None))),
+        Ok(defaults) => Ok(layout::page(&caller, Section::Topics, TITLE, form(&fields, &defaults, None))),
         Err(problem) => Err(problem),
     };
-    layout::page_or_problem(&asker, Section::Topics, page)
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
 /// Returns the default settings, with one replica on clusters of fewer than three nodes.
-async fn defaults(asker: &Asker) -> Result<TopicConfig, Problem> {
-    let info = asker.client.cluster_info().await?;
+async fn defaults(caller: &Caller) -> Result<TopicConfig, Problem> {
+    let info = caller.client.cluster_info().await?;
     let nodes = info.nodes.iter().filter(|node| node.leaving.is_none()).count();
     let config = TopicConfig::default();
     let replication_factor = if nodes < config.replication_factor as usize { 1 } else { config.replication_factor };
     Ok(TopicConfig { replication_factor, ..config })
 }
 
-async fn create(asker: &Asker, fields: &Fields, defaults: &TopicConfig) -> Result<TopicName, String> {
+async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Result<TopicName, String> {
     let name = TopicName::parse(fields.get("name")).map_err(|error| error.to_string())?;
     let config = config::read(fields, defaults)?;
-    asker.client.create_topic(&name, config).await.map_err(|error| error.to_string())?;
+    caller.client.create_topic(&name, config).await.map_err(|error| error.to_string())?;
     Ok(name)
 }
 

@@ -10,15 +10,15 @@ use quorate::TopicInfo;
 use super::{Trouble, address};
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
         chart::{mean, spark},
+        display::{number, rate, size},
         fields::Fields,
         groups::greatest_lags,
         layout::{self, Section},
         pager::Part,
         rates::{Rate, Rates},
-        shown::{number, rate, size},
         snapshot::{Snapshot, end, see},
         text::text,
     },
@@ -42,14 +42,14 @@ struct Row<'a> {
     lag: Option<u64>,
 }
 
-pub(in crate::console) async fn show(State(shared): State<Shared>, asker: Asker, fields: Fields) -> Response {
-    let page = content(&shared, &asker, &fields).await;
-    let page = page.map(|content| layout::page(&asker, Section::Topics, "Topics", content));
-    layout::page_or_problem(&asker, Section::Topics, page)
+pub(in crate::console) async fn show(State(shared): State<Shared>, caller: Caller, fields: Fields) -> Response {
+    let page = content(&shared, &caller, &fields).await;
+    let page = page.map(|content| layout::page(&caller, Section::Topics, "Topics", content));
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn content(shared: &Shared, asker: &Asker, fields: &Fields) -> Result<Markup, Problem> {
-    let (Snapshot { rights, topics, .. }, lags) = (see(shared, asker).await?, greatest_lags(shared, asker).await);
+async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Markup, Problem> {
+    let (Snapshot { rights, topics, .. }, lags) = (see(shared, caller).await?, greatest_lags(shared, caller).await);
     let (wanted, order) = (fields.get("q").to_lowercase(), fields.get("sort"));
     let shows_own = fields.raw("own").is_some();
     let topics = topics.iter().filter(|topic| shows_own || !topic.name.is_system());

@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use quorate::TopicName;
 
 use super::layout::{self, Section};
-use crate::{Shared, asker::Asker, problem::Problem};
+use crate::{Shared, caller::Caller, problem::Problem};
 
 pub(super) use list::held;
 pub(super) use state::{ReplicaHealth, reason};
@@ -46,7 +46,7 @@ const TABS: [(Tab, &str, &str); 4] = [
 ];
 
 /// A page about a topic.
-pub(super) fn page(asker: &Asker, topic: &TopicName, tab: Tab, content: Markup) -> Response {
+pub(super) fn page(caller: &Caller, topic: &TopicName, tab: Tab, content: Markup) -> Response {
     let tabs = html! {
         nav.tabs aria-label="Topic" {
             @for (of, name, path) in TABS {
@@ -55,7 +55,7 @@ pub(super) fn page(asker: &Asker, topic: &TopicName, tab: Tab, content: Markup) 
         }
         (content)
     };
-    layout::page(asker, Section::Topics, &topic.to_string(), tabs)
+    layout::page(caller, Section::Topics, &topic.to_string(), tabs)
 }
 
 /// Returns the base path of a topic's pages. `shop/orders` becomes `shop:orders`; names cannot contain a colon.

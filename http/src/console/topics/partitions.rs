@@ -10,15 +10,15 @@ use quorate::{OffsetQuery, PartitionIndex, PartitionInfo, ReplicaInfo, TopicInfo
 use super::{ReplicaHealth, Tab, address, named, state::reason};
 use crate::{
     Shared,
-    asker::Asker,
+    caller::Caller,
     console::{
         chart::{Series, Unit, chart},
         confirm::Danger,
+        display::{self, count, number, size, when},
         fields::Fields,
         layout::{self, Section},
         pager::Part,
-        rights::Rights,
-        shown::{self, count, number, size, when},
+        permissions::Rights,
         snapshot::end,
     },
     problem::Problem,
@@ -26,17 +26,17 @@ use crate::{
 
 pub(in crate::console) async fn show(
     State(shared): State<Shared>,
-    asker: Asker,
+    caller: Caller,
     Path(topic): Path<String>,
     fields: Fields,
 ) -> Response {
-    let page = partitions(&shared, &asker, &topic, &fields).await;
-    layout::page_or_problem(&asker, Section::Topics, page)
+    let page = partitions(&shared, &caller, &topic, &fields).await;
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn partitions(shared: &Shared, asker: &Asker, topic: &str, fields: &Fields) -> Result<Response, Problem> {
-    let topic = asker.client.topic(&named(topic)?).await?;
-    let may_trim = Rights::of(asker).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
+async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
+    let topic = caller.client.topic(&named(topic)?).await?;
+    let may_trim = Rights::of(caller).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
     let rates = shared.watch.history(|history| history.rates.of_one(topic.id));
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
@@ -48,7 +48,7 @@ async fn partitions(shared: &Shared, asker: &Asker, topic: &str, fields: &Fields
             (recoveries(&topic))
         }
     };
-    Ok(super::page(asker, &topic.name, Tab::Partitions, content))
+    Ok(super::page(caller, &topic.name, Tab::Partitions, content))
 }
 
 fn table(topic: &TopicInfo, partitions: &[PartitionInfo], may_trim: bool) -> Markup {
@@ -75,7 +75,7 @@ fn table(topic: &TopicInfo, partitions: &[PartitionInfo], may_trim: bool) -> Mar
                             td.replicas { (replicas(partition)) }
                             td {
                                 @match partition.leader {
-                                    Some(node) => (shown::node(node)),
+                                    Some(node) => (display::node(node)),
                                     None => span.state.bad { "none" },
                                 }
                             }
@@ -131,22 +131,22 @@ fn recoveries(topic: &TopicInfo) -> Markup {
 }
 
 pub(in crate::console) async fn trim(
-    asker: Asker,
+    caller: Caller,
     Path((topic, partition)): Path<(String, PartitionIndex)>,
     fields: Fields,
 ) -> Response {
-    let page = trim_partition(&asker, &topic, partition, &fields).await;
-    layout::page_or_problem(&asker, Section::Topics, page)
+    let page = trim_partition(&caller, &topic, partition, &fields).await;
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
 async fn trim_partition(
-    asker: &Asker,
+    caller: &Caller,
     topic: &str,
     partition: PartitionIndex,
     fields: &Fields,
 ) -> Result<Response, Problem> {
     let topic = named(topic)?;
-    let offset = |query| asker.client.offset(&topic, partition, query);
+    let offset = |query| caller.client.offset(&topic, partition, query);
     let (first, end) = tokio::try_join!(offset(OffsetQuery::First), offset(OffsetQuery::Last))?;
     let back = format!("{}/partitions", address(&topic));
     let title = format!("Trim partition {partition} of {topic}");
@@ -167,7 +167,7 @@ async fn trim_partition(
                 p.actions { button { "Continue" } a href=(back) { "Cancel" } }
             }
         };
-        return Ok(layout::page(asker, Section::Topics, &title, content));
+        return Ok(layout::page(caller, Section::Topics, &title, content));
     };
     let danger = Danger {
         action: title,
@@ -180,9 +180,9 @@ async fn trim_partition(
         keep: vec![("before".to_owned(), before.to_string())],
         back,
     };
-    if let Some(page) = danger.ask(asker, Section::Topics, fields) {
+    if let Some(page) = danger.ask(caller, Section::Topics, fields) {
         return Ok(page);
     }
-    asker.client.trim(&topic, partition, before).await?;
+    caller.client.trim(&topic, partition, before).await?;
     Ok(layout::go_to(&danger.back))
 }

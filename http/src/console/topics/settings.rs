@@ -8,31 +8,31 @@ use quorate::{OffsetQuery, PartitionIndex, TopicAlteration, TopicConfig, TopicIn
 
 use super::{Tab, address, config, named};
 use crate::{
-    asker::Asker,
+    caller::Caller,
     console::{
         confirm::Danger,
+        display::{count, now_ms, size},
         fields::Fields,
         layout::{self, Section},
+        permissions::Rights,
         records::offsets,
-        rights::Rights,
-        shown::{count, now_ms, size},
         text::text,
     },
     problem::Problem,
 };
 
-pub(in crate::console) async fn show(asker: Asker, Path(topic): Path<String>, fields: Fields) -> Response {
-    let page = settings(&asker, &topic, &fields).await;
-    layout::page_or_problem(&asker, Section::Topics, page)
+pub(in crate::console) async fn show(caller: Caller, Path(topic): Path<String>, fields: Fields) -> Response {
+    let page = settings(&caller, &topic, &fields).await;
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn settings(asker: &Asker, topic: &str, fields: &Fields) -> Result<Response, Problem> {
-    let topic = asker.client.topic(&named(topic)?).await?;
-    let rights = Rights::of(asker).await?;
+async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
+    let topic = caller.client.topic(&named(topic)?).await?;
+    let rights = Rights::of(caller).await?;
     let may_manage = rights.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
     let show = |problem: Option<&str>| {
         let content = content(&topic, fields, may_manage, problem);
-        Ok(super::page(asker, &topic.name, Tab::Settings, content))
+        Ok(super::page(caller, &topic.name, Tab::Settings, content))
     };
     if !fields.is_posted {
         return show(None);
@@ -41,17 +41,17 @@ async fn settings(asker: &Asker, topic: &str, fields: &Fields) -> Result<Respons
         Ok(wanted) => wanted,
         Err(why) => return show(Some(&why)),
     };
-    if let Some(danger) = danger(asker, &topic, &wanted, fields).await? {
+    if let Some(danger) = danger(caller, &topic, &wanted, fields).await? {
         // Submitting the settings form is not yet a confirmation.
         let mut confirmed = fields.clone();
         confirmed.is_posted = fields.raw("confirm_name").is_some();
-        if let Some(page) = danger.ask(asker, Section::Topics, &confirmed) {
+        if let Some(page) = danger.ask(caller, Section::Topics, &confirmed) {
             return Ok(page);
         }
     }
     let alteration = alteration(&topic.config, &wanted);
     if alteration != TopicAlteration::default()
-        && let Err(error) = asker.client.alter_topic(&topic.name, &alteration).await
+        && let Err(error) = caller.client.alter_topic(&topic.name, &alteration).await
     {
         return show(Some(&error.to_string()));
     }
@@ -78,7 +78,7 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
 
 /// Returns a confirmation with the amount of data affected if the change reduces retention.
 async fn danger(
-    asker: &Asker,
+    caller: &Caller,
     topic: &TopicInfo,
     wanted: &TopicConfig,
     fields: &Fields,
@@ -90,7 +90,7 @@ async fn danger(
         return Ok(None);
     }
     let (too_old, silent) = match shorter {
-        Some(time) => older_than(asker, topic, time).await,
+        Some(time) => older_than(caller, topic, time).await,
         None => (0, 0),
     };
     let too_much: u64 = smaller.map_or(0, |bytes| {
@@ -118,12 +118,12 @@ async fn danger(
 }
 
 /// Counts the records older than `time`, and the partitions that did not respond. Those must not prevent freeing space.
-async fn older_than(asker: &Asker, topic: &TopicInfo, time: Duration) -> (u64, u64) {
+async fn older_than(caller: &Caller, topic: &TopicInfo, time: Duration) -> (u64, u64) {
     let ms = now_ms().saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).max(0);
     let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
     let (first, kept) = tokio::join!(
-        offsets(&asker.client, topic, partitions.clone(), OffsetQuery::First),
-        offsets(&asker.client, topic, partitions, OffsetQuery::AtTime { ms })
+        offsets(&caller.client, topic, partitions.clone(), OffsetQuery::First),
+        offsets(&caller.client, topic, partitions, OffsetQuery::AtTime { ms })
     );
     let (mut records, mut silent) = (0, 0);
     for both in first.into_iter().zip(kept) {
@@ -161,13 +161,13 @@ fn content(topic: &TopicInfo, fields: &Fields, may_manage: bool, problem: Option
     }
 }
 
-pub(in crate::console) async fn delete(asker: Asker, Path(topic): Path<String>, fields: Fields) -> Response {
-    let page = delete_topic(&asker, &topic, &fields).await;
-    layout::page_or_problem(&asker, Section::Topics, page)
+pub(in crate::console) async fn delete(caller: Caller, Path(topic): Path<String>, fields: Fields) -> Response {
+    let page = delete_topic(&caller, &topic, &fields).await;
+    layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn delete_topic(asker: &Asker, topic: &str, fields: &Fields) -> Result<Response, Problem> {
-    let topic = asker.client.topic(&named(topic)?).await?;
+async fn delete_topic(caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
+    let topic = caller.client.topic(&named(topic)?).await?;
     let (records, bytes) = super::list::held(&topic);
     let danger = Danger {
         action: format!("Delete topic {}", topic.name),
@@ -181,9 +181,9 @@ async fn delete_topic(asker: &Asker, topic: &str, fields: &Fields) -> Result<Res
         keep: Vec::new(),
         back: format!("{}/settings", address(&topic.name)),
     };
-    if let Some(page) = danger.ask(asker, Section::Topics, fields) {
+    if let Some(page) = danger.ask(caller, Section::Topics, fields) {
         return Ok(page);
     }
-    asker.client.delete_topic(&topic.name).await?;
+    caller.client.delete_topic(&topic.name).await?;
     Ok(layout::go_to("/console/topics"))
 }

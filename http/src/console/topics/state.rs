@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use quorate::{NodeId, PartitionInfo, ReplicaInfo, TopicInfo};
 use quorate_views::{ReplicaState, ReplicaView};
 
-use crate::console::{shown::count, text::text};
+use crate::console::{display::count, text::text};
 
 /// The health of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,11 +16,6 @@ mod revocation;
 
 pub use audit_events::GroupChange;
 pub(crate) use audit_events::outcome;
-pub use permissions::Access;
-pub use permissions::on_group as group_permission;
-pub use permissions::on_topic as topic_permission;
+pub use permissions::{Access, on_group as group_permission, on_topic as topic_permission};
 pub use requirement::Requirement;
-pub use revocation::KAFKA_LEAVE_MAX;
-pub use revocation::leave;
-pub use revocation::until_key_is_known;
-pub use revocation::until_revoked;
+pub use revocation::{KAFKA_LEAVE_MAX, leave, until_key_is_known, until_revoked};

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Handles a security request. The caller must have authorized it.
-pub async fn answer(
+pub async fn handle(
     member: &Arc<Member>,
     session: &ClientSession,
     request: SecurityRequest,

@@ -15,9 +15,6 @@ mod dedup;
 mod json;
 mod writer;
 
-pub(crate) use buffer::Audit;
-pub(crate) use buffer::Event;
-pub use writer::append_here;
-pub(crate) use writer::write_events;
-pub use writer::write_last_events;
-pub(crate) use writer::write_metadata_changes;
+pub(crate) use buffer::{Audit, Event};
+pub use writer::{append_here, write_last_events};
+pub(crate) use writer::{write_events, write_metadata_changes};

@@ -5,7 +5,7 @@ use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::scram::decoy;
 
 /// Returns true if unauthenticated clients have at least one permission.
-pub fn allows_anonymous(state: &MetadataState) -> bool {
+pub(crate) fn allows_anonymous(state: &MetadataState) -> bool {
     state.rights(&Identity::Anonymous).is_some_and(|rights| rights.are_any())
 }
 

@@ -27,9 +27,8 @@ use self::{
 };
 use crate::audit::Audit;
 
-pub use fingerprint::login_mark;
-pub use fingerprint::session_key;
-pub use lookup::allows_anonymous;
+pub use fingerprint::{login_mark, session_key};
+pub(crate) use lookup::allows_anonymous;
 
 /// The maximum number of concurrent verifications of plaintext secrets. Each takes milliseconds of CPU time on behalf
 /// of a client that is still unauthenticated.

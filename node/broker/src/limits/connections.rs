@@ -225,14 +225,11 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-
-    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     async fn connect(connections: &Arc<ConnectionTable>, number: u8) -> Registration {
-        let slot = connections.try_reserve(client(number)).unwrap();
-        connections.clone().admit(client(number), slot).now_or_never().unwrap().unwrap()
+        let slot = connections.try_reserve(origin(number)).unwrap();
+        connections.clone().admit(origin(number), slot).now_or_never().unwrap().unwrap()
     }
 
     fn is_evicted(registration: &Registration) -> bool {
@@ -246,7 +243,7 @@ mod tests {
         drop(used.activity.begin());
         let _request = working.activity.begin();
         let (first, second) = (connect(&connections, 2).await, connect(&connections, 2).await);
-        assert!(connections.are_full() && connections.try_reserve(client(3)).is_none());
+        assert!(connections.are_full() && connections.try_reserve(origin(3)).is_none());
         let now = Instant::now();
         assert!(!connections.evict_one(now), "none of them has been idle for long");
         let later = now + SILENT_MAX;
@@ -258,7 +255,7 @@ mod tests {
         assert!(!connections.evict_one(later + 2 * IDLE_MAX) && !is_evicted(&working), "it has a request in progress");
 
         drop(first);
-        assert!(connections.try_reserve(client(3)).is_some());
+        assert!(connections.try_reserve(origin(3)).is_some());
     }
 
     #[tokio::test]
@@ -271,11 +268,11 @@ mod tests {
             drop(registration.activity.begin());
             registrations.push(registration);
         }
-        assert!(connections.try_reserve(client(1)).is_none());
+        assert!(connections.try_reserve(origin(1)).is_none());
         assert!(connections.evict_one(Instant::now() + 2 * IDLE_MAX));
         registrations.retain(|registration| !is_evicted(registration));
-        let slot = connections.evict_idle(client(1)).await.unwrap();
-        let registration = connections.clone().admit(client(1), slot).await.unwrap();
+        let slot = connections.evict_idle(origin(1)).await.unwrap();
+        let registration = connections.clone().admit(origin(1), slot).await.unwrap();
         assert!(registration.activity.assign_to(user), "no other client is waiting");
     }
 
@@ -284,14 +281,14 @@ mod tests {
         let connections = ConnectionTable::new(2_000);
         let mut silent = Vec::new();
         while let Some(Some(entered)) =
-            connections.clone().admit(client(1), connections.try_reserve(client(1)).unwrap()).now_or_never()
+            connections.clone().admit(origin(1), connections.try_reserve(origin(1)).unwrap()).now_or_never()
         {
             silent.push(entered);
         }
         assert_eq!(silent.len(), 192);
         let other = connect(&connections, 2).await;
         // A completed handshake lets the next one start.
-        let next = connections.clone().admit(client(1), connections.try_reserve(client(1)).unwrap());
+        let next = connections.clone().admit(origin(1), connections.try_reserve(origin(1)).unwrap());
         silent[..100].iter().for_each(|registration| registration.activity.enter());
         assert!(next.await.is_some());
         drop(other);

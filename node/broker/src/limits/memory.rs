@@ -60,6 +60,7 @@ impl RequestMemory {
     }
 
     /// Returns the free bytes for incoming appends, for other incoming requests, and for processing.
+    #[doc(hidden)] // for tests
     #[must_use]
     pub fn free(&self) -> [usize; 3] {
         [&self.appends, &self.requests, &self.work].map(|budget| budget.free())
@@ -110,16 +111,13 @@ impl ArrivalMemory for ClientMemory {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-
-    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     #[tokio::test]
     async fn native_clients_get_a_memory_error_before_they_time_out() {
         let all = RequestMemory::default();
-        let _others = all.of(client(1)).arriving(true, APPENDS).await.unwrap();
-        let error = ArrivalMemory::claim(&all.of(client(2)), 100, 1 << 20).await.err().unwrap();
+        let _others = all.of(origin(1)).arriving(true, APPENDS).await.unwrap();
+        let error = ArrivalMemory::claim(&all.of(origin(2)), 100, 1 << 20).await.err().unwrap();
         assert!(error.to_string().ends_with(&format!("within {CLIENT_MEMORY_WAIT_MAX:?}")), "{error}");
     }
 }

@@ -3,9 +3,5 @@
 mod connections;
 pub mod memory;
 
-pub use connections::ActiveRequest;
-pub use connections::ConnectionActivity;
-pub use connections::ConnectionTable;
-pub use memory::ClientMemory;
-pub use memory::MemoryTimeout;
-pub use memory::RequestMemory;
+pub use connections::{ActiveRequest, ConnectionActivity, ConnectionTable};
+pub use memory::{ClientMemory, MemoryTimeout, RequestMemory};

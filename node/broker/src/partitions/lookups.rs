@@ -6,11 +6,12 @@ use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse};
-pub use quorate_raft::EpochEnd;
 use quorate_raft::{LookupError, PartitionReplica};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{errors, locate::find};
+
+pub use quorate_raft::EpochEnd;
 
 /// Finds a record by its timestamp.
 pub async fn record_at(

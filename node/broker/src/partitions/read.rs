@@ -237,10 +237,7 @@ mod tests {
     use quorate_node_cluster::budget::Budget;
 
     use super::*;
-
-    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     #[test]
     fn small_batches_are_joined_and_large_ones_are_not_copied() {
@@ -260,7 +257,7 @@ mod tests {
     #[tokio::test]
     async fn the_claim_covers_the_bytes_read_and_is_released_with_the_last_part() {
         let all = Budget::new(1_000);
-        let budget = all.of(client(1));
+        let budget = all.of(origin(1));
         let claim = budget.try_claim(600).unwrap();
         let parts = attach_claim(vec![Bytes::from(vec![1; 100]), Bytes::from(vec![2; 50])], claim);
         assert_eq!(all.free(), 850, "the unused part is released immediately");

@@ -18,7 +18,7 @@ pub trait Readable: Send {
 
 /// A summary of the reads from all partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct ReadTotals {
     /// The total size of the batches in the response.
     pub bytes: usize,
     /// True if more records are available than fit into the response.
@@ -30,12 +30,17 @@ pub struct Found {
 ///
 /// The bytes are claimed from `budget`. A response waits only for the default fetch size, until `until` at the latest,
 /// and takes more only if it is free: clients allow 50 MiB, and the memory stays claimed until they have read it.
-pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut space: usize, until: Instant) -> Found {
-    let mut found = Found::default();
+pub async fn fill<P: Readable>(
+    budget: &ClientBudget,
+    parts: Vec<&mut P>,
+    mut space: usize,
+    until: Instant,
+) -> ReadTotals {
+    let mut found = ReadTotals::default();
     let count = parts.len();
     let default_size = space.min(FETCH_BYTES_DEFAULT);
     let Some(mut claim) = claim_for_fetch(budget, default_size, until).await else {
-        return Found { is_cut: true, ..found };
+        return ReadTotals { is_cut: true, ..found };
     };
     for (left, part) in (1..=count).rev().zip(parts) {
         if space == 0 {
@@ -59,7 +64,7 @@ pub async fn fill<P: Readable>(budget: &ClientBudget, parts: Vec<&mut P>, mut sp
             drop((batches, claim));
             claim = match claim_for_fetch(budget, needed, until).await {
                 Some(claim) => claim,
-                None => return Found { is_cut: true, ..found },
+                None => return ReadTotals { is_cut: true, ..found },
             };
             let Some(again) = part.read(needed).await else { continue };
             batches = again;
@@ -91,10 +96,7 @@ mod tests {
     use quorate_node_cluster::budget::Budget;
 
     use super::*;
-
-    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     /// A partition with batches of one size.
     struct Full {
@@ -122,12 +124,12 @@ mod tests {
     #[tokio::test]
     async fn nothing_is_read_once_the_response_is_full() {
         let all = Budget::new(10_000);
-        let budget = all.of(client(1));
+        let budget = all.of(origin(1));
         let until = Instant::now();
         for (space, reads) in [(100, [1, 0, 0, 0]), (200, [1, 1, 0, 0]), (250, [1, 1, 1, 0])] {
             let mut parts = full(100);
             let found = fill(&budget, parts.iter_mut().collect(), space, until).await;
-            assert_eq!(found, Found { bytes: space / 100 * 100, is_cut: true });
+            assert_eq!(found, ReadTotals { bytes: space / 100 * 100, is_cut: true });
             assert_eq!(parts.each_ref().map(|part| part.reads), reads, "{space}");
             assert_eq!(all.free(), 10_000 - found.bytes);
         }
@@ -137,9 +139,9 @@ mod tests {
     async fn a_response_exceeds_the_default_size_only_if_memory_is_free() {
         const BATCH: usize = FETCH_BYTES_DEFAULT / 4;
         let all = Budget::with_alone_max(20 * BATCH, 20 * BATCH);
-        let budget = all.of(client(1));
+        let budget = all.of(origin(1));
         for (free, batches) in [(20, [6, 6]), (10, [6, 0]), (5, [2, 2]), (4, [2, 2])] {
-            let _others = all.of(client(2)).try_claim((20 - free) * BATCH).unwrap();
+            let _others = all.of(origin(2)).try_claim((20 - free) * BATCH).unwrap();
             let mut parts = full::<2>(BATCH);
             let found = fill(&budget, parts.iter_mut().collect(), 12 * BATCH, Instant::now()).await;
             assert_eq!(parts.each_ref().map(|part| part.kept.len()), batches, "{free} of 20 are free");
@@ -152,17 +154,17 @@ mod tests {
     #[tokio::test]
     async fn a_batch_larger_than_the_limit_waits_for_its_memory() {
         let all = Budget::new(100);
-        let (budget, others) = (all.of(client(1)), all.of(client(2)).try_claim(50).unwrap());
+        let (budget, others) = (all.of(origin(1)), all.of(origin(2)).try_claim(50).unwrap());
         let mut parts = full::<2>(80);
         let until = Instant::now() + Duration::from_secs(20);
         let filling = fill(&budget, parts.iter_mut().collect(), 10, until);
         let freed = async {
             tokio::time::sleep(Duration::from_millis(20)).await;
-            assert!(all.of(client(2)).try_claim(1).is_none(), "the fetch is in the queue");
+            assert!(all.of(origin(2)).try_claim(1).is_none(), "the fetch is in the queue");
             drop(others);
         };
         let (found, ()) = tokio::join!(filling, freed);
-        assert_eq!(found, Found { bytes: 80, is_cut: true });
+        assert_eq!(found, ReadTotals { bytes: 80, is_cut: true });
         assert_eq!((parts[0].kept.len(), parts[1].reads, all.free()), (1, 0, 20));
     }
 }

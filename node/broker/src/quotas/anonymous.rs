@@ -20,7 +20,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The unauthenticated clients that have connected to this node, by address.
 #[derive(Debug, Default)]
-pub(crate) struct Anonymous(Mutex<HashMap<Client, Seen>>);
+pub(crate) struct Anonymous(Mutex<HashMap<Client, Activity>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Client {
@@ -30,7 +30,7 @@ struct Client {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Seen {
+struct Activity {
     /// The number of open connections.
     open: usize,
     /// The time of the last connect or disconnect.
@@ -59,14 +59,14 @@ impl Anonymous {
             let gone = gone.map(|(client, _)| *client)?;
             all.remove(&gone);
         }
-        let seen = all.entry(client).or_insert(Seen { open: 0, last: now });
-        *seen = Seen { open: seen.open + 1, last: now };
+        let seen = all.entry(client).or_insert(Activity { open: 0, last: now });
+        *seen = Activity { open: seen.open + 1, last: now };
         Some(AnonymousConnection { all: self.clone(), client })
     }
 
     /// Lists all tracked clients. `now_ms` is the current cluster time.
     fn list(&self, now_ms: i64) -> Vec<AnonymousClient> {
-        let described = |(client, seen): (&Client, &Seen)| {
+        let described = |(client, seen): (&Client, &Activity)| {
             let ago = if seen.open > 0 { Duration::ZERO } else { seen.last.elapsed() };
             AnonymousClient {
                 address: client.address,
@@ -82,7 +82,7 @@ impl Anonymous {
 impl Drop for AnonymousConnection {
     fn drop(&mut self) {
         if let Some(seen) = self.all.0.lock().get_mut(&self.client) {
-            *seen = Seen { open: seen.open.saturating_sub(1), last: Instant::now() };
+            *seen = Activity { open: seen.open.saturating_sub(1), last: Instant::now() };
         }
     }
 }

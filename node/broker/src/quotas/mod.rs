@@ -20,13 +20,10 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{ANONYMOUS, Name, limits::USERS_MAX};
 use quorate_metadata::{Identity, MetadataState};
 
-pub use account::Account;
-pub(crate) use account::Connected;
-pub(crate) use account::QuotaReached;
-pub use account::Totals;
-pub(crate) use anonymous::Anonymous;
-pub(crate) use anonymous::all_anonymous_clients;
+pub use account::{Account, Totals};
+pub(crate) use account::{Connected, QuotaReached};
 pub use anonymous::anonymous_clients;
+pub(crate) use anonymous::{Anonymous, all_anonymous_clients};
 pub use gate::Gate;
 
 /// The accounts of all users who have connected since the node started.

@@ -23,8 +23,7 @@ use crate::{
     quotas::Account,
 };
 
-pub use admission::AdmissionError;
-pub use admission::AdmissionGuard;
+pub use admission::{AdmissionError, AdmissionGuard};
 pub use listener::ClientListener;
 
 /// The identity, permissions, quota account and memory budgets of one client connection.

@@ -18,13 +18,15 @@ pub(crate) async fn require_authentication(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     // The operator who created the secret also owns the data directories.
     let change = ChangeUsers { by: Identity::Owner, change: UserChange::Close };
-    while member.is_closing() {
+    while member.is_enabling_authentication() {
         ticks.tick(&member).await;
         // No client is served until this completes, so do not wait for the planner. The next tick retries a failure.
         if let Some(command) = raise_level(&member, &member.metadata.state()) {
             drop(member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await);
         }
-        if !member.is_closing() || member.metadata.state().check_users_understood(&change.change).is_err() {
+        if !member.is_enabling_authentication()
+            || member.metadata.state().check_users_understood(&change.change).is_err()
+        {
             continue;
         }
         let command = MetadataCommand::ChangeUsers(change.clone());

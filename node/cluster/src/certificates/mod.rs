@@ -24,10 +24,8 @@ use quorate_protocol::tls::{ClientCertificate, NodeCertificate, ShownCertificate
 
 use self::{client_ca::ClientCaFile, files::CertificateFiles};
 
-pub use authority::make_authority;
-pub use authority::make_successor;
-pub use describe::CertificateSummary;
-pub use describe::describe;
+pub use authority::{make_authority, make_successor};
+pub use describe::{CertificateSummary, describe};
 pub use files::CertificatesError;
 pub(crate) use key::new_key;
 pub use names::names;

@@ -14,7 +14,7 @@ fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&
 /// Returns an address of this node at which other machines currently get full access without authentication, if any.
 pub fn open_address_of(member: &Member) -> Option<&Address> {
     // A new cluster that is about to require authentication serves no clients until it does.
-    let is_open = member.metadata.state().is_open() && !member.is_closing();
+    let is_open = member.metadata.state().is_open() && !member.is_enabling_authentication();
     open_address(&member.config, is_open, member.keyring().trusted().is_sealed())
 }
 

@@ -68,6 +68,6 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
             drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);
         }))
         .await;
-        member.heed_removal();
+        member.stop_if_removed();
     }
 }

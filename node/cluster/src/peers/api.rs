@@ -169,7 +169,7 @@ pub struct VersionedStatus {
 pub(crate) struct NodeReport {
     /// Its clock at the time of the response, in milliseconds since the Unix epoch.
     pub clock_ms: i64,
-    /// The start of the nodes' shared time, if known to this node, in milliseconds since the Unix epoch.
+    /// The start of the nodes' cluster time, if known to this node, in milliseconds since the Unix epoch.
     pub shared_since_ms: Option<i64>,
     /// The conditions that an operator should know about or fix.
     pub conditions: Vec<Condition>,

@@ -64,7 +64,7 @@ impl Directory {
 
     /// Stops this node (`us`) if the reports of its removal are credible. `last_heard` returns the time of a node's
     /// last response, and `leaves` is true if this node is scheduled for removal.
-    pub(crate) fn heed_removal(&self, us: NodeId, last_heard: impl Fn(NodeId) -> Option<Instant>, leaves: bool) {
+    pub(crate) fn stop_if_removed(&self, us: NodeId, last_heard: impl Fn(NodeId) -> Option<Instant>, leaves: bool) {
         let others = self.nodes().into_iter().filter(|node| *node != us).map(|node| (node, last_heard(node)));
         if self.removal.lock().is_confirmed(&others.collect(), leaves, Instant::now()) {
             self.expel(if leaves { Expulsion::Removed } else { Expulsion::Disowned });

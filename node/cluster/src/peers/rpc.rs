@@ -254,7 +254,7 @@ mod tests {
     }
 
     fn expulsion(directory: &Directory) -> Option<Expulsion> {
-        directory.heed_removal(NodeId(1), |_| None, false);
+        directory.stop_if_removed(NodeId(1), |_| None, false);
         directory.expelled().now_or_never()
     }
 

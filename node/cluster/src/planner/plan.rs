@@ -86,7 +86,7 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
         .into_iter()
         .chain(forgotten)
         .chain(level)
-        .chain(system_topics::due(state, &member.answering_nodes()))
+        .chain(system_topics::due(state, &member.responsive_nodes()))
         .collect()
 }
 

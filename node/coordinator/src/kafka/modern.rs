@@ -14,7 +14,7 @@ mod sessions;
 mod topics;
 
 pub use assignors::Assignor;
-pub use group::{Holding, ModernGroup, ModernMember, Wish};
+pub use group::{Holding, ModernGroup, ModernMember, Subscription};
 pub(crate) use patterns::Patterns;
 pub use requests::{ModernGroupInfo, ModernHeartbeat, ModernMemberInfo};
 pub use sessions::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};

@@ -25,7 +25,7 @@ pub(super) async fn alter(
     let request = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
     if validate_only {
         admin::check_alteration(member, access, &request)?;
-        let (name, live) = (request.name, member.answering_nodes());
+        let (name, live) = (request.name, member.responsive_nodes());
         let command = MetadataCommand::AlterTopic { topic: id, name, alteration, live };
         return dry_run(&member.metadata.state(), &command, deadline).await;
     }

@@ -72,7 +72,7 @@ async fn create(
     names.check_name(&state, &name, ApiKey::CreateTopics)?;
     let config = config(topic, state.staying())?;
     if validate_only {
-        let command = MetadataCommand::CreateTopic { name, config: config.clone(), live: member.answering_nodes() };
+        let command = MetadataCommand::CreateTopic { name, config: config.clone(), live: member.responsive_nodes() };
         return dry_run(&state, &command, deadline).await.map(|()| (0, config));
     }
     let created = create_with_leaders(member, names.access(), CreateTopicRequest { name, config }, deadline).await?;

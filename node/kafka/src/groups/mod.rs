@@ -121,13 +121,13 @@ pub(super) async fn send_to_coordinator(
     let understood = understood.map_err(not_upgraded)?;
     let topic = coordinators::topic(member, deadline.min(default_deadline())).await.map_err(unavailable)?;
     let coordinator = PartitionId { topic, index };
-    let respond = session
+    let response = session
         .client
         .broker
         .coordinators
         .coordinate_kafka(member, understood, coordinator, (by, request), claim, deadline)
         .await;
-    respond.map_err(unavailable)?.map_err(KafkaError::from)
+    response.map_err(unavailable)?.map_err(KafkaError::from)
 }
 
 /// Returns the retriable error for a cluster in which a node may run an older build that does not support the group.

@@ -12,7 +12,7 @@ use quorate_kafka_protocol::{
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
     read::{Batches, PartitionReader},
-    read_many::{Found, Readable, fill},
+    read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
 use quorate_protocol::ServeFrom;
@@ -136,7 +136,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
         ready.rotate_left(first);
         let capacity =
             ready.iter().fold(0_usize, |sum, partition| sum.saturating_add(partition.bytes_max)).min(bytes_max);
-        let found = if ready.is_empty() { Found::default() } else { fill(budget, ready, capacity, until).await };
+        let found = if ready.is_empty() { ReadTotals::default() } else { fill(budget, ready, capacity, until).await };
         let has_error = fetches.iter().any(|partition| partition.reader.is_err());
         if found.bytes >= bytes_min || found.is_cut || has_error || is_late {
             break;
@@ -155,7 +155,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
 }
 
 /// Waits for a change after a read that returned too few bytes.
-async fn wait(found: Found, changed: impl Future<Output = ()>, until: Instant) {
+async fn wait(found: ReadTotals, changed: impl Future<Output = ()>, until: Instant) {
     if found.bytes > 0 {
         sleep_until(until.min(Instant::now() + REREAD_INTERVAL)).await;
     }
@@ -273,14 +273,14 @@ mod tests {
     #[tokio::test]
     async fn a_fetch_below_min_bytes_does_not_reread_on_every_commit() {
         let (started, until) = (Instant::now(), Instant::now() + Duration::from_secs(20));
-        let some = Found { bytes: 1, is_cut: false };
+        let some = ReadTotals { bytes: 1, is_cut: false };
         for _ in 0..3 {
             wait(some, std::future::ready(()), until).await;
         }
         assert!((3 * REREAD_INTERVAL..Duration::from_secs(10)).contains(&started.elapsed()));
         let late = Instant::now();
         wait(some, std::future::pending(), late).await;
-        wait(Found::default(), std::future::ready(()), until).await;
+        wait(ReadTotals::default(), std::future::ready(()), until).await;
         assert!(late.elapsed() < REREAD_INTERVAL, "no delay past the deadline or before the first record");
     }
 }

@@ -73,7 +73,7 @@ async fn alter(
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let request = change.request(&state, user)?;
-    security::answer(member, &session.client, request, deadline).await?;
+    security::handle(member, &session.client, request, deadline).await?;
     Ok(())
 }
 

@@ -120,7 +120,7 @@ async fn alter_one(
         return dry_run(&state, &MetadataCommand::ChangeUsers(change), default_deadline()).await;
     }
     let request = SecurityRequest::SetQuota { of, numbers };
-    security::answer(member, &session.client, request, default_deadline()).await?;
+    security::handle(member, &session.client, request, default_deadline()).await?;
     Ok(())
 }
 

@@ -41,7 +41,7 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
             true => SecurityRequest::Grant { user: user.clone(), grants },
             false => SecurityRequest::CreateUser { user: user.clone(), grants, password: None },
         };
-        if let Err(error) = security::answer(member, &session.client, request, deadline).await {
+        if let Err(error) = security::handle(member, &session.client, request, deadline).await {
             errors.insert(user.clone(), KafkaError::from(error));
         }
     }

@@ -69,7 +69,7 @@ async fn revoke<'a>(
     let (deadline, mut errors) = (default_deadline(), BTreeMap::new());
     for (user, grants) in by_user {
         let request = SecurityRequest::Revoke { user: user.clone(), grants };
-        if let Err(error) = security::answer(member, &session.client, request, deadline).await {
+        if let Err(error) = security::handle(member, &session.client, request, deadline).await {
             errors.insert(user, error.into());
         }
     }

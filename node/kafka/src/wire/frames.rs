@@ -192,10 +192,7 @@ mod tests {
     use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 
     use super::*;
-
-    fn origin(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     /// Metadata in version 1, with correlation id 7, no client id and all topics.
     const METADATA: [u8; 18] = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];

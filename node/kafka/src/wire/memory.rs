@@ -112,10 +112,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-
-    fn client(number: u8) -> quorate_node_cluster::budget::Origin {
-        std::net::IpAddr::from([10, 0, 0, number]).into()
-    }
+    use crate::testing::origin;
 
     fn header() -> RequestHeader {
         RequestHeader { api: ApiKey::Metadata, version: 1, correlation_id: 7, client_id: None }
@@ -124,7 +121,7 @@ mod tests {
     #[tokio::test]
     async fn a_response_holds_memory_until_it_is_sent() {
         let all = RequestMemory::default();
-        let memory = ResponseMemory(all.of(client(1)));
+        let memory = ResponseMemory(all.of(origin(1)));
         let encoded = memory.encode(&header(), MetadataResponse::default(), 0).await.unwrap();
         assert_eq!(all.free()[2], WORK - size(&encoded));
         drop(encoded);
@@ -138,7 +135,7 @@ mod tests {
     #[tokio::test]
     async fn an_estimated_claim_is_adjusted_to_the_encoded_size() {
         let all = RequestMemory::default();
-        let memory = ResponseMemory(all.of(client(1)));
+        let memory = ResponseMemory(all.of(origin(1)));
         for estimate in [0, 1 << 20] {
             let claim = memory.extend(memory.0.working(100).await.unwrap(), estimate).await.unwrap();
             assert_eq!(all.free()[2], WORK - 100 - estimate);
@@ -154,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn an_incremental_claim_grows_up_to_the_limit_and_waits_only_while_empty() {
         let all = RequestMemory::default();
-        let memory = ResponseMemory(all.of(client(1)));
+        let memory = ResponseMemory(all.of(origin(1)));
         let mut incremental = memory.incremental();
         let mut parts = 0;
         // One address may claim at most three quarters of the budget.

@@ -12,7 +12,7 @@ use super::{Assignor, topics::ResolvedTopics};
 
 /// The subscription of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Wish {
+pub struct Subscription {
     /// Topics by name. Some may not exist yet.
     pub topics: BTreeSet<TopicName>,
     /// A regular expression that selects additional topics.
@@ -53,7 +53,7 @@ pub struct ModernMember {
     /// The assignor that it requests.
     pub assignor: Option<Assignor>,
     /// Its subscription.
-    pub wish: Wish,
+    pub wish: Subscription,
     /// The epoch at which it joined. An earlier epoch belongs to a previous incarnation.
     pub joined: i32,
     /// The epoch at which its partitions changed last.

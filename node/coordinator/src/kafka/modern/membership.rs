@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, time::Duration};
 use quorate_cluster_config::{PartitionId, TopicName, limits};
 
 use super::{
-    Assignor, Holding, ModernGroup, ModernHeartbeat, ModernMember, Patterns, Wish, group::Live, patterns, sessions,
+    Assignor, Holding, ModernGroup, ModernHeartbeat, ModernMember, Patterns, Subscription, group::Live, patterns,
+    sessions,
 };
 use crate::{
     Topics,
@@ -203,7 +204,7 @@ fn said(member: &ModernMember, heartbeat: &ModernHeartbeat) -> Result<ModernMemb
 
 /// The approximate size of a member's metadata in a saved row, in bytes.
 fn size(member: &ModernMember) -> usize {
-    let Wish { topics, pattern } = &member.wish;
+    let Subscription { topics, pattern } = &member.wish;
     let names: usize = topics.iter().map(|name| name.stream.as_str().len() + name.topic.as_str().len() + 16).sum();
     let texts = [&member.instance, &member.rack, pattern].into_iter().flatten().map(String::len);
     names + texts.sum::<usize>() + member.client.len() + 96

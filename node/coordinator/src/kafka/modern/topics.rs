@@ -7,7 +7,7 @@ use std::{
 
 use quorate_cluster_config::{TopicId, TopicName, limits};
 
-use super::{Assignor, ModernGroup, ModernMember, Patterns, Wish, assignors::Reader};
+use super::{Assignor, ModernGroup, ModernMember, Patterns, Subscription, assignors::Reader};
 use crate::{CoordinatorState, Topics};
 
 /// The existing topics that the members of a group subscribe to.
@@ -17,18 +17,18 @@ pub(super) struct ResolvedTopics {
     counts: BTreeMap<TopicId, u32>,
     pub(super) names: BTreeMap<TopicId, TopicName>,
     /// The topics of each subscription.
-    wished: BTreeMap<Wish, BTreeSet<TopicId>>,
+    wished: BTreeMap<Subscription, BTreeSet<TopicId>>,
     /// True if topics were left out, the last by name first, because of the group's partition limit.
     pub(super) is_cut: bool,
 }
 
 impl ResolvedTopics {
-    fn find<'a>(wishes: impl Iterator<Item = &'a Wish>, topics: &impl Topics, patterns: &mut Patterns) -> Self {
-        let wishes: BTreeSet<&Wish> = wishes.collect();
+    fn find<'a>(wishes: impl Iterator<Item = &'a Subscription>, topics: &impl Topics, patterns: &mut Patterns) -> Self {
+        let wishes: BTreeSet<&Subscription> = wishes.collect();
         if wishes.iter().any(|wish| wish.pattern.is_some()) {
             patterns.follow(topics);
         }
-        let mut wanted: BTreeMap<TopicName, Vec<&Wish>> = BTreeMap::new();
+        let mut wanted: BTreeMap<TopicName, Vec<&Subscription>> = BTreeMap::new();
         for wish in wishes.iter().copied() {
             let matching = wish.pattern.as_ref().map(|pattern| patterns.matching(pattern));
             let names = wish.topics.iter().chain(matching.iter().flat_map(|matching| matching.iter()));
@@ -73,7 +73,7 @@ impl ModernGroup {
     /// changed.
     pub(super) fn retarget(&mut self, now: Duration) -> bool {
         let Some(known) = &self.topics else { return false };
-        let places: BTreeMap<&Wish, usize> = known.wished.keys().zip(0..).collect();
+        let places: BTreeMap<&Subscription, usize> = known.wished.keys().zip(0..).collect();
         let subscriptions: Vec<&BTreeSet<TopicId>> = known.wished.values().collect();
         let mut members: Vec<_> = self.members.iter_mut().collect();
         // Static members keep their ranges when they come back with other ids.

@@ -23,7 +23,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{listener, log};
+use crate::{listener, native::log};
 
 /// The timeout for receiving the header, and for the handshake that rejects a client.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -18,7 +18,7 @@ use crate::{
 ///
 /// The `Authorization` header takes precedence over a session cookie, which takes precedence over a certificate.
 #[derive(Clone, Debug)]
-pub(crate) struct Asker {
+pub(crate) struct Caller {
     /// The user, with the password or token that was presented. `None` if unauthenticated.
     pub(crate) login: Option<LoginName>,
     /// Executes requests with the permissions of this user.
@@ -29,7 +29,7 @@ pub(crate) struct Asker {
     pub(crate) page: Option<String>,
 }
 
-impl FromRequestParts<Shared> for Asker {
+impl FromRequestParts<Shared> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {

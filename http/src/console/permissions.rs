@@ -3,7 +3,7 @@
 use quorate::{ClusterRight, ErrorCode, Grant, GroupRight, Name, NamePattern, OwnRights, TopicName, TopicRight};
 use quorate_cluster_config::TopicPattern;
 
-use crate::{asker::Asker, problem::Problem};
+use crate::{caller::Caller, problem::Problem};
 
 /// The user's permissions.
 #[derive(Clone, Debug)]
@@ -11,8 +11,8 @@ pub(super) struct Rights(Option<OwnRights>);
 
 impl Rights {
     /// Queries the cluster. Older nodes do not report permissions; in that case all actions are offered.
-    pub(super) async fn of(asker: &Asker) -> Result<Self, Problem> {
-        match asker.client.own_rights().await {
+    pub(super) async fn of(caller: &Caller) -> Result<Self, Problem> {
+        match caller.client.own_rights().await {
             Ok(rights) => Ok(Self(Some(rights))),
             Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Self(None)),
             Err(error) => Err(error.into()),

@@ -1,5 +1,7 @@
 //! The client listeners: accept connections, terminate TLS, and dispatch to the native or the Kafka protocol.
 
+pub(crate) mod forwarded;
+
 use std::{sync::Arc, time::Duration};
 
 use quorate_metadata::Identity;
@@ -24,7 +26,7 @@ use tokio::{
     time::{Instant, error::Elapsed, timeout_at},
 };
 
-use super::{
+use crate::native::{
     handshake::handshake,
     log,
     server::{self, REVOCATION_GRACE},
