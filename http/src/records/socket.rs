@@ -16,19 +16,39 @@ use super::{
 
 /// The ping interval.
 const BEAT: Duration = Duration::from_secs(15);
+/// The time limit of the closing handshake. A slow reader must first get through megabytes in the socket buffers.
+const CLOSING_MAX: Duration = Duration::from_secs(60);
+
+/// The ways in which a subscription ends.
+enum End {
+    /// The node closes the connection, with this code and reason.
+    Close(u16, &'static str),
+    /// The client has sent a Close.
+    ClosedByClient,
+}
 
 /// Sends at most `limit` records, until the client disconnects, the subscription ends or the node shuts down.
 pub(super) async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: Option<usize>) {
-    let end = run(&mut socket, subscriber, limit.unwrap_or(usize::MAX)).await;
-    if let Some((code, reason)) = end {
+    let Some(end) = run(&mut socket, subscriber, limit.unwrap_or(usize::MAX)).await else { return };
+    if let End::Close(code, reason) = end {
         let close = Message::Close(Some(CloseFrame { code, reason: Utf8Bytes::from_static(reason) }));
-        // Ignore the error if the client has already disconnected.
-        taken(socket.send(close)).await;
+        if !taken(socket.send(close)).await {
+            return;
+        }
     }
+    finish_closing(&mut socket).await;
 }
 
-/// Returns how to close the connection, unless the client did.
-async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize) -> Option<(u16, &'static str)> {
+/// Reads until the closing handshake is complete (RFC 6455, section 7.1.1), which also replies to the client's Close.
+///
+/// If the socket were dropped earlier, the next ping would reset the connection and discard undelivered records.
+async fn finish_closing(socket: &mut WebSocket) {
+    let reading = async { while let Some(Ok(_)) = socket.recv().await {} };
+    drop(timeout(CLOSING_MAX, reading).await);
+}
+
+/// Returns `None` if the client is gone or unresponsive.
+async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize) -> Option<End> {
     let host = subscriber.host();
     let mut stopping = host.stopping();
     let mut is_heard = true;
@@ -38,11 +58,15 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
             loop {
                 tokio::select! {
                     biased;
-                    () = &mut stopping => return Some((close_code::RESTART, "the node is shutting down: connect to another node")),
+                    () = &mut stopping => return Some(End::Close(close_code::RESTART, "the node is shutting down: connect to another node")),
                     received = socket.recv() => match received {
-                        None | Some(Err(_) | Ok(Message::Close(_))) => return None,
+                        None => return None,
+                        Some(Ok(Message::Close(_))) => return Some(End::ClosedByClient),
+                        Some(Err(_)) => {
+                            return Some(End::Close(close_code::POLICY, "invalid or oversized message: use POST to write"));
+                        }
                         Some(Ok(Message::Text(_) | Message::Binary(_))) => {
-                            return Some((close_code::UNSUPPORTED, "this connection is read-only: use POST to write"));
+                            return Some(End::Close(close_code::UNSUPPORTED, "this connection is read-only: use POST to write"));
                         }
                         Some(Ok(Message::Ping(_) | Message::Pong(_))) => is_heard = true,
                     },
@@ -77,14 +101,14 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
             }
             Err(problem) => {
                 taken(socket.feed(Message::text(Notice::Problem(problem).json()))).await;
-                return Some((close_code::ERROR, "the subscription failed: see the last message"));
+                return Some(End::Close(close_code::ERROR, "the subscription failed: see the last message"));
             }
         }
         if !taken(socket.flush()).await {
             return None;
         }
     }
-    Some((close_code::NORMAL, "the record limit was reached"))
+    Some(End::Close(close_code::NORMAL, "the record limit was reached"))
 }
 
 /// Returns true if the send completed in time.

@@ -8,4 +8,5 @@ mod console;
 mod console_records;
 mod outages;
 mod records;
+mod sockets;
 mod support;

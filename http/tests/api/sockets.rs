@@ -1,0 +1,59 @@
+//! Tests of how WebSockets end.
+
+use std::time::Duration;
+
+use axum::{Extension, body::Bytes};
+use futures::{SinkExt, StreamExt};
+use quorate_http::Visitor;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
+use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
+
+use crate::{records::start, support::Api};
+
+/// The timeout for expected messages.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
+
+async fn connect(api: &Api, query: &str) -> Socket {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let visitor = Visitor { from: address, is_encrypted: false, certified: None };
+    tokio::spawn(axum::serve(listener, api.router.clone().layer(Extension(visitor))).into_future());
+    connect_async(format!("ws://{address}/v1/topics/orders/records{query}")).await.unwrap().0
+}
+
+async fn next(socket: &mut Socket) -> Message {
+    timeout(TIMEOUT, socket.next()).await.unwrap().unwrap().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_websocket_reader_that_pings_gets_all_records_and_a_normal_close() {
+    let api = start(1, 1).await;
+    let lines = format!("{}\n", "x".repeat(1_000)).repeat(300);
+    assert_eq!(api.post("/v1/topics/orders/records?split=lines", &[], lines).await.status, 200);
+    let mut socket = connect(&api, "?limit=200").await;
+    let mut count = 0;
+    let close = loop {
+        match next(&mut socket).await {
+            Message::Text(_) => {
+                count += 1;
+                socket.send(Message::Ping(Bytes::new())).await.unwrap();
+            }
+            Message::Close(close) => break close.unwrap(),
+            _ => {}
+        }
+    };
+    assert_eq!((count, u16::from(close.code)), (200, 1000));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_close_of_a_websocket_client_gets_a_reply() {
+    let api = start(1, 1).await;
+    let mut socket = connect(&api, "").await;
+    socket.send(Message::Close(None)).await.unwrap();
+    assert!(next(&mut socket).await.is_close());
+}
