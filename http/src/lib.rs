@@ -13,6 +13,7 @@ mod clients;
 mod compression;
 mod console;
 mod credentials;
+mod drain;
 mod guard;
 mod host;
 mod openapi;
@@ -100,5 +101,6 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
         .layer(middleware::map_request(compression::check))
         .layer(compression::layer())
         .layer(middleware::from_fn_with_state(guard, guard::check))
+        .layer(middleware::map_request(drain::on_drop))
         .with_state(shared)
 }

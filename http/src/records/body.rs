@@ -8,30 +8,18 @@ use std::{
 };
 
 use axum::{
-    body::{Body, BodyDataStream, Bytes},
-    http::{
-        HeaderMap, StatusCode,
-        header::{CONTENT_LENGTH, EXPECT},
-    },
+    body::{Body, Bytes},
+    http::{HeaderMap, StatusCode, header::CONTENT_LENGTH},
 };
 use bytes::BytesMut;
 use futures::StreamExt;
 use quorate_cluster_config::limits::{CLIENT_BYTES_PER_SECOND_MIN, CLIENT_STALLED_MAX};
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{timeout, timeout_at},
-};
+use tokio::{sync::OwnedSemaphorePermit, time::timeout_at};
 
 use crate::{budget::ByteBudget, problem::Problem};
 
 /// Each byte is in memory twice: as it came, and in the batch.
 const COPIES: usize = 2;
-
-/// The limits in bytes and time for draining a rejected body.
-const DISCARDED_BYTES_MAX: usize = 64 << 20;
-const DISCARDING_MAX: Duration = Duration::from_secs(5);
-/// The byte limit for a body of unknown size. It may be compressed, and zstd keeps a window of up to 128 MiB.
-const DECOMPRESSED_DISCARDED_BYTES_MAX: usize = 8 << 20;
 
 /// A whole body, and the claim on the memory for it.
 #[derive(Debug, Default)]
@@ -74,10 +62,6 @@ pub(crate) async fn receive(
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let (began, mut chunks) = (Instant::now(), body.into_data_stream());
     if announced.is_some_and(|length| length > bytes_max) {
-        // A client that sent `Expect` has not started to send the body.
-        if !headers.contains_key(EXPECT) {
-            tokio::spawn(discard(chunks, DISCARDED_BYTES_MAX));
-        }
         return Err(too_large());
     }
     let (mut first, mut joined) = (Bytes::new(), BytesMut::new());
@@ -94,7 +78,6 @@ pub(crate) async fn receive(
         let Some(chunk) = chunk else { break };
         let chunk = chunk.map_err(|error| unreadable(&error, received))?;
         if received + chunk.len() > bytes_max {
-            tokio::spawn(discard(chunks, DECOMPRESSED_DISCARDED_BYTES_MAX));
             return Err(too_large());
         }
         // The size of a compressed or chunked body is not known in advance.
@@ -129,18 +112,4 @@ fn unreadable(error: &(dyn Error + 'static), received: usize) -> Problem {
     Problem::malformed(format!(
         "the body cannot be read: {error}; check that it is complete and matches its Content-Encoding, and send concatenated gzip files separately"
     ))
-}
-
-/// Drains part of a rejected body. Many clients read the response only after sending everything, and would miss it if
-/// the connection closed early.
-async fn discard(mut chunks: BodyDataStream, mut left: usize) {
-    let discarding = async {
-        while let Some(Ok(chunk)) = chunks.next().await
-            && let Some(still) = left.checked_sub(chunk.len())
-        {
-            left = still;
-        }
-    };
-    // A client that sends more is disconnected.
-    drop(timeout(DISCARDING_MAX, discarding).await);
 }

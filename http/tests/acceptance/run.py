@@ -194,6 +194,7 @@ def errors(cluster):
     expect(401, "--user", cluster.ask("GET", path, headers={"Authorization": "Bearer x"}))
     expect(403, "http.hosts", cluster.ask("GET", path, headers={"Host": "evil.example"}))
     expect(404, "PUT /v1/topics", cluster.ask("POST", "/v1/topics/ordres/records", "x"))
+    expect(404, "PUT /v1/topics", cluster.ask("POST", "/v1/topics/ordres/records", bytes(7 << 20), {"Connection": "close"}))
     expect(409, "PATCH", cluster.ask("PUT", "/v1/topics/orders", '{"partitions": 2}'))
     expect(410, "resume at 1", cluster.ask("GET", f"{path}?from=0"))
     expect(412, "send the new end", cluster.ask("POST", path, "x", {"If-Match": '"0"'}))

@@ -6,6 +6,7 @@ mod admin;
 mod bodies;
 mod console;
 mod console_records;
+mod draining;
 mod outages;
 mod records;
 mod sockets;
