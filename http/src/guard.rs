@@ -28,8 +28,15 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 use crate::problem::Problem;
 
 /// The request headers, response headers and methods available to allowed cross-origin pages.
-const ALLOWED_HEADERS: [&str; 6] =
-    ["authorization", "content-encoding", "content-type", "last-event-id", "if-match", "idempotency-key"];
+const ALLOWED_HEADERS: [&str; 7] = [
+    "authorization",
+    "content-encoding",
+    "content-type",
+    "last-event-id",
+    "if-match",
+    "if-none-match",
+    "idempotency-key",
+];
 const EXPOSED_HEADERS: [&str; 4] = ["etag", "link", "quorate-next", "retry-after"];
 const ALLOWED_METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
 

@@ -11,6 +11,7 @@ mod budget;
 mod caller;
 mod clients;
 mod compression;
+mod conditions;
 mod console;
 mod credentials;
 mod drain;
@@ -95,6 +96,7 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
     routes
         .merge(openapi::serve(document))
         .merge(console::routes())
+        .route_layer(middleware::from_fn(conditions::check))
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::wrong_method)
         .layer(RequestDecompressionLayer::new().gzip(true).zstd(true))

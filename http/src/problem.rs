@@ -140,13 +140,14 @@ impl Problem {
 }
 
 /// The problem types that have no [`ErrorCode`], each with its status and description.
-pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 9] = [
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 10] = [
     (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
     (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset."),
     (StatusCode::METHOD_NOT_ALLOWED, "wrong-method", "The endpoint does not support that method."),
     (StatusCode::REQUEST_TIMEOUT, "too-slow", "The request body arrived too slowly."),
     (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
     (StatusCode::CONFLICT, "partly-appended", "The append succeeded on some of its partitions only."),
+    (StatusCode::PRECONDITION_FAILED, "precondition-failed", "A conditional header is false or not supported."),
     (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unknown-encoding", "The `Content-Encoding` is not supported."),
     (StatusCode::INTERNAL_SERVER_ERROR, "internal", "An unexpected error occurred in the node."),
     (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", "The request timed out and may have taken effect."),

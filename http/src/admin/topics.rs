@@ -1,7 +1,7 @@
 //! Topic endpoints: list, create, describe, alter and delete.
 
 use axum::{
-    http::{HeaderMap, StatusCode, Uri},
+    http::{HeaderMap, StatusCode, Uri, header::IF_NONE_MATCH},
     response::{IntoResponse, Response},
 };
 use quorate::{Client, ErrorCode, TopicInfo};
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     caller::Caller,
+    conditions,
     problem::Problem,
     query::{self, InPath, Query},
 };
@@ -79,7 +80,7 @@ pub(super) async fn get(caller: Caller, InPath(topic): InPath<OfTopic>, uri: Uri
 /// Create a topic
 ///
 /// Without a body, the topic has one partition and the default settings. The request also succeeds if the topic already
-/// exists with the given settings.
+/// exists with the given settings, unless it has the header `If-None-Match: *`.
 #[utoipa::path(
     put,
     path = "/v1/topics/{topic}",
@@ -90,18 +91,28 @@ pub(super) async fn get(caller: Caller, InPath(topic): InPath<OfTopic>, uri: Uri
         (status = 200, description = "The topic already exists with these settings", body = CreatedView),
         (status = 201, description = "The topic was created and accepts writes", body = CreatedView),
         (status = 409, description = "The topic exists with different settings, or the cluster has too few nodes"),
+        (status = 412, description = "The topic exists, and the request has `If-None-Match: *`"),
     ),
 )]
 pub(super) async fn put(
     caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
+    headers: HeaderMap,
     given: Fields<TopicSettings>,
 ) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
     let client = &caller.client;
-    let found = |topic| settings::agree(&given, &topic).map(|()| Line(CreatedView::new(&topic)).into_response());
+    let found = |topic: TopicInfo| {
+        // Any value other than `*` has already been rejected.
+        if headers.contains_key(IF_NONE_MATCH) {
+            return Err(conditions::failed(format!(
+                "topic {name} already exists: choose another name, or omit If-None-Match to accept an existing topic"
+            )));
+        }
+        settings::agree(&given, &topic).map(|()| Line(CreatedView::new(&topic)).into_response())
+    };
     match client.topic(&name).await {
         Ok(topic) => return found(topic),
         Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}

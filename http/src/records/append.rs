@@ -208,7 +208,9 @@ fn expected_end(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let unquoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
     let offset = unquoted.bytes().all(|byte| byte.is_ascii_digit()).then(|| unquoted.parse().ok()).flatten();
     offset.map(Some).ok_or_else(|| {
-        Problem::malformed("If-Match must be the expected end offset of the partition, for example If-Match: \"42\"")
+        Problem::malformed(
+            "If-Match must be a single tag, the expected end offset of the partition, for example If-Match: \"42\"",
+        )
     })
 }
 

@@ -4,6 +4,7 @@
 
 mod admin;
 mod bodies;
+mod conditions;
 mod console;
 mod console_records;
 mod draining;
