@@ -9,6 +9,7 @@
 mod admin;
 mod budget;
 mod caller;
+mod challenge;
 mod clients;
 mod compression;
 mod conditions;
@@ -102,6 +103,7 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
         .layer(RequestDecompressionLayer::new().gzip(true).zstd(true))
         .layer(middleware::map_request(compression::check))
         .layer(compression::layer())
+        .layer(middleware::from_fn(challenge::offer_basic))
         .layer(middleware::from_fn_with_state(guard, guard::check))
         .layer(middleware::map_request(drain::on_drop))
         .with_state(shared)

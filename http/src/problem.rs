@@ -13,8 +13,7 @@ use serde::Serialize;
 
 /// The default `Retry-After` in seconds.
 const LATER_SECONDS: u32 = 1;
-/// The authentication challenge. With `Basic`, browsers would show their own login dialog instead of the console's
-/// page.
+/// The authentication challenge. `challenge.rs` adds `Basic` for clients that are not browsers.
 const CHALLENGE: &str = "Bearer realm=\"Quorate\"";
 /// Replaces the SDK's message, which is addressed to SDK users.
 const LOGIN_NEEDED: &str = "authentication required, or the login has expired: send credentials, as in \

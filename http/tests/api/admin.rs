@@ -174,6 +174,30 @@ async fn nodes_are_drained_and_what_harms_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn basic_is_offered_except_to_browsers_and_unencrypted_remote_clients() {
+    let api = Api::start(1).await;
+    let schemes = |headers: &axum::http::HeaderMap| {
+        let challenges = headers.get_all("www-authenticate").iter().map(|value| value.to_str().unwrap());
+        challenges.map(|challenge| challenge.split(' ').next().unwrap()).collect::<Vec<_>>().join(" ")
+    };
+    for (header, expected) in [
+        (("user-agent", "Wget/1.21.3"), "Basic Bearer"),
+        (("user-agent", "Mozilla/5.0 (Windows NT 10.0; en-US) WindowsPowerShell/5.1"), "Basic Bearer"),
+        (("user-agent", "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko)"), "Bearer"),
+        (("sec-fetch-site", "same-origin"), "Bearer"),
+    ] {
+        assert_eq!(schemes(&api.call("POST", "/v1/session", &[header], "").await.headers), expected, "{header:?}");
+    }
+    for (is_encrypted, expected) in [(true, "Basic Bearer"), (false, "Bearer")] {
+        let visitor = quorate_http::Visitor { from: ([192, 0, 2, 1], 50_000).into(), is_encrypted, certified: None };
+        let request = axum::http::Request::post("/v1/session").header("host", "localhost").extension(visitor);
+        let request = request.body(axum::body::Body::empty()).unwrap();
+        let response = tower::ServiceExt::oneshot(api.router.clone(), request).await.unwrap();
+        assert_eq!(schemes(response.headers()), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_is_as_good_as_a_login() {
     let api = Api::start(1).await;
     assert_refused(&api.call("POST", "/v1/session", &[], "").await, 401, "curl -u");
