@@ -3,7 +3,7 @@
 use axum::{
     body::{Body, HttpBody},
     extract::Request,
-    http::{HeaderValue, Response, StatusCode, header},
+    http::{HeaderMap, HeaderValue, Response, StatusCode, header},
 };
 use futures::{TryStreamExt, stream};
 use tower_http::{
@@ -16,15 +16,31 @@ use crate::problem::Problem;
 /// Smaller responses are not worth compressing.
 const SIZE_MIN: u64 = 1 << 10;
 
-/// Rejects an unsupported content encoding with a regular problem document.
-pub(crate) async fn check(request: Request) -> Result<Request, Problem> {
-    match request.headers().get(header::CONTENT_ENCODING).map(HeaderValue::as_bytes) {
-        None | Some(b"identity" | b"zstd") => Ok(request),
-        Some(b"gzip") => Ok(request.map(last_bytes_apart)),
-        Some(_) => Err(Problem::new(
+/// Normalizes `Content-Encoding` for the decoder, which knows only one spelling of each name, and rejects an unsupported
+/// encoding with a regular problem document.
+pub(crate) async fn check(mut request: Request) -> Result<Request, Problem> {
+    let Some(encoding) = encoding(request.headers())? else {
+        request.headers_mut().remove(header::CONTENT_ENCODING);
+        return Ok(request);
+    };
+    request.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding));
+    Ok(if encoding == "gzip" { request.map(last_bytes_apart) } else { request })
+}
+
+/// Returns the encoding of a body. The header is a case-insensitive list (RFC 9110, section 8.4).
+fn encoding(headers: &HeaderMap) -> Result<Option<&'static str>, Problem> {
+    let values = headers.get_all(header::CONTENT_ENCODING).iter();
+    let names = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    let names = names.map(|name| name.trim_ascii().to_ascii_lowercase());
+    let mut names = names.filter(|name| !name.is_empty() && name != b"identity");
+    match (names.next().as_deref(), names.next()) {
+        (None, _) => Ok(None),
+        (Some(b"gzip" | b"x-gzip"), None) => Ok(Some("gzip")),
+        (Some(b"zstd"), None) => Ok(Some("zstd")),
+        _ => Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unknown-encoding",
-            "unsupported Content-Encoding: compress the body with gzip or zstd, or send it uncompressed without this header",
+            "unsupported Content-Encoding: compress the body once with gzip or zstd, or send it uncompressed without this header",
         )),
     }
 }

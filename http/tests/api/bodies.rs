@@ -29,6 +29,19 @@ fn marked(text: &str) -> [Vec<u8>; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn content_encodings_are_recognized_in_every_spelling() {
+    let api = start(1, 1).await;
+    let names = ["GZIP", "x-gzip", "X-Gzip", "identity, gzip"];
+    for name in names {
+        assert_eq!(api.post(RECORDS, &[("content-encoding", name)], gzip(name)).await.status, 200, "{name}");
+    }
+    for twice in [vec![GZIP, GZIP], vec![("content-encoding", "gzip, zstd")]] {
+        assert_eq!(api.post(RECORDS, &twice, gzip("a")).await.status, 415, "{twice:?}");
+    }
+    assert_eq!(values(&api.get(RECORDS).await), names);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn files_are_read_as_windows_saves_them() {
     let api = start(1, 1).await;
     for body in marked("é\r\nb\r\n") {
