@@ -56,7 +56,7 @@ pub(super) struct Answer {
         ("topic" = String, Path, description = "The topic, such as `orders`, or `shop:orders` to include its stream"),
         ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by each record's key"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
-        ("split" = Option<String>, Query, description = "`lines`: each line of the body is a record"),
+        ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
         ("If-Match" = Option<String>, Header, description = "Append only if this is the end offset of the partition, for example `\"42\"`"),
         ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
     ),
@@ -141,11 +141,11 @@ impl Form {
         let content_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
         let is_json = matches!(&*content_type, "application/x-ndjson" | "application/ndjson" | "application/jsonl");
         match query.text("split")? {
-            Some("lines") if !is_json => Ok(Self::Lines),
-            Some("lines") | None if is_json && query.bytes("key").is_some() => {
+            Some("lines") => Ok(Self::Lines),
+            None if is_json && query.bytes("key").is_some() => {
                 Err(Problem::malformed("NDJSON records have their own keys: omit ?key"))
             }
-            Some("lines") | None => Ok(if is_json { Self::Json } else { Self::One }),
+            None => Ok(if is_json { Self::Json } else { Self::One }),
             Some(_) => Err(Problem::malformed(
                 "the only valid value for split is lines, which makes each line of the body a record",
             )),

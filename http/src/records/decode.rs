@@ -38,7 +38,7 @@ fn malformed(number: usize, error: &serde_json::Error) -> Problem {
     let text = error.to_string();
     let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason);
     let hint = match error.is_data() {
-        true => "",
+        true => "; if the lines are not records but your own JSON, add ?split=lines to store each as a value",
         false => "; each line must be one JSON object, such as {\"value\":\"hello\"}",
     };
     Problem::malformed(format!("line {number}, column {}: {reason}{hint}", error.column()))

@@ -69,11 +69,21 @@ async fn a_body_that_cannot_be_appended_whole_is_not_appended_in_part() {
         (vec![NDJSON], dump.into(), 404, "?partition=0"),
         (vec![], Body::from_stream(stalled), 408, "send it again"),
     ] {
-        let answer = api.post(LINES, &headers, body).await;
+        let answer = api.post(if headers.contains(&NDJSON) { RECORDS } else { LINES }, &headers, body).await;
         assert!(answer.status == status && answer.text().contains(why), "{why}: {answer:?}");
     }
     api.post(LINES, &[GZIP], gzip("whole\n")).await;
     assert_eq!(values(&api.get(RECORDS).await), ["whole"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn split_lines_stores_each_line_as_a_value_even_in_ndjson() {
+    let api = start(1, 1).await;
+    let lines = [r#"{"level":"info"}"#, r#"{"key":"a","value":"b"}"#];
+    let rejected = api.post(RECORDS, &[NDJSON], lines.join("\n")).await;
+    assert!(rejected.status == 400 && rejected.text().contains("add ?split=lines"), "{rejected:?}");
+    assert_eq!(api.post(&format!("{LINES}&key=k"), &[NDJSON], lines.join("\n")).await.status, 200);
+    assert_eq!(values(&api.get(RECORDS).await), lines);
 }
 
 #[tokio::test(flavor = "multi_thread")]
