@@ -68,6 +68,7 @@ pub(super) struct Answer {
         (status = 409, description = "The append succeeded in only some of the partitions: see `partitions`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The partition has a different end offset, which is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "The request is too large", body = Problem, content_type = "application/problem+json"),
+        (status = 415, description = "The body is a multipart form, or has a content encoding other than gzip or zstd", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "The idempotency key was already used for different records", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
@@ -85,6 +86,7 @@ pub(super) async fn append(
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
     let options =
         AppendOptions { partition, expected_end: expected_end(&headers)?, idempotency_key: idempotency_key(&headers)? };
+    reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
     let bytes_max = if form == Form::One { RECORD_BYTES_MAX } else { BATCH_BYTES_MAX };
@@ -122,6 +124,19 @@ pub(super) async fn append(
             problem
         })?;
     json(&Answer { appended })
+}
+
+/// Rejects a file upload as `curl -F` sends it, whose boundaries and part headers would end up in the records.
+fn reject_multipart_form(headers: &HeaderMap) -> Result<(), Problem> {
+    let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes().to_ascii_lowercase());
+    if content_type.is_some_and(|content_type| content_type.starts_with(b"multipart/form-data")) {
+        return Err(Problem::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "unknown-encoding",
+            "multipart/form-data is not supported, because the form's framing would be stored: send the file itself as the body, with curl --data-binary @FILE instead of -F",
+        ));
+    }
+    Ok(())
 }
 
 /// The format of a request body.

@@ -97,6 +97,17 @@ async fn the_break_after_the_last_line_is_no_record_and_keys_count_for_each_line
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_framing_of_a_multipart_form_is_not_stored() {
+    let api = start(1, 1).await;
+    let form = "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nhello\r\n--b--\r\n";
+    for path in [RECORDS, LINES] {
+        let answer = api.post(path, &[("content-type", "Multipart/Form-Data; boundary=b")], form).await;
+        assert!(answer.status == 415 && answer.text().contains("--data-binary @FILE"), "{answer:?}");
+    }
+    assert_eq!(api.get(RECORDS).await.text(), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
     let api = start(1, 1).await;
     // Four of these have all 32 MiB when they end, and each needs more for its records.
