@@ -19,6 +19,7 @@ use quorate_cluster_config::{Encoding, decode_text};
 use serde::Serialize;
 
 use super::{
+    advice::{Upload, do_parts_help},
     decode::{self, Parsed},
     distribute::{AppendOptions, Part, append_to, distribute},
     json, receive,
@@ -90,7 +91,9 @@ pub(super) async fn append(
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
     let bytes_max = if form == Form::One { RECORD_BYTES_MAX } else { BATCH_BYTES_MAX };
-    let too_large = || too_large(form, &uri);
+    let key_bytes = key.as_ref().map_or(0, Bytes::len);
+    let upload = Upload { caller: &caller, uri: &uri, headers: &headers, is_json: form == Form::Json, key_bytes };
+    let too_large = || too_large(form, &upload);
     // Reject unauthorized requests before the body uses any memory.
     let partition_count = caller.client.topic(&topic).await?.config.partitions;
     let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
@@ -103,7 +106,7 @@ pub(super) async fn append(
     let bytes = text(bytes)?;
     let count = bytes.iter().filter(|byte| **byte == b'\n').count() + usize::from(!bytes.ends_with(b"\n"));
     // Each line gets a copy of the key.
-    let keys_bytes = count.saturating_mul(key.as_ref().map_or(0, Bytes::len));
+    let keys_bytes = count.saturating_mul(key_bytes);
     if count > RECORDS_MAX || keys_bytes > BATCH_BYTES_MAX {
         return Err(too_large());
     }
@@ -115,11 +118,12 @@ pub(super) async fn append(
     if records.is_empty() {
         return Err(Problem::malformed("the body contains no records: send at least one"));
     }
+    let parts_help = do_parts_help(&records);
     let appended =
         distribute(&caller.client, (&topic, partition_count), &options, records).await.map_err(|mut problem| {
             // A record is a few bytes larger in a batch than in the request body.
-            if problem.status == StatusCode::PAYLOAD_TOO_LARGE {
-                problem.detail = format!("{}; {}", problem.detail, in_parts(&uri));
+            if problem.status == StatusCode::PAYLOAD_TOO_LARGE && parts_help {
+                problem.detail = format!("{}; {}", problem.detail, upload.in_parts());
             }
             problem
         })?;
@@ -169,23 +173,15 @@ impl Form {
 }
 
 /// Returns the error for an oversized request, with advice on how to split it.
-fn too_large(form: Form, uri: &Uri) -> Problem {
-    let path = uri.path();
+fn too_large(form: Form, upload: &Upload<'_>) -> Problem {
     if form == Form::One {
+        let separator = if upload.uri.query().is_some() { '&' } else { '?' };
         return Problem::too_large(format!(
-            "a record is limited to {RECORD_BYTES_MAX} bytes: split it or store a reference; if each line of the body is a record, post it to {path}?split=lines"
+            "a record is limited to {RECORD_BYTES_MAX} bytes: split it or store a reference; if each line of the body is a record, add {separator}split=lines to the URL"
         ));
     }
     let bounds = format!("a request is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes");
-    Problem::too_large(format!("{bounds}; {}", in_parts(uri)))
-}
-
-/// Returns advice with a command that sends a file in several requests.
-fn in_parts(uri: &Uri) -> String {
-    let address = uri.path_and_query().map_or("", |address| address.as_str());
-    format!(
-        "send the file in several requests, for example with split -l 10000 --filter=\"curl --data-binary @- 'http://…{address}'\" FILE"
-    )
+    Problem::too_large(format!("{bounds}; {}", upload.in_parts()))
 }
 
 /// Decodes text as `quorate produce` does: removes a byte-order mark and converts UTF-16 to UTF-8. Input without a

@@ -1,13 +1,14 @@
 //! The records API: append with `POST`, read with `GET`.
 //!
 //! * *Writing:* `append.rs` is the handler. `body.rs` buffers the body, `decode.rs` parses records from JSON, and
-//!   `distribute.rs` appends them to their partitions.
+//!   `distribute.rs` appends them to their partitions. `advice.rs` explains how to split an oversized request.
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the offsets of a partition, and single values.
 
+mod advice;
 mod append;
 mod body;
 mod cursor;

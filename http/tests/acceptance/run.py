@@ -265,7 +265,24 @@ def too_large(cluster):
     return f"8 uploads got 413; the node's memory grew by {grown:.0f} MiB at most"
 
 
-CHECKS = [five_lines, keys_under_kills, conditions, bytes_and_dumps, event_source, idle_followers, other_origins, errors, openapi, too_large]
+def in_parts(cluster):
+    """Runs the command that a 413 recommends."""
+    short, long = [f"{number}" for number in range(100_001)], [f"{number:01000}" for number in range(25_000)]
+    for topic, query, headers, values, lines in [
+        ("dump", "", NDJSON, short, [json.dumps({"key": "k", "value": value}) for value in short]),
+        ("long", "?split=lines&key=$a'b", {}, long, long),
+    ]:
+        file = cluster.directory / "FILE"
+        file.write_text("\n".join(lines) + "\n")
+        answer = cluster.ask("POST", cluster.create(topic) + query, file.read_bytes(), headers)
+        assert answer.status == 413, answer
+        command = json.loads(answer.body)["detail"].split(" and run ")[1]
+        subprocess.run(command, shell=True, cwd=cluster.directory, check=True, capture_output=True, timeout=180)
+        assert cluster.values(topic) == values, topic
+    return "a dump of 100,001 records and 25 MB of lines arrived complete"
+
+
+CHECKS = [five_lines, keys_under_kills, conditions, bytes_and_dumps, event_source, idle_followers, other_origins, errors, openapi, too_large, in_parts]
 
 
 def main():

@@ -127,6 +127,34 @@ async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_advice_for_an_oversized_request_fits_that_request() {
+    let api = start(1, 1).await;
+    let advice = async |path: &str, headers: &[(&str, &str)], body: String| {
+        let answer = api.post(path, headers, body).await;
+        assert_eq!(answer.status, 413, "{}", answer.text());
+        answer.json()["detail"].as_str().unwrap().to_owned()
+    };
+    let many = "{\"value\":\"a\"}\n".repeat(100_001);
+    let dump = advice(RECORDS, &[NDJSON], many.clone()).await;
+    let command = r#"split -C 7M --filter='split -l 10000 --filter="curl -sS --fail-with-body -H Content-Type:application/x-ndjson --data-binary @- \"http://localhost:7301/v1/topics/orders/records\""' FILE"#;
+    assert!(dump.ends_with(command), "{dump}");
+    let keyed = advice(&format!("{LINES}&key=$'{}", "k".repeat(1_022)), &[], many.clone()).await;
+    assert!(keyed.contains("-l 512 ") && keyed.contains("?split=lines&key=%24%27k"), "{keyed}");
+    assert!(!keyed.contains("ndjson"), "{keyed}");
+    // The command would drop the condition or the key, and cannot make a record smaller.
+    for (headers, body) in [
+        (vec![("if-match", "\"0\"")], many.clone()),
+        (vec![("idempotency-key", "a")], many),
+        (vec![], format!("a\n{}", "x".repeat(2 << 20))),
+    ] {
+        let detail = advice(LINES, &headers, body).await;
+        assert!(!detail.contains("curl"), "{detail}");
+    }
+    let one = advice(&format!("{RECORDS}?key=a"), &[], "x".repeat(2 << 20)).await;
+    assert!(one.contains("add &split=lines"), "{one}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn values_hold_their_memory_until_they_are_taken_and_pages_get_shorter_meanwhile() {
     let api = start(1, 1).await;
     for _ in 0..6 {

@@ -1,0 +1,84 @@
+//! The advice for an append that is too large. A command is recommended only if it stores what the request would have.
+
+use axum::http::{
+    HeaderMap, Uri,
+    header::{HOST, IF_MATCH},
+};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate::limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX};
+
+use super::decode::Parsed;
+use crate::caller::Caller;
+
+/// The limits of a part: its size in MiB, its lines, and the copies of `?key` in bytes. Together they fit in a batch.
+const PART_MIB: usize = 7;
+const PART_LINES_MAX: usize = 10_000;
+const PART_KEY_BYTES_MAX: usize = 512 << 10;
+/// Upper bounds for the bytes that the encoding adds to a record, and to each of its headers.
+const RECORD_FRAMING_MAX: usize = 40;
+const HEADER_FRAMING_MAX: usize = 10;
+
+const _: () = assert!((PART_MIB << 20) + PART_KEY_BYTES_MAX + PART_LINES_MAX * RECORD_FRAMING_MAX < BATCH_BYTES_MAX);
+
+/// The characters to escape in a URL that is pasted into a shell.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'?')
+    .remove(b'&')
+    .remove(b'=')
+    .remove(b'%')
+    .remove(b':')
+    .remove(b'+')
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_');
+
+/// A request with one record per line.
+pub(super) struct Upload<'a> {
+    pub(super) caller: &'a Caller,
+    pub(super) uri: &'a Uri,
+    pub(super) headers: &'a HeaderMap,
+    /// True if each line is a record in JSON, and false if it is a value.
+    pub(super) is_json: bool,
+    /// The size of `?key`, of which each record gets a copy.
+    pub(super) key_bytes: usize,
+}
+
+impl Upload<'_> {
+    /// Returns advice on how to send the same records in several requests.
+    pub(super) fn in_parts(&self) -> String {
+        if self.headers.contains_key(IF_MATCH) || self.headers.contains_key("idempotency-key") {
+            return "send the records in several requests, each with its own If-Match or Idempotency-Key".to_owned();
+        }
+        let lines = (PART_KEY_BYTES_MAX / self.key_bytes.max(1)).clamp(1, PART_LINES_MAX);
+        let content_type = if self.is_json { " -H Content-Type:application/x-ndjson" } else { "" };
+        let credentials = if self.caller.login.is_some() { ", add your credentials to curl" } else { "" };
+        let url = self.url();
+        // One `split` cannot limit both bytes and lines. Both stop at the first part that fails.
+        format!(
+            "send the file in several requests: make sure that it is uncompressed and not UTF-16{credentials}, and run \
+             split -C {PART_MIB}M --filter='split -l {lines} \
+             --filter=\"curl -sS --fail-with-body{content_type} --data-binary @- \\\"{url}\\\"\"' FILE"
+        )
+    }
+
+    fn url(&self) -> String {
+        let scheme = if self.caller.visitor.is_encrypted { "https" } else { "http" };
+        let is_plain =
+            |host: &&str| host.chars().all(|letter| letter.is_ascii_alphanumeric() || "._:-[]".contains(letter));
+        let host = self.headers.get(HOST).and_then(|host| host.to_str().ok()).filter(is_plain).unwrap_or("HOST");
+        let address = self.uri.path_and_query().map_or("", |address| address.as_str());
+        format!("{scheme}://{host}{}", utf8_percent_encode(address, ESCAPED))
+    }
+}
+
+/// Returns true if the records may exceed a batch together, while each is within the limit for a record.
+pub(super) fn do_parts_help(records: &[Parsed]) -> bool {
+    let size = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let mut sizes = records.iter().map(|Parsed { record, .. }| {
+        let headers = record.headers.iter();
+        let headers = headers.map(|header| HEADER_FRAMING_MAX + header.key.len() + size(header.value.as_deref()));
+        RECORD_FRAMING_MAX + size(record.key.as_deref()) + size(record.value.as_deref()) + headers.sum::<usize>()
+    });
+    sizes.clone().sum::<usize>() > BATCH_BYTES_MAX && sizes.all(|size| size <= RECORD_BYTES_MAX)
+}
