@@ -173,6 +173,43 @@ async fn topics_are_created_on_first_use_only_if_that_is_configured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn topics_have_no_size_limit_unless_a_client_sets_one() {
+    let server = Server::configured(|config| config.kafka.create_topics = true).await;
+    let mut client = server.with_topic("reset", 1).await;
+    let topics =
+        vec![topic("kept", 1, &[("retention.ms", "-1")]), topic("limited", 1, &[("retention.bytes", "5000000")])];
+    let request = CreateTopicsRequest { topics, timeout_ms: 10_000, ..CreateTopicsRequest::default() };
+    let created = client.call(7, &request).await.topics.remove(0).configs.unwrap();
+    let set: Vec<_> = created.iter().filter(|config| config.config_source != 5).map(|config| &config.name).collect();
+    assert_eq!(set, ["retention.ms"]);
+
+    let asked = MetadataRequestTopic { name: Some("automatic".to_owned()), ..MetadataRequestTopic::default() };
+    let request = MetadataRequest { topics: Some(vec![asked]), allow_auto_topic_creation: true, ..Default::default() };
+    assert_eq!(client.call(12, &request).await.topics[0].error_code, ErrorCode::NONE);
+
+    let resource = AlterConfigsRequestResource { resource_type: 2, resource_name: "kept".to_owned(), configs: vec![] };
+    let request = AlterConfigsRequest { resources: vec![resource], validate_only: false };
+    assert_eq!(client.call(2, &request).await.responses[0].error_code, ErrorCode::NONE);
+
+    let delete =
+        IncrementalAlterConfigsRequestConfig { name: "retention.bytes".to_owned(), config_operation: 1, value: None };
+    let resource = IncrementalAlterConfigsRequestResource {
+        resource_type: 2,
+        resource_name: "reset".to_owned(),
+        configs: vec![delete],
+    };
+    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    assert_eq!(client.call(1, &request).await.responses[0].error_code, ErrorCode::NONE);
+
+    let sdk = server.sdk().await;
+    for (name, limit) in [("kept", None), ("automatic", None), ("reset", None), ("limited", Some(5_000_000))] {
+        let found = sdk.topic(&quorate::TopicName::parse(name).unwrap()).await.unwrap();
+        assert_eq!(found.config.retention_bytes, limit, "{name}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn records_are_deleted_up_to_an_offset_or_the_end() {
     let server = Server::start().await;
     let mut client = server.with_topic("trimmed", 3).await;
@@ -229,7 +266,9 @@ async fn described(client: &mut Client, kind: i8, name: &str) -> Result<Vec<(Str
 async fn configurations_are_described_and_changed_or_refused_by_name() {
     let server = Server::start().await;
     let mut client = server.with_topic("configured", 1).await;
-    assert_eq!(described(&mut client, 2, "configured").await, Ok(vec![]));
+    // The SDK's default size limit is not the default for Kafka clients.
+    let limit = ("retention.bytes".to_owned(), (10_u64 << 30).to_string());
+    assert_eq!(described(&mut client, 2, "configured").await, Ok(vec![limit]));
     assert_eq!(described(&mut client, 2, "unknown").await, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let own = client.call(12, &MetadataRequest::default()).await.controller_id;
     assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(4));

@@ -9,6 +9,7 @@ use quorate_node_cluster::{Member, replication_factor as own_replication_factor}
 use quorate_protocol::{ApiError, CreateTopicRequest, ErrorCode, TopicInfo};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::topic_configs;
 use crate::{log, session::names::Names, wire::request_limits::default_deadline};
 
 /// The maximum wait for the leaders of a new topic. Elections are fast, and a client that receives metadata without
@@ -34,7 +35,7 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
         let config = TopicConfig {
             partitions: PARTITIONS_ON_FIRST_USE,
             replication_factor: own_replication_factor(state.staying()),
-            ..TopicConfig::default()
+            ..topic_configs::defaults()
         };
         match create_with_leaders(member, names.access(), CreateTopicRequest { name: name.clone(), config }, deadline)
             .await

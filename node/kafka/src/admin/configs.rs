@@ -20,7 +20,7 @@ use quorate_node_cluster::{Member, replication_factor as own_replication_factor}
 
 use super::{
     alter_topic::alter,
-    topic_configs::{self, Setting},
+    topic_configs::{self, SOURCE_DEFAULT, SOURCE_TOPIC, Setting},
 };
 use crate::{
     session::{
@@ -39,10 +39,8 @@ use crate::{
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-/// Config sources.
-const SOURCE_TOPIC: i8 = 1;
+/// The config source of a static broker config.
 const SOURCE_FILE: i8 = 4;
-const SOURCE_DEFAULT: i8 = 5;
 
 /// IncrementalAlterConfigs operations.
 const SET: i8 = 0;
@@ -101,28 +99,28 @@ fn describe_topic(
     documentation: bool,
 ) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
     let state = member.metadata.state();
-    let own = topic_configs::list(&names.find(&state, name, 0, ApiKey::DescribeConfigs)?.config);
+    let config = &names.find(&state, name, 0, ApiKey::DescribeConfigs)?.config;
     let described = |(own, default): (Setting, Setting)| {
-        let is_default = own.value == default.value;
+        let config_source = own.source(&default);
         let synonym = |value: &str, source| DescribeConfigsResponseSynonym {
             name: own.name.to_owned(),
             value: Some(value.to_owned()),
             source,
         };
-        let own_synonym = (!is_default).then(|| synonym(&own.value, SOURCE_TOPIC));
+        let own_synonym = (config_source == SOURCE_TOPIC).then(|| synonym(&own.value, SOURCE_TOPIC));
         let all = own_synonym.into_iter().chain([synonym(&default.value, SOURCE_DEFAULT)]);
         DescribeConfigsResponseConfig {
             name: own.name.to_owned(),
             synonyms: if synonyms { all.collect() } else { Vec::new() },
             value: Some(own.value),
             read_only: own.read_only,
-            config_source: if is_default { SOURCE_DEFAULT } else { SOURCE_TOPIC },
+            config_source,
             config_type: own.config_type,
             documentation: documentation.then(|| own.documentation.to_owned()),
             ..DescribeConfigsResponseConfig::default()
         }
     };
-    Ok(own.into_iter().zip(topic_configs::list(&TopicConfig::default())).map(described).collect())
+    Ok(topic_configs::list(config).into_iter().zip(topic_configs::list_defaults(config)).map(described).collect())
 }
 
 /// Returns the broker configs that clients commonly request. They are read-only: their source is the node's
@@ -162,7 +160,7 @@ pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterC
     for resource in request.resources {
         let change = |topic: &TopicRow| {
             let mut config = topic.config.clone();
-            for setting in topic_configs::list(&TopicConfig::default()).iter().filter(|setting| !setting.read_only) {
+            for setting in topic_configs::list_defaults(&topic.config).filter(|setting| !setting.read_only) {
                 topic_configs::set(&mut config, setting.name, &setting.value)?;
             }
             for setting in &resource.configs {
@@ -204,8 +202,7 @@ fn change_one(config: &mut TopicConfig, setting: &IncrementalAlterConfigsRequest
         (SET, Some(value)) => topic_configs::set(config, name, value),
         (SET, None) => Err(invalid(format!("{name} has no value"))),
         (DELETE, _) => {
-            let defaults = topic_configs::list(&TopicConfig::default());
-            let default = defaults.iter().find(|default| default.name == name);
+            let default = topic_configs::list_defaults(config).find(|default| default.name == name);
             let default = default.ok_or_else(|| invalid(format!("the configuration {name} is not supported")))?;
             topic_configs::set(config, name, &default.value)
         }

@@ -26,8 +26,6 @@ use crate::{
     wire::{error::KafkaError, request_limits::deadline},
 };
 
-/// The config source of a topic-level config.
-const SOURCE_TOPIC: i8 = 1;
 /// The number of topics of one request that are created concurrently. Most of the time is spent waiting for leader
 /// elections.
 const CONCURRENT_CREATIONS_MAX: usize = 32;
@@ -87,7 +85,7 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
     let mut config = TopicConfig {
         partitions: PARTITIONS_ON_FIRST_USE,
         replication_factor: own_replication_factor(nodes),
-        ..TopicConfig::default()
+        ..topic_configs::defaults()
     };
     // -1 selects the default, which nodes report as num.partitions. Other negative numbers are invalid, like 0.
     if topic.num_partitions != -1 {
@@ -113,12 +111,12 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
 }
 
 fn configs(config: &TopicConfig) -> Vec<CreateTopicsResponseConfig> {
-    let described = |setting: Setting| CreateTopicsResponseConfig {
+    let described = |(setting, default): (Setting, Setting)| CreateTopicsResponseConfig {
+        config_source: setting.source(&default),
         name: setting.name.to_owned(),
         value: Some(setting.value),
         read_only: setting.read_only,
-        config_source: SOURCE_TOPIC,
         ..CreateTopicsResponseConfig::default()
     };
-    topic_configs::list(config).into_iter().map(described).collect()
+    topic_configs::list(config).into_iter().zip(topic_configs::list_defaults(config)).map(described).collect()
 }

@@ -11,6 +11,16 @@ use crate::wire::error::KafkaError;
 const FIXED: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("compression.type", "producer"), ("message.timestamp.type", "CreateTime")];
 
+/// Config sources.
+pub(super) const SOURCE_TOPIC: i8 = 1;
+pub(super) const SOURCE_DEFAULT: i8 = 5;
+
+/// Returns the defaults for Kafka clients. As in Kafka, there is no size limit: a client that sets only `retention.ms`
+/// expects its records to be kept for that long.
+pub(super) fn defaults() -> TopicConfig {
+    TopicConfig { retention_bytes: None, ..TopicConfig::default() }
+}
+
 /// Applies a config from a client to `config`.
 pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(), KafkaError> {
     let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_CONFIG, message);
@@ -47,10 +57,23 @@ pub(super) struct Setting {
     pub(super) documentation: &'static str,
 }
 
+impl Setting {
+    /// Returns the config source to report. A topic does not record whether a value was set explicitly.
+    pub(super) fn source(&self, default: &Self) -> i8 {
+        if self.value == default.value { SOURCE_DEFAULT } else { SOURCE_TOPIC }
+    }
+}
+
 const STRING: i8 = 2;
 const INTEGER: i8 = 3;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
+
+/// Returns the default of each config of a topic, in the order of [`list`].
+pub(super) fn list_defaults(config: &TopicConfig) -> impl Iterator<Item = Setting> + use<> {
+    let TopicConfig { partitions, replication_factor, .. } = *config;
+    list(&TopicConfig { partitions, replication_factor, ..defaults() }).into_iter()
+}
 
 /// Returns the configs of a topic under their Kafka names.
 pub(super) fn list(config: &TopicConfig) -> [Setting; 6] {
