@@ -91,6 +91,23 @@ async fn kafkas_clients_log_in_with_each_mechanism() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_login_delay_is_not_reported_as_a_failed_login() {
+    let (server, _) = closed().await;
+    let delayed = async {
+        loop {
+            let mut client = Client::connect(&server.address).await;
+            let rejected = log_in(&mut client, "PLAIN", "anna", "wrong").await;
+            if rejected.error_message.is_some_and(|message| message.contains("try again in")) {
+                return rejected.error_code;
+            }
+            assert_eq!(rejected.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
+        }
+    };
+    assert_eq!(timeout(PATIENCE, delayed).await.unwrap(), ErrorCode::POLICY_VIOLATION);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn before_the_login_only_the_versions_are_told() {
     let (server, _) = closed().await;
     let mut client = Client::connect(&server.address).await;

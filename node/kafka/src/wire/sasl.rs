@@ -68,7 +68,7 @@ impl SaslError {
         match self {
             Self::MissingHandshake => ErrorCode::ILLEGAL_SASL_STATE,
             // The Java client treats an authentication failure as fatal, but retries after this code.
-            Self::AdmissionError(_) => ErrorCode::POLICY_VIOLATION,
+            Self::AdmissionError(_) | Self::Failed(ScramError::TooManyTries(_)) => ErrorCode::POLICY_VIOLATION,
             Self::NeedsTls | Self::OtherUser | Self::Failed(_) => ErrorCode::SASL_AUTHENTICATION_FAILED,
         }
     }
