@@ -162,6 +162,17 @@ async fn a_token_that_expires_is_renewed_on_the_same_connection_and_by_nobody_el
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_session_lifetime_is_at_most_a_year() {
+    let (server, _) = closed().await;
+    let (token, year) = (LoginName::parse("anna/ci").unwrap(), Duration::from_secs(365 * 24 * 3_600));
+    let secret = server.owner().await.create_token(&token, Some(400 * year), None).await.unwrap();
+    let mut client = Client::connect(&server.address).await;
+    let done = log_in(&mut client, SHA_256, "anna/ci", secret.expose()).await;
+    assert_eq!((done.error_code, done.session_lifetime_ms), (ErrorCode::NONE, 365 * 24 * 3_600_000));
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn with_another_token_of_the_same_user_a_connection_goes_on_with_the_rights_of_that_one() {
     let (server, _) = closed().await;
     let owner = server.owner().await;

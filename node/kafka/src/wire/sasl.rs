@@ -23,6 +23,10 @@ const MECHANISMS: [(&str, Mechanism); 3] = [
     ("PLAIN", Mechanism::Plain),
 ];
 
+/// The longest session lifetime that is reported. Clients convert it to nanoseconds in 64 bits, which overflow at 292
+/// years. A client whose credential is valid for longer only reauthenticates early.
+const LIFETIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mechanism {
     Scram(ScramHash),
@@ -143,5 +147,5 @@ pub(crate) fn response(outcome: &Result<Progress, SaslError>) -> SaslAuthenticat
 
 /// Returns the session lifetime in milliseconds. It is at least 1, because 0 means unlimited.
 fn lifetime_ms(left: Duration) -> i64 {
-    i64::try_from(left.as_millis()).unwrap_or(i64::MAX).max(1)
+    i64::try_from(left.min(LIFETIME_MAX).as_millis()).unwrap_or(i64::MAX).max(1)
 }
