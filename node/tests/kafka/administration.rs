@@ -287,7 +287,10 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
         (change("retention.ms", 0, None), ErrorCode::INVALID_CONFIG),
         (change("segment.bytes", 0, Some("5000000")), ErrorCode::INVALID_CONFIG),
         (change("cleanup.policy", 2, Some("compact")), ErrorCode::INVALID_CONFIG),
-        (change("min.insync.replicas", 1, None), ErrorCode::INVALID_CONFIG),
+        (change("min.insync.replicas", 0, Some("1")), ErrorCode::NONE),
+        (change("min.insync.replicas", 0, Some("2")), ErrorCode::INVALID_CONFIG),
+        (change("min.insync.replicas", 1, None), ErrorCode::NONE),
+        (change("no.such.config", 1, None), ErrorCode::INVALID_CONFIG),
     ] {
         let resource = IncrementalAlterConfigsRequestResource {
             resource_type: 2,

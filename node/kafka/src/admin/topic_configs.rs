@@ -36,9 +36,22 @@ pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(
         "retention.ms" => config.retention_time = unlimited(value, number)?.map(Duration::from_millis),
         "retention.bytes" => config.retention_bytes = unlimited(value, number)?,
         "segment.bytes" => config.segment_bytes = number()?,
+        "min.insync.replicas" => {
+            let (majority, replicas) = (majority(config), config.replication_factor);
+            if number()? != u64::from(majority) {
+                return Err(invalid(format!(
+                    "{name} is {value}, but a write always needs a majority of the replicas, here {majority} of \
+                     {replicas}: set it to {majority} or omit it"
+                )));
+            }
+        }
         _ => return Err(invalid(format!("the configuration {name} is not supported"))),
     }
     Ok(())
+}
+
+fn majority(config: &TopicConfig) -> u32 {
+    config.replication_factor / 2 + 1
 }
 
 fn unlimited(value: &str, number: impl Fn() -> Result<u64, KafkaError>) -> Result<Option<u64>, KafkaError> {
@@ -76,12 +89,13 @@ pub(super) fn list_defaults(config: &TopicConfig) -> impl Iterator<Item = Settin
 }
 
 /// Returns the configs of a topic under their Kafka names.
-pub(super) fn list(config: &TopicConfig) -> [Setting; 6] {
+pub(super) fn list(config: &TopicConfig) -> [Setting; 7] {
     let or_unlimited = |value: Option<u128>| value.map_or_else(|| "-1".to_owned(), |value| value.to_string());
     let [cleanup, compression, timestamps] = FIXED.map(|(name, value)| (name, value.to_owned()));
     let time = ("retention.ms", or_unlimited(config.retention_time.map(|time| time.as_millis())));
     let bytes = ("retention.bytes", or_unlimited(config.retention_bytes.map(u128::from)));
     let segment = ("segment.bytes", config.segment_bytes.to_string());
+    let in_sync = ("min.insync.replicas", majority(config).to_string());
     [
         (time, LONG, false, "The retention time in milliseconds, or -1 for unlimited."),
         (bytes, LONG, false, "The retention size per partition in bytes, or -1 for unlimited."),
@@ -89,6 +103,7 @@ pub(super) fn list(config: &TopicConfig) -> [Setting; 6] {
         (cleanup, LIST, true, "Old records are deleted. Compaction is not supported."),
         (compression, STRING, true, "Batches keep the compression that the producer chose."),
         (timestamps, STRING, true, "Records keep the timestamps that the producer set."),
+        (in_sync, INTEGER, true, "A write always needs a majority of the replicas."),
     ]
     .map(|((name, value), config_type, read_only, documentation)| Setting {
         name,
@@ -115,8 +130,22 @@ mod tests {
     }
 
     #[test]
+    fn min_insync_replicas_is_the_majority() {
+        for (replication_factor, majority) in [(1, "1"), (2, "2"), (3, "2"), (5, "3")] {
+            let mut config = TopicConfig { replication_factor, ..TopicConfig::default() };
+            let is_wanted = |setting: &Setting| setting.name == "min.insync.replicas";
+            let listed = list(&config).into_iter().find(is_wanted).unwrap();
+            assert_eq!((listed.value.as_str(), listed.read_only), (majority, true));
+            assert_eq!(list_defaults(&config).find(is_wanted), Some(listed));
+            for value in ["1", "2", "3"] {
+                assert_eq!(set(&mut config, "min.insync.replicas", value).is_ok(), value == majority, "{value}");
+            }
+        }
+    }
+
+    #[test]
     fn errors_name_the_unsupported_config() {
-        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("retention.ms", "soon")] {
+        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "3"), ("retention.ms", "soon")] {
             let error = set(&mut TopicConfig::default(), name, value).unwrap_err();
             assert!(error.code == ErrorCode::INVALID_CONFIG && error.message.unwrap().contains(name));
         }
