@@ -316,3 +316,22 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
     }
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_broker_has_no_configs_and_an_empty_key_list_selects_all() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("configured", 1).await;
+    assert_eq!(described(&mut client, 4, "").await, Ok(vec![]));
+    let mut counts = Vec::new();
+    for configuration_keys in [None, Some(vec![])] {
+        let resource = DescribeConfigsRequestResource {
+            resource_type: 2,
+            resource_name: "configured".to_owned(),
+            configuration_keys,
+        };
+        let request = DescribeConfigsRequest { resources: vec![resource], ..DescribeConfigsRequest::default() };
+        counts.push(client.call(4, &request).await.results[0].configs.len());
+    }
+    assert!(counts[0] > 0 && counts[0] == counts[1], "{counts:?}");
+    server.stop().await;
+}

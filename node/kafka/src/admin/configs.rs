@@ -76,7 +76,9 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
         };
         match described {
             Ok(mut configs) => {
-                configs.retain(|config| configuration_keys.as_ref().is_none_or(|keys| keys.contains(&config.name)));
+                // As in Kafka, an empty list selects all configs.
+                let keys = configuration_keys.unwrap_or_default();
+                configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
                 DescribeConfigsResponseResource { configs, ..response }
             }
             Err(KafkaError { code, message }) => {
@@ -131,6 +133,10 @@ fn describe_broker(
     name: &str,
 ) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
     names.check_cluster(&member.metadata.state(), ApiKey::DescribeConfigs)?;
+    // The empty name selects the cluster-wide dynamic defaults, of which there are none.
+    if name.is_empty() {
+        return Ok(Vec::new());
+    }
     let own = broker(member.identity.node).map(|number| number.to_string());
     if own.as_deref() != Some(name) {
         let message =
