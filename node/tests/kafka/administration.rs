@@ -139,6 +139,19 @@ async fn topics_are_created_described_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_existing_topic_is_reported_before_invalid_settings() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("old", 1).await;
+    for invalid in [topic("old", 1, &[("no.such.config", "1")]), topic("old", 0, &[])] {
+        for validate_only in [true, false] {
+            let request = CreateTopicsRequest { topics: vec![invalid.clone()], validate_only, ..Default::default() };
+            assert_eq!(client.call(7, &request).await.topics[0].error_code, ErrorCode::TOPIC_ALREADY_EXISTS);
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_without_a_number_of_partitions_has_as_many_as_brokers_tell() {
     let server = Server::start().await;
     let mut client = Client::connect(&server.address).await;

@@ -11,7 +11,8 @@ use quorate_kafka_protocol::{
         CreateTopicsResponseTopic,
     },
 };
-use quorate_metadata::MetadataCommand;
+use quorate_metadata::{MetadataCommand, MetadataRefusal};
+use quorate_node_broker::errors;
 use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
 use quorate_protocol::CreateTopicRequest;
 use tokio::time::Instant;
@@ -68,7 +69,12 @@ async fn create(
     let name = names.parse(&topic.name)?;
     let state = member.metadata.state();
     names.check_name(&state, &name, ApiKey::CreateTopics)?;
-    let config = config(topic, state.staying())?;
+    // As in Kafka, an existing topic takes precedence over invalid settings. With valid settings the metadata leader
+    // decides, because this node may not have seen a recent deletion yet.
+    let config = config(topic, state.staying()).map_err(|invalid| match state.topic_named(&name) {
+        Some(_) => errors::of_refusal(&MetadataRefusal::TopicExists(name.clone())).into(),
+        None => invalid,
+    })?;
     if validate_only {
         let command = MetadataCommand::CreateTopic { name, config: config.clone(), live: member.responsive_nodes() };
         return dry_run(&state, &command, deadline).await.map(|()| (0, config));
