@@ -239,6 +239,20 @@ async fn records_are_deleted_up_to_an_offset_or_the_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn kafkas_internal_topics_are_not_created_on_first_use() {
+    let server = Server::configured(|config| config.kafka.create_topics = true).await;
+    let mut client = Client::connect(&server.address).await;
+    let topics = ["__consumer_offsets", "__transaction_state", "__share_group_state", "__other"]
+        .map(|name| MetadataRequestTopic { name: Some(name.to_owned()), ..MetadataRequestTopic::default() });
+    let request =
+        MetadataRequest { topics: Some(topics.to_vec()), allow_auto_topic_creation: true, ..Default::default() };
+    let codes: Vec<_> = client.call(12, &request).await.topics.iter().map(|topic| topic.error_code).collect();
+    let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+    assert_eq!(codes, [unknown, unknown, unknown, ErrorCode::NONE]);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_are_added_and_never_taken_away() {
     let server = Server::start().await;
     let mut client = server.with_topic("growing", 2).await;

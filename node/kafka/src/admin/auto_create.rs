@@ -16,6 +16,8 @@ use crate::{log, session::names::Names, wire::request_limits::default_deadline};
 /// leaders backs off for longer than they take.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Kafka's internal topics. Monitoring tools ask for them, and would mistake an ordinary empty topic for the real one.
+const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// Creates the requested topics that do not exist. Failures are only logged: the client receives an unknown-topic
 /// error.
@@ -29,6 +31,7 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
         |name: &TopicName| !name.is_system() && names.access().on_name(&state, name) >= TopicAccess::Manage;
     let missing: Vec<TopicName> = requested
         .filter_map(|name| names.parse(name).ok())
+        .filter(|name| !KAFKA_INTERNAL_TOPICS.contains(&name.topic.as_str()))
         .filter(|name| state.topic_named(name).is_none() && may_create(name))
         .collect();
     for name in missing {
