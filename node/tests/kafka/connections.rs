@@ -94,7 +94,7 @@ async fn sizes_beyond_the_limit_close_the_connection_and_others_go_on() {
     let server = Server::start().await;
     let mut bystander = Client::connect(&server.address).await;
     bystander.call(1, &MetadataRequest::default()).await;
-    for size in [i32::MAX, (16 << 20) + 1, 7, 0, -1] {
+    for size in [i32::MAX, (100 << 20) + 1, 7, 0, -1] {
         let mut client = Client::connect(&server.address).await;
         client.call(1, &MetadataRequest::default()).await;
         client.stream.write_all(&size.to_be_bytes()).await.unwrap();

@@ -9,7 +9,7 @@ use std::{
 use futures::{FutureExt, future::BoxFuture};
 use quorate::{NodeId, Position, ProducerRecord, Record, TopicConfig, TopicName};
 use quorate_kafka_protocol::{
-    ErrorCode,
+    ApiKey, ErrorCode,
     messages::{
         InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceRequestPartition, ProduceRequestTopic,
         ProduceResponse,
@@ -99,6 +99,25 @@ async fn other_acknowledgements_and_transactions_are_refused_by_name() {
     let request = InitProducerIdRequest { transactional_id, ..InitProducerIdRequest::default() };
     assert_eq!(client.call(4, &request).await.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     assert_eq!(client.produce("refused", 0, one()).await.base_offset, 0, "nothing was appended");
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_above_the_frame_limit_is_too_large_and_the_next_one_is_served() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("large", 2).await;
+    let topic_id = client.call(12, &MetadataRequest::default()).await.topics[0].topic_id;
+    let mut request = produce("large", [(0, vec![0; 17 << 20].into()), (1, one())], -1);
+    request.topic_data[0].topic_id = topic_id;
+    // Classic lengths, compact lengths, and topics by UUID.
+    let versions = ApiKey::Produce.versions();
+    for (offset, version) in (0..).zip([*versions.start(), PRODUCE, *versions.end()]) {
+        let response: ProduceResponse = client.call(version, &request).await;
+        let partitions = response.responses[0].partition_responses.iter();
+        let found: Vec<_> = partitions.map(|partition| (partition.index, partition.error_code)).collect();
+        assert_eq!(found, [(0, ErrorCode::MESSAGE_TOO_LARGE), (1, ErrorCode::MESSAGE_TOO_LARGE)], "v{version}");
+        assert_eq!(client.produce("large", 1, one()).await.base_offset, offset, "v{version}");
+    }
     server.stop().await;
 }
 

@@ -8,7 +8,10 @@ use futures::{
     FutureExt,
     future::{BoxFuture, join_all},
 };
-use quorate_cluster_config::PartitionId;
+use quorate_cluster_config::{
+    PartitionId,
+    limits::{BATCH_BYTES_MAX, CLIENT_FRAME_BYTES_MAX},
+};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{ProduceRequest, ProduceResponse, ProduceResponsePartition, ProduceResponseTopic},
@@ -71,17 +74,17 @@ pub(crate) async fn begin(
 ) -> Result<impl Future<Output = EncodedResponse> + Send + use<>, CloseReason> {
     order.rejected.check_capacity()?;
     let (member, session) = (session.allowed()?, session.clone());
-    let (header, size) = (frame.header.clone(), frame.size());
+    let (header, size, is_oversized) = (frame.header.clone(), frame.size(), frame.is_oversized());
     let (request, claim) = frame.decode::<ProduceRequest>()?;
     request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
     // Wait for memory, and read no further requests meanwhile. Rejecting this request would let later batches overtake
     // it, and non-idempotent producers have many in flight.
     let is_led = || leads_any(&session, member, &request);
     let budget = session.client.append_budget();
-    let mut claimed = append::claim(&budget, size, is_led).await?;
+    let mut claimed = if is_oversized { None } else { append::claim(&budget, size, is_led).await? };
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
-    let request_error = validate(&request);
+    let request_error = validate(&request).or_else(|| is_oversized.then(|| too_large(size)));
     let state = member.metadata.state();
     let author = state.kafka_batches().map(Author::Kafka);
     // All clients retry after this code.
@@ -152,6 +155,14 @@ fn validate(request: &ProduceRequest) -> Option<KafkaError> {
     }
     let message = || format!("acks is {}, but must be 0, 1 or all", request.acks);
     (!ACKS.contains(&request.acks)).then(|| KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message()))
+}
+
+fn too_large(size: usize) -> KafkaError {
+    let message = format!(
+        "the request has {size} bytes, but the maximum is {CLIENT_FRAME_BYTES_MAX} for a request and \
+         {BATCH_BYTES_MAX} for a batch: send smaller records, or lower the producer's maximum request size"
+    );
+    KafkaError::new(ErrorCode::MESSAGE_TOO_LARGE, message)
 }
 
 /// Copies a batch out of its request buffer. Recent batches stay in memory, and each would otherwise keep its whole

@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{api_versions::SUPPORTED_APIS, close_reason::CloseReason};
+use super::{api_versions::SUPPORTED_APIS, close_reason::CloseReason, oversized};
 
 /// The minimum size of a request: its API key, API version and correlation id.
 const SIZE_MIN: usize = 8;
@@ -25,6 +25,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const UNAUTHENTICATED_BYTES_MAX: usize = 8 << 10;
 /// The maximum size of a request other than Produce. It is enough to list all partitions of a large cluster.
 const NON_PRODUCE_BYTES_MAX: usize = 2 << 20;
+/// The maximum size of a Produce request that receives an error response instead of a closed connection. This is the
+/// default of Kafka's `socket.request.max.bytes`.
+const OVERSIZED_BYTES_MAX: usize = 100 << 20;
 /// The time limit for receiving a request. Clients do not wait longer than this for the response.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum memory of a decoded request, as a multiple of its encoded size.
@@ -36,13 +39,14 @@ const KEPT_RATIO: usize = 4;
 
 /// Returns true if the first bytes of a connection are a valid size prefix of a Kafka request.
 pub fn is_size(first: [u8; 4]) -> bool {
-    size(first).is_ok()
+    // Larger sizes could be the first bytes of another protocol.
+    size(first).is_ok_and(|size| size <= CLIENT_FRAME_BYTES_MAX)
 }
 
 fn size(prefix: [u8; 4]) -> Result<usize, CloseReason> {
     let size = i32::from_be_bytes(prefix);
-    let valid = usize::try_from(size).ok().filter(|size| (SIZE_MIN..=CLIENT_FRAME_BYTES_MAX).contains(size));
-    valid.ok_or(CloseReason::Size { size, size_max: CLIENT_FRAME_BYTES_MAX })
+    let valid = usize::try_from(size).ok().filter(|size| (SIZE_MIN..=OVERSIZED_BYTES_MAX).contains(size));
+    valid.ok_or(CloseReason::Size { size, size_max: OVERSIZED_BYTES_MAX })
 }
 
 /// The size and API key of a request whose remainder has not been read yet.
@@ -94,6 +98,11 @@ impl Frame {
         self.size
     }
 
+    /// Returns true for a Produce request that exceeds the frame limit. Only the headers of its batches were kept.
+    pub(crate) fn is_oversized(&self) -> bool {
+        self.size > CLIENT_FRAME_BYTES_MAX
+    }
+
     /// Decodes the request. Keep the returned claim for as long as the request is in memory.
     pub(crate) fn decode<R: Request>(mut self) -> Result<(R, Claim), CodecError> {
         let is_produce = self.header.api == ApiKey::Produce;
@@ -141,8 +150,14 @@ impl<S: AsyncRead + Unpin> Frames<S> {
     /// Reads the rest of a request once memory is available for it.
     pub(crate) async fn read(&mut self, prefix: RequestPrefix, memory: &ClientMemory) -> Result<Frame, CloseReason> {
         let RequestPrefix { api, size } = prefix;
-        let mut claim = memory.arriving(prefix.is_produce(), size).await?;
-        let mut body = self.read_rest(api.key().to_be_bytes(), size).await?;
+        let (mut claim, mut body) = if prefix.is_produce() && size > CLIENT_FRAME_BYTES_MAX {
+            let claim = memory.arriving(true, oversized::KEPT_BYTES_MAX).await?;
+            let read = timeout(RECEIVE_TIMEOUT, oversized::read_without_records(&mut self.from, size)).await;
+            (claim, read.map_err(|_| CloseReason::Slow(RECEIVE_TIMEOUT))??)
+        } else {
+            let claim = memory.arriving(prefix.is_produce(), size).await?;
+            (claim, self.read_rest(api.key().to_be_bytes(), size).await?)
+        };
         if !prefix.is_produce() {
             claim = memory.working(size + decoded_max(size)).await?;
         }

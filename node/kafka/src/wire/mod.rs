@@ -5,6 +5,7 @@ pub(crate) mod close_reason;
 pub(crate) mod error;
 pub(crate) mod frames;
 pub(crate) mod memory;
+mod oversized;
 pub(crate) mod request_limits;
 pub(crate) mod sasl;
 
