@@ -16,5 +16,6 @@ mod topics;
 pub use assignors::Assignor;
 pub use group::{Holding, ModernGroup, ModernMember, Subscription};
 pub(crate) use patterns::Patterns;
+pub use patterns::expand_quotes;
 pub use requests::{ModernGroupInfo, ModernHeartbeat, ModernMemberInfo};
 pub use sessions::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::{DEFAULT_STREAM, Name, NodeId, PartitionIndex, TopicId, TopicName};
+use quorate_coordinator::expand_quotes;
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
 use quorate_node_broker::access::{self, Access, Requirement};
@@ -180,7 +181,8 @@ impl Names {
                                subscribe to topics by name";
                 Err(KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
             }
-            Some(stream) => Ok(format!("{}/(?:{pattern})", stream.as_str().replace('.', "\\."))),
+            // An unterminated quote would otherwise include the closing parenthesis.
+            Some(stream) => Ok(format!("{}/(?:{})", stream.as_str().replace('.', "\\."), expand_quotes(&pattern))),
         }
     }
 
@@ -258,6 +260,7 @@ mod tests {
         }
         assert_eq!(names("").full_pattern("a|b".to_owned()).unwrap(), "a|b");
         assert_eq!(names("my.shop").full_pattern("a|b".to_owned()).unwrap(), "my\\.shop/(?:a|b)");
+        assert_eq!(names("shop").full_pattern(r"\Qa.b".to_owned()).unwrap(), r"shop/(?:a\.b)");
         assert!(names("default").full_pattern("a|b".to_owned()).is_err());
         assert_eq!(names("shop").local_name("orders"), "default/orders");
         assert_eq!(names("shop").full_name("no name"), "no name");

@@ -66,10 +66,57 @@ pub(super) fn check(pattern: &str) -> Result<(), KafkaRefusal> {
 
 /// Names of topics are ASCII, so letters and digits are those of ASCII.
 fn compile(pattern: &str) -> Result<Regex, String> {
+    let pattern = expand_quotes(pattern);
     let size = Regex::config().nfa_size_limit(Some(COMPILED_BYTES_MAX));
     let syntax = syntax::Config::new().unicode(false).utf8(false);
     let compiled = Regex::builder().configure(size).syntax(syntax).build(&format!("^(?:{pattern})$"));
     // The error itself only says which of several expressions is wrong.
     let reason = |error: &BuildError| error.syntax_error().map_or_else(|| error.to_string(), ToString::to_string);
     compiled.map_err(|error| reason(&error))
+}
+
+/// Replaces each `\Q…\E` in a regular expression with the escaped text. Kafka uses RE2, which has this syntax, and
+/// Java's `Pattern.quote` writes it. Without `\E`, the quote extends to the end.
+#[must_use]
+pub fn expand_quotes(pattern: &str) -> String {
+    let (mut expanded, mut rest) = (String::with_capacity(pattern.len()), pattern.chars());
+    while let Some(next) = rest.next() {
+        if next != '\\' {
+            expanded.push(next);
+        } else if let Some(quote) = rest.as_str().strip_prefix('Q') {
+            let (literal, after) = quote.split_once(r"\E").unwrap_or((quote, ""));
+            for character in literal.chars() {
+                if r"\.+*?()|[]{}^$#&-~".contains(character) {
+                    expanded.push('\\');
+                }
+                expanded.push(character);
+            }
+            rest = after.chars();
+        } else {
+            // The escaped character may be a backslash, which does not start a quote.
+            expanded.push(next);
+            expanded.extend(rest.next());
+        }
+    }
+    expanded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_text_matches_literally() {
+        for (pattern, matching, other) in [
+            (r"\Qshop.orders\E", "shop.orders", "shop-orders"),
+            (r"\Qa.\E.*\Q-b\E", "a.x-b", "ax-b"),
+            (r"\Qab\E+", "abb", "abab"),
+            (r"x|\Qa.b", "a.b", "a-b"),
+            (r"\Q(<[\\E", r"(<[\", "("),
+            (r"\\Q.", r"\Qx", "."),
+        ] {
+            let found = compile(pattern).map(|regex| (regex.is_match(matching), regex.is_match(other)));
+            assert_eq!(found, Ok((true, false)), "{pattern}");
+        }
+    }
 }
