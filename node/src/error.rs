@@ -4,13 +4,13 @@ use std::{io, path::PathBuf};
 
 use quorate_cluster_config::Address;
 use quorate_node_cluster::{
-    FormError, certificates::CertificatesError, data_dir::DataDirError, node_key::NodeKeyError,
+    FormError,
+    advice::{self, REPLACE_NODE},
+    certificates::CertificatesError,
+    data_dir::DataDirError,
+    node_key::NodeKeyError,
 };
 use quorate_raft::{KvError, ReplicaOpenError};
-
-/// The remedy for a lost key-value store. A node restored from a backup would have forgotten its votes.
-const REPLACE_NODE: &str = "do not restore a backup: if the other nodes have a majority, start this node with an empty \
-    data directory and --join, then run `quorate node remove OLD_ID --dead`";
 
 /// An error that prevented a node from starting.
 #[derive(Debug, thiserror::Error)]
@@ -19,10 +19,7 @@ pub enum NodeError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// The key-value store could not be opened or read.
-    #[error(
-        "{0}; check for a full disk, wrong file permissions and the open-file limit; if the store is damaged, \
-         {REPLACE_NODE}"
-    )]
+    #[error("{0}; {advice}", advice = advice::for_store(.0))]
     Store(#[from] KvError),
     /// The key-value store has a format that this build does not support.
     #[error("the key-value store {0}")]
@@ -56,7 +53,10 @@ pub enum NodeError {
     #[error(transparent)]
     Form(#[from] FormError),
     /// The node's metadata replica is damaged, or may have lost data.
-    #[error("the metadata replica is not started: {0}; its files were left unchanged")]
+    #[error(
+        "the metadata replica is not started: {0}; {advice}",
+        advice = advice::for_shortage(.0, "its files were left unchanged")
+    )]
     Metadata(#[from] ReplicaOpenError),
     /// Threads could not be created, or the journal is missing, damaged or not writable.
     #[error("cannot start the log engine: {0}")]
@@ -69,5 +69,43 @@ impl NodeError {
     #[must_use]
     pub fn is_removal(&self) -> bool {
         matches!(self, Self::Form(FormError::Removed { .. }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    fn messages(errno: Errno) -> [String; 4] {
+        // RocksDB reports the text of the operating system, without its number.
+        let text = io::Error::from(errno).to_string();
+        let store = || {
+            KvError(format!(
+                "IO error: While appending to file: 000009.sst: {}",
+                text.split(" (").next().unwrap_or_default()
+            ))
+        };
+        let errors: [NodeError; 4] = [
+            store().into(),
+            FormError::Store(store()).into(),
+            DataDirError::Io { path: "data".into(), source: errno.into() }.into(),
+            NodeKeyError::Io { path: "data/node.key".into(), source: errno.into() }.into(),
+        ];
+        errors.map(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_shortage_is_not_reported_as_damage() {
+        for (errno, remedy) in
+            [(Errno::NOSPC, "free some space"), (Errno::DQUOT, "quota"), (Errno::MFILE, "open-file limit")]
+        {
+            for message in messages(errno) {
+                assert!(message.contains(remedy) && message.ends_with("start the node again"), "{message}");
+                assert!(!message.contains("empty data directory"), "{message}");
+            }
+        }
+        assert!(messages(Errno::IO)[0].ends_with(REPLACE_NODE));
     }
 }

@@ -11,6 +11,8 @@ use std::{
 use quorate_log_engine::{RealVfs, Vfs, create_directory};
 use rustix::fs::{FlockOperation, flock};
 
+use crate::advice;
+
 const STORE: &str = "store";
 
 /// A data directory that this process has locked.
@@ -31,7 +33,11 @@ pub enum DataDirError {
         path: PathBuf,
     },
     /// A file system operation failed.
-    #[error("{path}: {source}; the data directory must be a directory that this user can write to", path = path.display())]
+    #[error(
+        "{path}: {source}; {advice}",
+        path = path.display(),
+        advice = advice::for_shortage(source, "the data directory must be a directory that this user can write to")
+    )]
     Io {
         /// The directory.
         path: PathBuf,

@@ -36,6 +36,7 @@
 //!
 //! `net/`, `budget/` and `log_limit/` are shared by all listeners of a node.
 
+pub mod advice;
 mod bootstrap;
 pub mod budget;
 mod build;

@@ -18,7 +18,7 @@ use quorate_protocol::tls::{CertificateProblem, NodeCertificate, PeerTls, TlsErr
 use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 
-use crate::{certificates::new_key, data_dir::sync_names};
+use crate::{advice, certificates::new_key, data_dir::sync_names};
 
 const KNOWN: &[u8] = &[FAMILY_NODE, b'k'];
 const LABEL: &str = "PRIVATE KEY";
@@ -41,7 +41,11 @@ pub enum NodeKeyError {
         why: String,
     },
     /// The file could not be read or written.
-    #[error("{path}: {source}; the node stores its key in this file", path = path.display())]
+    #[error(
+        "{path}: {source}; {advice}",
+        path = path.display(),
+        advice = advice::for_shortage(source, "the node stores its key in this file")
+    )]
     Io {
         /// The file.
         path: PathBuf,

@@ -23,7 +23,7 @@ use super::{
     seed_responses::{self, Next, SeedResponse},
 };
 use crate::{
-    Cluster,
+    Cluster, advice,
     identity::{Formation, Identity},
     peers::{PeerFailure, Purpose, RpcPool},
     secrets::secret_file::SecretFileError,
@@ -69,7 +69,7 @@ pub enum FormError {
         by: Address,
     },
     /// The node's join token could not be read or written.
-    #[error("{0}; the store may be damaged: start this node with an empty data directory")]
+    #[error("{0}; {advice}", advice = advice::for_store(.0))]
     Store(KvError),
     /// The data directory belongs to a different cluster than the configured nodes.
     #[error(
