@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, stream};
-use quorate::{Client, Error, GroupInfo, GroupSummary, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
+use quorate::{Client, Error, GroupInfo, GroupSummary, Lag, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
 
 /// The number of groups that are queried concurrently.
 const GROUPS_ASKED_MAX: usize = 16;
@@ -39,7 +39,7 @@ fn start(partition: &PartitionInfo) -> u64 {
 fn lag(group: &GroupInfo, ends: &Ends) -> Option<u64> {
     let known = group.committed.iter().filter_map(|(id, committed)| {
         let (start, end) = ends.get(id)?;
-        Some(end.saturating_sub(committed.offset.max(*start)))
+        Some(Lag::records_after(committed.offset, *start..*end))
     });
     known.reduce(u64::saturating_add)
 }

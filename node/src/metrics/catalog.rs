@@ -112,7 +112,7 @@ catalog! {
         TOPIC_BYTES: Gauge "topic_bytes" [topic]
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
-            "Records after the committed offset; reported by the group's coordinator";
+            "Retained records after the committed offset; reported by the group's coordinator";
         SERIES_LEFT_OUT: Gauge "series_left_out" []
             "Topic and group series that are omitted because of the limit on their number";
         CONSUMER_GROUPS: Gauge "consumer_groups" []

@@ -1,7 +1,8 @@
 //! The metrics with a series per topic or consumer group. Their number is bounded, so that they cannot overload a monitoring system.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
+use quorate::Lag;
 use quorate_cluster_config::{PartitionId, TopicId};
 use quorate_node_broker::{Broker, coordinators::Committed};
 use quorate_node_cluster::{Member, peers::ReplicaStatus};
@@ -36,16 +37,16 @@ impl TopicSeries {
     pub(super) fn take(broker: &Broker, member: &Arc<Member>) -> Self {
         let state = member.metadata.state();
         let own = member.replicas.statuses();
-        let mut ends: BTreeMap<PartitionId, u64> = BTreeMap::new();
+        let mut retained: BTreeMap<PartitionId, Range<u64>> = BTreeMap::new();
         let others = member.peer_statuses.up();
         for replica in own.iter().chain(others.iter().flat_map(|status| status.replicas.iter())) {
-            let end = ends.entry(replica.partition).or_default();
-            *end = replica.high_watermark.max(*end);
+            let range = retained.entry(replica.partition).or_default();
+            *range = range.start.max(replica.log_start_offset)..range.end.max(replica.high_watermark);
         }
         let offsets = broker.coordinators.committed(member, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
-        Self::of(name, sizes(&own), &offsets.unwrap_or_default(), &ends)
+        Self::of(name, sizes(&own), &offsets.unwrap_or_default(), &retained)
     }
 
     pub(super) fn collect(self, samples: &mut Samples) {
@@ -59,19 +60,19 @@ impl TopicSeries {
         samples.add(&catalog::SERIES_LEFT_OUT, &[], self.left_out as f64);
     }
 
-    /// `ends` are the high watermarks of the partitions.
+    /// `retained` has the offsets that each partition holds.
     fn of(
         name: impl Fn(TopicId) -> Option<String>,
         sizes: BTreeMap<TopicId, TopicSize>,
         committed: &Committed,
-        ends: &BTreeMap<PartitionId, u64>,
+        retained: &BTreeMap<PartitionId, Range<u64>>,
     ) -> Self {
         let mut topics: Vec<(String, TopicSize)> =
             sizes.into_iter().filter_map(|(topic, size)| Some((name(topic)?, size))).collect();
         let mut lags: Vec<([String; 3], u64)> = (committed.offsets.iter())
             .filter_map(|(group, partition, offset)| {
                 let labels = [group.to_string(), name(partition.topic)?, partition.index.to_string()];
-                Some((labels, ends.get(partition)?.saturating_sub(*offset)))
+                Some((labels, Lag::records_after(*offset, retained.get(partition)?.clone())))
             })
             .collect();
         // Sorted, so that every scrape omits the same series.
@@ -110,7 +111,7 @@ mod tests {
         let committed = Committed { offsets: (0..groups).map(group).chain([gone]).collect(), left_out: 3 };
         let sizes = BTreeMap::from([(TopicId(1), TopicSize { records: 50, bytes: 900 })]);
         let name = |topic| (topic == TopicId(1)).then(|| "orders".to_owned());
-        TopicSeries::of(name, sizes, &committed, &BTreeMap::from([(partition, 42)]))
+        TopicSeries::of(name, sizes, &committed, &BTreeMap::from([(partition, 35..42)]))
     }
 
     #[test]
@@ -121,7 +122,7 @@ mod tests {
         for line in [
             "quorate_topic_records{topic=\"orders\"} 50.0",
             "quorate_topic_bytes{topic=\"orders\"} 900.0",
-            "quorate_consumer_group_lag{group=\"group-00000\",topic=\"orders\",partition=\"4\"} 12.0",
+            "quorate_consumer_group_lag{group=\"group-00000\",topic=\"orders\",partition=\"4\"} 7.0",
             "quorate_series_left_out 3.0",
         ] {
             assert!(rendered.lines().any(|found| found == line), "{line}\n{rendered}");

@@ -1,6 +1,6 @@
 //! Consumer lag.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use quorate_cluster_config::PartitionId;
 use quorate_protocol::{FetchRequest, OffsetQuery, ServeFrom};
@@ -14,8 +14,23 @@ pub struct Lag {
     /// The number of unread records.
     pub records: u64,
     /// The age of the batch that contains the first unread record, measured from its newest timestamp with the local
-    /// clock. Zero if there are no unread records.
+    /// clock. Zero if there are no unread records, or if that timestamp is negative or in the future.
     pub time: Duration,
+}
+
+impl Lag {
+    /// Returns the number of unread records of a consumer whose next offset is `offset`, in a partition that holds the
+    /// offsets in `retained`. Deleted records do not count.
+    #[must_use]
+    pub fn records_after(offset: u64, retained: Range<u64>) -> u64 {
+        retained.end.saturating_sub(offset.max(retained.start))
+    }
+}
+
+/// Returns the age of a record. Kafka clients use negative timestamps for "none".
+fn age(timestamp_ms: i64, now_ms: i64) -> Duration {
+    let age_ms = if timestamp_ms < 0 { 0 } else { now_ms.saturating_sub(timestamp_ms).max(0) };
+    Duration::from_millis(age_ms.unsigned_abs())
 }
 
 impl Client {
@@ -27,13 +42,10 @@ impl Client {
     /// deleted.
     pub async fn lag(&self, partition: PartitionId, offset: u64) -> Result<Lag, Error> {
         let end = self.partition_offset(partition, OffsetQuery::Last).await?;
-        let offset = offset.max(self.partition_offset(partition, OffsetQuery::First).await?);
-        if offset >= end {
-            return Ok(Lag { records: 0, time: Duration::ZERO });
-        }
-        let newest_ms = self.newest_time_at(partition, offset).await?;
-        let age_ms = newest_ms.map_or(0, |newest_ms| unix_time_ms().saturating_sub(newest_ms).max(0));
-        Ok(Lag { records: end - offset, time: Duration::from_millis(age_ms.unsigned_abs()) })
+        let start = self.partition_offset(partition, OffsetQuery::First).await?;
+        let records = Lag::records_after(offset, start..end);
+        let newest_ms = if records == 0 { None } else { self.newest_time_at(partition, end - records).await? };
+        Ok(Lag { records, time: newest_ms.map_or(Duration::ZERO, |newest_ms| age(newest_ms, unix_time_ms())) })
     }
 
     /// The newest timestamp in the batch that holds an offset.
@@ -65,5 +77,20 @@ impl Client {
         let fetched = self.router().call_leader(topic, partition, call, fetch).await?;
         let first = split_batches(fetched.batches.into_bytes()).next();
         Ok(first.and_then(Result::ok).and_then(|batch| BatchHeader::parse(&batch).ok()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deleted_records_are_not_lag() {
+        assert_eq!([0, 40, 70, 100, 101].map(|offset| Lag::records_after(offset, 40..100)), [60, 60, 30, 0, 0]);
+    }
+
+    #[test]
+    fn a_record_without_a_timestamp_or_from_the_future_has_no_age() {
+        assert_eq!([900, -1, i64::MIN, 1_001].map(|timestamp_ms| age(timestamp_ms, 1_000).as_millis()), [100, 0, 0, 0]);
     }
 }

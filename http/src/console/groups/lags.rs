@@ -13,7 +13,7 @@ use std::{
 use futures::{StreamExt, stream};
 use lru::LruCache;
 use parking_lot::Mutex;
-use quorate::{GroupInfo, GroupSummary, LoginName, Name, PartitionId, TopicId};
+use quorate::{GroupInfo, GroupSummary, Lag, LoginName, Name, PartitionId, TopicId};
 use tokio::time::timeout;
 
 use super::trend::{Trend, trend};
@@ -149,7 +149,7 @@ fn behind(group: &GroupInfo, bounds: &HashMap<PartitionId, (u64, u64)>) -> Behin
     let mut behind = Behind::default();
     for (partition, committed) in &group.committed {
         let Some((start, end)) = bounds.get(partition) else { continue };
-        let records = end.saturating_sub(committed.offset.max(*start));
+        let records = Lag::records_after(committed.offset, *start..*end);
         behind.records += records;
         *behind.topics.entry(partition.topic).or_default() += records;
     }
