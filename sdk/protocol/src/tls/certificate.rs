@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use rustls::{
     CertificateError, Error, InconsistentKeys,
-    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, pem::PemObject},
+    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer},
     sign::CertifiedKey,
 };
 
-use super::{Fingerprint, provider};
+use super::{Fingerprint, pem_file, provider};
 
 /// A certificate chain and its private key.
 #[derive(Clone, Debug)]
@@ -69,8 +69,7 @@ impl NodeCertificate {
     /// # Errors
     /// Fails if one of them holds nothing usable, or they do not belong together.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, CertificateProblem> {
-        let chain = certificates(chain).ok_or(CertificateProblem::NoCertificate)?;
-        Self::new(chain, PrivateKeyDer::from_pem_slice(key).map_err(|_| CertificateProblem::NoKey)?)
+        Self::new(pem_file::certificates(chain)?, pem_file::private_key(key)?)
     }
 
     fn new(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<Self, CertificateProblem> {
@@ -92,10 +91,4 @@ impl NodeCertificate {
     pub(super) fn key(&self) -> Arc<CertifiedKey> {
         self.0.clone()
     }
-}
-
-/// All certificates of a PEM file; `None` if there are none, or one of them is damaged.
-pub(super) fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
-    let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
-    (!found.is_empty()).then_some(found)
 }

@@ -17,8 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use super::{
-    CertificateProblem, NODE_NAME, NodeCertificate, TlsError, binding,
-    certificate::certificates,
+    CertificateProblem, NODE_NAME, NodeCertificate, TlsError, binding, client_key,
+    pem_file::certificates,
     pinned::Pinned,
     provider,
     trust::{Tls, Trust},
@@ -158,7 +158,9 @@ impl OwnFiles {
         let read = |path: &Path| std::fs::read(path).map_err(|error| failed(path, error.to_string()));
         let (certificate, key) = (read(&self.certificate)?, read(&self.key)?);
         NodeCertificate::from_pem(&certificate, &key).map_err(|problem| {
-            let path = if problem == CertificateProblem::NoKey { &self.key } else { &self.certificate };
+            let is_of_certificate = problem == CertificateProblem::Unmatched
+                || client_key(&certificate).is_err_and(|alone| alone == problem);
+            let path = if is_of_certificate { &self.certificate } else { &self.key };
             failed(path, problem.to_string())
         })
     }
@@ -170,7 +172,10 @@ fn authorities(tls: &Tls) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         Trust::Pinned(_) => Ok(Vec::new()),
         Trust::CaFile(path) => {
             let text = std::fs::read(path).map_err(|error| unusable(path, &error))?;
-            certificates(&text).ok_or_else(|| unusable(path, &"it contains no certificate, or a corrupt one"))
+            certificates(&text).map_err(|problem| match problem {
+                CertificateProblem::Unusable(why) => unusable(path, &why),
+                _ => unusable(path, &"it contains no certificate, or a corrupt one"),
+            })
         }
         Trust::System => {
             let found = rustls_native_certs::load_native_certs().certs;

@@ -18,8 +18,8 @@ use rustls::{
 
 use super::{
     CertificateProblem, ServerStream,
-    certificate::certificates,
     peer::{AnyKey, key_of},
+    pem_file::certificates,
     provider,
     verifier::PolicyVerifier,
 };
@@ -62,7 +62,7 @@ impl ClientCertificate {
 /// # Errors
 /// Fails if there is no certificate, or nodes could not parse it.
 pub fn client_key(pem: &[u8]) -> Result<ClientKey, CertificateProblem> {
-    let found = certificates(pem).ok_or(CertificateProblem::NoCertificate)?;
+    let found = certificates(pem)?;
     let first = found.first().ok_or(CertificateProblem::NoCertificate)?;
     Ok(ClientKey(key_of(first).map_err(CertificateProblem::of)?.0))
 }
@@ -78,7 +78,7 @@ impl ClientAuthorities {
     /// Fails if it holds nothing usable.
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
         let mut roots = RootCertStore::empty();
-        for authority in certificates(pem).ok_or(CertificateProblem::NoCertificate)? {
+        for authority in certificates(pem)? {
             roots.add(authority).map_err(CertificateProblem::of)?;
         }
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();

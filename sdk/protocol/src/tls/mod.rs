@@ -12,6 +12,7 @@ mod client_certificate;
 mod error;
 mod handshake_limiter;
 mod peer;
+mod pem_file;
 mod pinned;
 mod probe;
 mod server;

@@ -227,6 +227,55 @@ async fn clients_are_told_that_a_node_has_no_certificate_yet_or_does_not_know_tl
     assert_eq!(refused.map(|_| ()), Err(TlsError::NotTls));
 }
 
+/// A self-signed certificate and its key, in PEM with CRLF line endings.
+fn pem_pair() -> (String, String) {
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(vec!["node1".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let encode = |label: &str, der: Vec<u8>| pem::encode(&pem::Pem::new(label, der));
+    (encode("CERTIFICATE", certificate.der().to_vec()), encode("PRIVATE KEY", key.serialize_der()))
+}
+
+#[test]
+fn pem_files_are_read_however_they_were_saved() {
+    let (certificate, key) = pem_pair();
+    assert!(certificate.contains("\r\n"));
+    let encodings: [fn(&str) -> Vec<u8>; 4] = [
+        |text| format!("\u{feff}{text}").into_bytes(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        |text| [&b"friendlyName: caf\xe9\n"[..], text.as_bytes()].concat(),
+    ];
+    for save in encodings {
+        let authority = save(&pem(&Authority::new("ours")));
+        let chain = [save(&certificate), authority.clone()].concat();
+        assert_eq!(NodeCertificate::from_pem(&chain, &save(&key)).unwrap().chain().count(), 2);
+        assert_eq!(client_key(&chain).unwrap(), client_key(certificate.as_bytes()).unwrap());
+        ClientAuthorities::from_pem(&authority).unwrap();
+    }
+}
+
+#[test]
+fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
+    let (certificate, key) = pem_pair();
+    let der = |text: &str| pem::parse(text).unwrap().into_contents();
+    let directory = tempfile::tempdir().unwrap();
+    let paths = [directory.path().join("anna.pem"), directory.path().join("anna.key")];
+    for (bad, contents, command) in [
+        (0, der(&certificate), "`openssl x509 -inform DER"),
+        (1, der(&key), "`openssl pkey -inform DER"),
+        (0, b"\x30\x82\x03\xc6\x02\x01\x03\x30".to_vec(), "`openssl pkcs12 -in OLD -nokeys"),
+        (1, b"\x30\x82\x03\xc6\x02\x01\x03\x30".to_vec(), "`openssl pkcs12 -in OLD -nocerts -nodes"),
+        (1, b"\xfe\xed\xfe\xed\0\0\0\x02".to_vec(), "`keytool -importkeystore"),
+        (1, key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY").into_bytes(), "`openssl pkey -in OLD"),
+    ] {
+        std::fs::write(&paths[0], &certificate).unwrap();
+        std::fs::write(&paths[1], &key).unwrap();
+        std::fs::write(&paths[bad], contents).unwrap();
+        let error = check_certificate(&paths[0], &paths[1]).unwrap_err().to_string();
+        assert!(error.starts_with(paths[bad].to_str().unwrap()) && error.contains(command), "{error}");
+    }
+}
+
 #[test]
 fn a_pair_of_files_is_refused_unless_it_belongs_together() {
     let (one, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
