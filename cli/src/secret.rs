@@ -4,6 +4,8 @@ use std::io::{self, IsTerminal, Write};
 use std::process::Stdio;
 use std::time::Duration;
 
+use quorate::Login;
+use quorate_cluster_config::{EncodingError, decode_text};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::process::Command;
 
@@ -36,11 +38,24 @@ async fn of_command(command: &str) -> Result<String, Failure> {
     if !output.status.success() {
         return Err(failed(format!("the command failed with {}", output.status)));
     }
-    let text = String::from_utf8(output.stdout).map_err(|_| failed("its output is not valid UTF-8".to_owned()))?;
-    match text.lines().next() {
-        Some(secret) if !secret.is_empty() => Ok(secret.to_owned()),
-        _ => Err(failed("it printed nothing".to_owned())),
+    let secret = first_line(&output.stdout).map_err(|_| failed("its output is not valid UTF-8".to_owned()))?;
+    if secret.is_empty() { Err(failed("it printed nothing".to_owned())) } else { Ok(secret) }
+}
+
+/// Parses `NAME:SECRET` from an environment variable, which may have been copied from a file with a byte-order mark.
+pub(crate) fn login_of_variable(text: &str) -> Login {
+    Login::from_text(text.trim_start_matches('\u{feff}'))
+}
+
+/// Decodes the first line, without its byte-order mark and line ending. Neither can be part of a secret, which is
+/// printable ASCII.
+fn first_line(bytes: &[u8]) -> Result<String, EncodingError> {
+    let mut line = bytes.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default().to_vec();
+    // In little-endian UTF-16, the line feed has a second byte.
+    if line.starts_with(b"\xff\xfe") && line.ends_with(b"\n") {
+        line.push(0);
     }
+    Ok(decode_text(&line)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Reads a secret from the first line of stdin.
@@ -71,10 +86,10 @@ pub(crate) async fn ask(question: &str) -> Result<String, Failure> {
 }
 
 fn line() -> io::Result<String> {
-    let mut line = String::new();
-    io::BufRead::read_line(&mut io::Read::take(io::stdin().lock(), LINE_BYTES_MAX), &mut line)?;
-    let secret = line.trim_end_matches(['\r', '\n']);
-    if secret.is_empty() { Err(io::Error::other("it is empty")) } else { Ok(secret.to_owned()) }
+    let mut line = Vec::new();
+    io::BufRead::read_until(&mut io::Read::take(io::stdin().lock(), LINE_BYTES_MAX), b'\n', &mut line)?;
+    let secret = first_line(&line).map_err(io::Error::other)?;
+    if secret.is_empty() { Err(io::Error::other("it is empty")) } else { Ok(secret) }
 }
 
 /// Disables terminal echo until it is dropped.
@@ -102,6 +117,18 @@ impl Drop for EchoOff {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_secret_is_the_same_however_it_was_saved() {
+        for text in ["\u{feff} hush ", "\u{feff} hush \r\n", "\u{feff} hush \nuser: anna\n"] {
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+            for bytes in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                assert_eq!(first_line(&bytes).as_deref(), Ok(" hush "), "{bytes:?}");
+            }
+        }
+        assert_eq!(of_command(r"printf '\357\273\277hush\r\n'").await.unwrap(), "hush");
+        assert_eq!(format!("{:?}", login_of_variable("\u{feff}anna/ci:hush\r")), "Login(anna/ci)");
+    }
 
     #[tokio::test]
     async fn a_command_prints_the_secret_as_its_first_line() {

@@ -81,7 +81,7 @@ impl ClusterChoice {
         if target.socket.is_none()
             && let Some(token) = variables::read(variables::TOKEN)?
         {
-            target.login = Some(Login::from_text(&token));
+            target.login = Some(secret::login_of_variable(&token));
         }
         Ok(target)
     }
