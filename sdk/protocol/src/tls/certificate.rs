@@ -73,8 +73,12 @@ impl NodeCertificate {
     }
 
     fn new(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<Self, CertificateProblem> {
-        let made = CertifiedKey::from_der(chain, key, &provider());
-        made.map(|key| Self(Arc::new(key))).map_err(CertificateProblem::of)
+        let made = CertifiedKey::from_der(chain, key.clone_key(), &provider());
+        made.map(|key| Self(Arc::new(key))).map_err(|error| match error {
+            // The provider's only error for a key that it cannot load.
+            Error::General(_) => CertificateProblem::Unusable(super::key_problem::explain(&key)),
+            error => CertificateProblem::of(error),
+        })
     }
 
     /// The certificates in DER, the node's own first.

@@ -11,6 +11,7 @@ mod client;
 mod client_certificate;
 mod error;
 mod handshake_limiter;
+mod key_problem;
 mod peer;
 mod pem_file;
 mod pinned;
