@@ -21,6 +21,20 @@ fn lines_come_back_byte_for_byte() {
 }
 
 #[test]
+fn csv_has_a_header_and_no_formulas_and_other_format_names_are_rejected() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders"], b"");
+    let csv = || String::from_utf8(local.ok(&["consume", "orders", "--format", "csv"], b"")).unwrap();
+    let header = "topic,partition,offset,timestamp_ms,key,value,headers\r\n";
+    assert_eq!(csv(), header);
+    local.ok(&["produce", "orders", "--key-separator", ":", "--header", "a=1"], b"k,1:=1+1\n");
+    let time = String::from_utf8(local.ok(&["consume", "orders", "--format", "%d"], b"")).unwrap();
+    assert_eq!(csv(), format!("{header}\"orders\",0,0,{time},\"k,1\",\"'=1+1\",\"a=1\"\r\n"));
+    let word = local.run(&["consume", "orders", "--format", "tsv"], b"");
+    assert!(word.status.code() == Some(2) && word.stdout.is_empty(), "{word:?}");
+}
+
+#[test]
 fn what_stands_before_a_line_that_is_too_long_is_delivered_and_counted() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");

@@ -2,6 +2,7 @@
 //!
 //! The format specifiers, such as `%v`, are those of kcat and rpk.
 
+mod csv;
 mod escape;
 
 use std::io::{self, Write};
@@ -20,6 +21,8 @@ pub(crate) enum RecordFormat {
     Text(Vec<Piece>),
     /// One JSON object per line.
     Json,
+    /// A header row, and one row per record.
+    Csv,
 }
 
 /// A part of a text format.
@@ -46,6 +49,8 @@ pub(crate) enum FormatError {
     Escape(#[from] EscapeError),
     #[error("incomplete format specifier at the end: use %% for a literal %")]
     End,
+    #[error("unknown format: use json, csv, or a template with placeholders, such as '%k %v\\n'")]
+    Name,
 }
 
 impl RecordFormat {
@@ -54,10 +59,19 @@ impl RecordFormat {
         Self::Text(vec![Piece::Value, Piece::Literal(b"\n".to_vec())])
     }
 
+    /// Returns the output that precedes the first record.
+    pub(crate) fn header(&self) -> &'static [u8] {
+        match self {
+            Self::Csv => csv::HEADER,
+            Self::Text(_) | Self::Json => b"",
+        }
+    }
+
     /// Writes one record.
     pub(crate) fn write(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Text(pieces) => pieces.iter().try_for_each(|piece| piece.write(record, out)),
+            Self::Csv => csv::write(record, out),
             Self::Json => {
                 serde_json::to_writer(&mut *out, record)?;
                 out.write_all(b"\n")
@@ -68,9 +82,10 @@ impl RecordFormat {
     /// Writes one record to a terminal. Control characters in keys, values and headers are escaped, except for tabs and
     /// line breaks. Those in the format itself are preserved, so that a format can use colors.
     pub(crate) fn write_readable(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
-        let Self::Text(pieces) = self else {
-            let line = serde_json::to_string(record)?;
-            return writeln!(out, "{}", readable_json(&line));
+        let pieces = match self {
+            Self::Text(pieces) => pieces,
+            Self::Json => return writeln!(out, "{}", readable_json(&serde_json::to_string(record)?)),
+            Self::Csv => return csv::write(record, out),
         };
         pieces.iter().try_for_each(|piece| {
             if matches!(piece, Piece::Literal(_)) {
@@ -87,8 +102,12 @@ impl FromStr for RecordFormat {
     type Err = FormatError;
 
     fn from_str(text: &str) -> Result<Self, FormatError> {
-        if text == "json" {
-            return Ok(Self::Json);
+        match text {
+            "json" => return Ok(Self::Json),
+            "csv" => return Ok(Self::Csv),
+            // As a template, a word would be printed in place of each record, and a group would commit them all.
+            _ if text.contains(char::is_alphabetic) && !text.contains(['%', '\\']) => return Err(FormatError::Name),
+            _ => {}
         }
         let mut pieces = Vec::new();
         let mut literal = Vec::new();
@@ -200,6 +219,9 @@ mod tests {
             ("%é", FormatError::Letter('é')),
             (r"\y", FormatError::Escape(EscapeError::Unknown('y'))),
             ("%v%", FormatError::End),
+            ("tsv", FormatError::Name),
+            ("JSON", FormatError::Name),
+            ("key,value", FormatError::Name),
             (r"%v\", FormatError::Escape(EscapeError::End)),
         ] {
             assert_eq!(text.parse::<RecordFormat>(), Err(error), "{text:?}");

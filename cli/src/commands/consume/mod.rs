@@ -44,6 +44,10 @@ in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH
 format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
 value_base64. Without --format, only values are printed, one per line.
 
+`csv` prints a header row and one row per record, for spreadsheets; import it as UTF-8, with the comma as the only \
+separator. Text that would start a formula gets a leading ', and control characters and invalid UTF-8 are escaped. For \
+an exact copy, use `json`.
+
 Examples:
   quorate consume orders
   quorate consume orders --partition 0 --from 42 --count 10
@@ -72,7 +76,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, short)]
     follow: bool,
     /// Output format of each record [default: '%v\n'; with --output json: json]
-    #[arg(long, value_name = "FORMAT|json")]
+    #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
 }
 
@@ -91,7 +95,7 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
         warn(&format!("{ahead}: no existing records will be read"));
     }
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
-    let mut writer = RecordWriter::new(topic.to_string(), format, args.count);
+    let mut writer = RecordWriter::new(topic.to_string(), format, args.count)?;
     if let Some(group) = &args.group {
         let read = GroupRead { group, topic: &info, from: args.from, serve_from, follow: args.follow, ranges };
         return read.run(context, &client, &mut writer).await;
@@ -126,7 +130,7 @@ fn record_format(output: Format, asked: Option<RecordFormat>) -> Result<RecordFo
         (Format::Table, None) => Ok(RecordFormat::values()),
         (Format::Table, Some(format)) => Ok(format),
         (Format::Json, None | Some(RecordFormat::Json)) => Ok(RecordFormat::Json),
-        (Format::Json, Some(RecordFormat::Text(_))) => Err(Failure::Usage(
+        (Format::Json, Some(RecordFormat::Text(_) | RecordFormat::Csv)) => Err(Failure::Usage(
             "--output json prints records as JSON and cannot be combined with another --format, omit one of them"
                 .to_owned(),
         )),

@@ -17,16 +17,19 @@ pub(super) struct RecordWriter {
     format: RecordFormat,
     /// Records still to be written, if `--count` limits them.
     wanted: Option<u64>,
-    /// True if stdout is a terminal. Files and pipes receive the records byte for byte.
+    /// True if stdout is a terminal. Files and pipes receive the records byte for byte, except as CSV.
     is_terminal: bool,
     out: BufWriter<StdoutLock<'static>>,
 }
 
 impl RecordWriter {
-    pub(super) fn new(topic: String, format: RecordFormat, wanted: Option<u64>) -> Self {
+    /// Creates a writer and writes the header of the format, if it has one.
+    pub(super) fn new(topic: String, format: RecordFormat, wanted: Option<u64>) -> Result<Self, Failure> {
         let out = io::stdout().lock();
         let is_terminal = out.is_terminal();
-        Self { topic, format, wanted, is_terminal, out: BufWriter::with_capacity(BUFFER_BYTES, out) }
+        let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
+        out.write_all(format.header()).map_err(Failure::Output)?;
+        Ok(Self { topic, format, wanted, is_terminal, out })
     }
 
     /// Whether all wanted records are written.
