@@ -189,3 +189,30 @@ fn a_compressed_file_is_refused_with_the_command_that_unpacks_it_and_raw_takes_i
     local.ok(&["produce", "orders", "--raw"], gzip);
     assert_eq!(local.ok(&["consume", "orders"], b""), [gzip, &b"\n"[..]].concat());
 }
+
+#[test]
+fn a_json_dump_is_restored_with_keys_headers_timestamps_and_partitions() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders", "--partitions", "2"], b"");
+    local.ok(&["topic", "create", "small"], b"");
+    let dump = concat!(
+        r#"{"topic":"orders","partition":1,"offset":0,"timestamp_ms":7,"key":"k","value_base64":"//4=","#,
+        r#""headers":[{"key":"a","value":null}]}"#,
+        "\n",
+        r#"{"topic":"orders","partition":1,"offset":1,"timestamp_ms":5,"key":null,"value":null,"headers":[]}"#,
+        "\n",
+    );
+    local.ok(&["produce", "orders", "--format", "json"], format!("{dump}\r\n").as_bytes());
+    assert_eq!(text(local.ok(&["consume", "orders", "--format", "json"], b"")), dump);
+
+    let restore = ["produce", "small", "--format", "json"];
+    let missing = local.refused(&restore, dump.as_bytes());
+    assert!(missing.starts_with("quorate: line 1 of stdin: ") && missing.contains("use --partition"), "{missing}");
+    local.ok(&[&restore[..], &["--partition", "0", "--header", "b=1"]].concat(), dump.as_bytes());
+    assert_eq!(text(local.ok(&["consume", "small", "--format", "%k %d %h;"], b"")), "k 7 a=,b=1; 5 b=1;");
+    let invalid = local.refused(&restore, b"{\"value\":\"a\"}\nb\n");
+    assert!(invalid.starts_with("quorate: line 2 of stdin: expected one JSON object"), "{invalid}");
+
+    let as_values = text(local.run(&["produce", "small"], dump.as_bytes()).stderr);
+    assert!(as_values.contains("use --format json"), "{as_values}");
+}

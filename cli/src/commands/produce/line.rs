@@ -26,11 +26,14 @@ pub(super) struct Seen {
     returns: u64,
     /// Whether the first line has `\r` within.
     returns_within: bool,
+    /// Whether the first line looks like the output of `consume --format json`.
+    is_dump: bool,
 }
 
 impl LineParser {
     pub(super) fn record(&mut self, mut line: Bytes) -> Record {
-        let Seen { lines, keyed, returns, returns_within } = &mut self.seen;
+        let Seen { lines, keyed, returns, returns_within, is_dump } = &mut self.seen;
+        *is_dump |= *lines == 0 && super::json::is_dump(&line);
         let text = line.strip_suffix(b"\r").unwrap_or(&line).len();
         *returns_within |= *lines == 0 && line[..text].contains(&b'\r');
         *lines += 1;
@@ -45,8 +48,12 @@ impl LineParser {
 
     /// Warnings about lines that were accepted but look like a mistake.
     pub(super) fn remarks(&self) -> Vec<String> {
-        let Seen { lines, keyed, returns, returns_within } = self.seen;
+        let Seen { lines, keyed, returns, returns_within, is_dump } = self.seen;
         let mut remarks = Vec::new();
+        if is_dump {
+            let advice = "use --format json to restore keys, headers and timestamps";
+            remarks.push(format!("the input looks like a JSON dump, but each line was stored as a value, {advice}"));
+        }
         if let Some(separator) = self.separator.as_deref().filter(|_| keyed < lines) {
             let separator = separator.escape_ascii();
             remarks.push(match keyed {
@@ -81,7 +88,7 @@ fn split_key(mut line: Bytes, separator: Option<&[u8]>) -> (Option<Bytes>, Bytes
     }
 }
 
-fn now_ms() -> i64 {
+pub(super) fn now_ms() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }

@@ -1,8 +1,10 @@
 //! `quorate produce`
 
 mod input;
+mod json;
 mod line;
 mod meter;
+mod parser;
 mod tracker;
 
 use std::path::PathBuf;
@@ -12,13 +14,14 @@ use bytes::Bytes;
 use bytesize::ByteSize;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
-use quorate::{Client, Compression, Header, Producer, ProducerRecord, TopicName};
+use quorate::{Client, Compression, Header, ProduceError, Producer, TopicName};
 use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 use serde::Serialize;
 
 use self::input::Input;
 use self::line::{LineParser, Seen};
 use self::meter::Meter;
+use self::parser::{InputFormat, Parser};
 use self::tracker::{Sender, Summary};
 use crate::args::{self, TopicArg};
 use crate::context::Context;
@@ -36,6 +39,10 @@ const SIGNALS_APART: Duration = Duration::from_secs(1);
 Each line becomes one record, without its trailing \\n. Nothing else is changed, so an empty line is an empty value. \
 With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is given.
 
+With --format json, each line is an object as printed by `quorate consume --format json`. Its key, value, headers, \
+timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
+headers. Blank lines are skipped, and do not count toward N below.
+
 The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
 Compressed input is rejected with an error that suggests a command to decompress it. --raw passes all bytes through \
 unchanged.
@@ -52,6 +59,7 @@ Examples:
   echo hello | quorate produce orders
   quorate produce orders --file events.txt --key-separator : --compression zstd
   quorate produce orders --file events.tsv --key-separator '\\t'
+  quorate consume orders --format json | quorate produce orders-copy --format json
   quorate produce orders --header source=import --header run=7 < orders.txt")]
 pub(crate) struct ProduceArgs {
     #[command(flatten)]
@@ -59,6 +67,9 @@ pub(crate) struct ProduceArgs {
     /// Append to this partition only [default: by key; without a key, spread evenly]
     #[arg(long, value_name = "N")]
     partition: Option<u32>,
+    /// Input format: one value or one JSON record per line
+    #[arg(long, value_name = "lines|json", default_value = "lines", hide_possible_values = true)]
+    format: InputFormat,
     /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
     #[arg(long, value_name = "C", value_parser = separator())]
     key_separator: Option<Separator>,
@@ -123,13 +134,20 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
             humantime::format_duration(context.timeout())
         )));
     }
+    if args.format == InputFormat::Json && args.key_separator.is_some() {
+        let message = "--format json reads keys from the records and cannot be combined with --key-separator, omit one";
+        return Err(Failure::Usage(message.to_owned()));
+    }
     let input = Input::open(args.file.as_deref(), args.raw)?;
     let client = context.connect().await?;
     let producer = build(context, &client, &args).await?;
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
     let ProduceArgs { topic: TopicArg { topic }, key_separator: separator, crlf, header: headers, .. } = args;
-    let mut shape = LineParser { separator, crlf, headers, seen: Seen::default() };
+    let mut shape = match args.format {
+        InputFormat::Lines => Parser::Lines(LineParser { separator, crlf, headers, seen: Seen::default() }),
+        InputFormat::Json => Parser::Json { partition: args.partition, headers },
+    };
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {
@@ -186,8 +204,8 @@ async fn build(context: &Context, client: &Client, args: &ProduceArgs) -> Result
 }
 
 /// Sends every line of the input. Stops at the first one that cannot be sent.
-async fn feed(mut input: Input, shape: &mut LineParser, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
-    let mut lines = LineSplitter::new(RECORD_BYTES_MAX + shape.separator.as_ref().map_or(0, Vec::len));
+async fn feed(mut input: Input, shape: &mut Parser, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
+    let mut lines = LineSplitter::new(shape.line_bytes_max());
     while let Some(chunk) = input.next().await? {
         lines.push(chunk);
         while let Some(line) = lines.next_line().map_err(|refused| {
@@ -209,20 +227,26 @@ async fn feed(mut input: Input, shape: &mut LineParser, producer: &Producer, sen
 
 async fn send(
     line: Bytes,
-    shape: &mut LineParser,
+    shape: &mut Parser,
     producer: &Producer,
     sender: &Sender,
     lines: &LineSplitter,
     input: &Input,
 ) -> Result<(), Failure> {
+    let number = lines.lines();
+    let invalid = |why: String| Failure::message(format!("line {number} of {}: {why}", input.name()));
+    let parsed = shape.record(line).map_err(|why| invalid(format!("{why}, correct the line or omit --format json")))?;
+    let Some(parsed) = parsed else { return Ok(()) };
     let Some(slot) = sender.slot().await else { return Ok(()) };
-    let record = shape.record(line);
+    let record = &parsed.record;
     let bytes = record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len);
+    let has_partition = parsed.partition.is_some();
     // If this future is dropped, the record was not sent.
-    let delivery = producer.send(ProducerRecord { partition: None, record }).await.map_err(|error| Failure::Line {
-        number: lines.lines(),
-        input: input.name().to_owned(),
-        source: Box::new(error),
+    let delivery = producer.send(parsed).await.map_err(|error| match error {
+        ProduceError::UnknownPartition { .. } if has_partition => {
+            invalid(format!("{error}, remove the partition field from the input or use --partition"))
+        }
+        error => Failure::Line { number, input: input.name().to_owned(), source: Box::new(error) },
     })?;
     slot.track(delivery, bytes as u64);
     Ok(())

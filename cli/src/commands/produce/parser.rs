@@ -1,0 +1,59 @@
+//! Selects how input lines become records, according to `--format`.
+
+use bytes::Bytes;
+use quorate::{Header, PartitionIndex, ProducerRecord};
+use quorate_cluster_config::limits::RECORD_BYTES_MAX;
+
+use super::json;
+use super::line::{LineParser, now_ms};
+
+/// A value of `--format`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum InputFormat {
+    Lines,
+    Json,
+}
+
+/// A parser for one of the input formats.
+#[derive(Debug)]
+pub(super) enum Parser {
+    Lines(LineParser),
+    Json {
+        /// Overrides the partition of each record.
+        partition: Option<PartitionIndex>,
+        /// Added after the headers of each record.
+        headers: Vec<Header>,
+    },
+}
+
+impl Parser {
+    /// Returns the length of the longest line that can be a record.
+    pub(super) fn line_bytes_max(&self) -> usize {
+        match self {
+            Self::Lines(parser) => RECORD_BYTES_MAX + parser.separator.as_ref().map_or(0, Vec::len),
+            Self::Json { .. } => json::LINE_BYTES_MAX,
+        }
+    }
+
+    /// Returns the record of a line, or `None` for a blank line between JSON objects.
+    pub(super) fn record(&mut self, line: Bytes) -> Result<Option<ProducerRecord>, String> {
+        match self {
+            Self::Lines(parser) => Ok(Some(parser.record(line).into())),
+            Self::Json { .. } if line.trim_ascii().is_empty() => Ok(None),
+            Self::Json { partition, headers } => {
+                let mut parsed = json::record(&line, now_ms())?;
+                parsed.partition = partition.or(parsed.partition);
+                parsed.record.headers.extend_from_slice(headers);
+                Ok(Some(parsed))
+            }
+        }
+    }
+
+    /// Returns warnings about lines that were accepted but look like a mistake.
+    pub(super) fn remarks(&self) -> Vec<String> {
+        match self {
+            Self::Lines(parser) => parser.remarks(),
+            Self::Json { .. } => Vec::new(),
+        }
+    }
+}
