@@ -69,6 +69,22 @@ fn a_group_is_listed_reset_and_deleted() {
 }
 
 #[test]
+fn a_dry_run_shows_the_new_offsets_and_changes_nothing() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders"], b"");
+    local.ok(&["produce", "orders"], b"0\n1\n2\n");
+    let dry_run = ["group", "reset", "billing", "--topic", "orders", "--to", "1", "--dry-run"];
+    let shown = text(&local, &dry_run);
+    assert!(shown.ends_with("\ndry run: group billing was not reset\n"), "{shown}");
+    assert_eq!(json(&local, &["group", "list"]), json!([]), "the group was not created");
+    local.ok(&["consume", "orders", "--group", "billing"], b"");
+    let planned = json(&local, &[&dry_run[..], &["--yes"]].concat());
+    assert_eq!(planned["partitions"], json!([{ "partition": 0, "before": 3, "now": 1 }]));
+    assert_eq!(planned["dry_run"], true);
+    assert_eq!(json(&local, &["group", "describe", "billing"])["partitions"][0]["committed"], 3);
+}
+
+#[test]
 fn a_reset_by_time_knows_seconds_and_says_where_it_leads() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");

@@ -3,13 +3,14 @@
 use std::time::SystemTime;
 
 use clap::Args;
-use quorate::{Position, TopicName};
+use quorate::{ErrorCode, Position, TopicName};
 use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset};
+use serde::Serialize;
 
 use super::GroupArg;
 use crate::commands::consume::From;
 use crate::context::Context;
-use crate::error::{Failure, note};
+use crate::error::{Failure, note, warn};
 use crate::output::{Columns, View, time};
 use crate::{confirm, moment};
 
@@ -22,6 +23,7 @@ are out of range and times in the future are rejected.
 
 Examples:
   quorate group reset billing --topic orders --to @-1h
+  quorate group reset billing --topic orders --to first --dry-run
   quorate group reset billing --topic orders --partition 2 --to 1500 --yes")]
 pub(crate) struct ResetArgs {
     #[command(flatten)]
@@ -38,12 +40,23 @@ pub(crate) struct ResetArgs {
     /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
+    /// Show the new offsets without committing them
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// A reset that was planned but not applied.
+#[derive(Serialize)]
+struct DryRunView {
+    #[serde(flatten)]
+    reset: ResetView,
+    dry_run: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failure> {
-    let ResetArgs { group: GroupArg { group }, topic, partition, to, yes } = args;
+    let ResetArgs { group: GroupArg { group }, topic, partition, to, yes, dry_run } = args;
     let not_done = format!("group {group} was not reset");
-    if !yes {
+    if !yes && !dry_run {
         confirm::require_somebody(&not_done)?;
     }
     if let From::AtTime(ms) = to
@@ -77,10 +90,20 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     if let From::AtTime(ms) = to
         && offsets.iter().zip(&first_offsets).all(|((_, offset), (_, first))| offset <= first)
     {
-        let before = time(ms);
+        let (before, will) = (time(ms), if dry_run { "would" } else { "will" });
         note(&format!(
-            "topic {topic} has no records from before {before}: group {group} will resume at the first record"
+            "topic {topic} has no records from before {before}: group {group} {will} resume at the first record"
         ));
+    }
+    if dry_run {
+        match context.within("fetching the group", client.group(&group)).await {
+            Ok(found) if !found.members.is_empty() => {
+                warn(&format!("group {group} has active members, stop them before resetting it"));
+            }
+            Err(failure) if !failure.is(ErrorCode::UnknownGroup) => return Err(failure),
+            _ => {}
+        }
+        return context.show(&DryRunView { reset: view, dry_run });
     }
     if !yes {
         confirm::ask(&format!("{}\nReset group {group} to these offsets?", view.text()), &not_done)?;
@@ -88,6 +111,12 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     let context = context.renewed();
     context.within("resetting the group", apply_reset(&client, &group, &info, &offsets)).await?;
     context.show(&view)
+}
+
+impl View for DryRunView {
+    fn text(&self) -> String {
+        format!("{}\ndry run: group {} was not reset", self.reset.text(), self.reset.group)
+    }
 }
 
 impl View for ResetView {
