@@ -169,6 +169,15 @@ fn a_local_node_is_killed_restarted_and_stopped() {
 }
 
 #[test]
+fn local_start_prints_the_address_of_the_console() {
+    let local = Local::start();
+    local.ok(&["local", "stop", "--dir"], b"");
+    let started = String::from_utf8(local.ok(&["local", "start", "--detach", "--dir"], b"")).unwrap();
+    let line = format!("the console is at http://127.0.0.1:{}/console", local.port + 200);
+    assert_eq!(started.lines().nth(1), Some(line.as_str()), "{started}");
+}
+
+#[test]
 fn a_node_that_cannot_start_tells_why() {
     let directory = tempfile::tempdir().unwrap();
     let output = Command::new(program())

@@ -61,6 +61,8 @@ struct StartedView {
     dir: String,
     server: String,
     nodes: Vec<u16>,
+    /// The URL of the web console on the first node.
+    console: Option<String>,
     /// Omitted for a cluster without authentication.
     #[serde(flatten)]
     owner: Option<OwnerView>,
@@ -122,10 +124,12 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
         _ => {}
     }
     let servers: Vec<_> = cluster.client_addresses().iter().map(ToString::to_string).collect();
+    let scheme = if owner.is_some() { "https" } else { "http" };
     context.show(&StartedView {
         dir: dir.path().display().to_string(),
         server: servers.join(","),
         nodes: cluster.members().map(|node| node.number).collect(),
+        console: cluster.members().next().map(|node| format!("{scheme}://{}/console", node.http_address())),
         owner,
         detached: args.detach,
     })?;
@@ -238,14 +242,15 @@ impl View for StartedView {
             true => format!("stop it with `quorate local stop --dir {}`", self.dir),
             false => format!("its files are in {}; press Ctrl-C to stop it", self.dir),
         };
+        let console = self.console.as_ref().map_or_else(String::new, |url| format!("the console is at {url}\n"));
         match &self.owner {
             Some(OwnerView { context, login }) => {
                 format!(
-                    "a cluster of {nodes} is up at {}: the context {context} logs in as {login}\n{stop}",
+                    "a cluster of {nodes} is up at {}: the context {context} logs in as {login}\n{console}{stop}",
                     self.server
                 )
             }
-            None => format!("a cluster of {nodes} is up: --server {}\n{stop}", self.server),
+            None => format!("a cluster of {nodes} is up: --server {}\n{console}{stop}", self.server),
         }
     }
 }
