@@ -44,6 +44,8 @@ impl Credentials {
 
     /// Reads `NAME:SECRET`, as one line. Errors do not show the text.
     fn parse(text: &str) -> Result<Self, String> {
+        // Some editors on Windows start a file with a byte-order mark.
+        let text = text.trim_start_matches('\u{feff}');
         let (name, secret) =
             text.trim_end_matches(['\r', '\n']).split_once(':').ok_or("expected the format NAME:SECRET")?;
         Self::new(name, secret)
@@ -109,7 +111,8 @@ impl Login {
 }
 
 fn read(path: &Path) -> Result<Credentials, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+    let bytes = std::fs::read(path).map_err(|error| error.to_string());
+    let text = bytes.and_then(|bytes| quorate_cluster_config::decode_text(&bytes).map_err(|error| error.to_string()));
     let found = text.and_then(|text| Credentials::parse(&text));
     found.map_err(|why| format!("cannot read credentials from {}: {why}", path.display()))
 }
@@ -133,9 +136,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_login_shows_its_name_and_never_its_secret() {
-        for login in
-            [Login::token("anna/ci", "hush"), Login::from_text("anna/ci:hush"), Login::from_text("anna/ci:hush\n")]
-        {
+        for login in [
+            Login::token("anna/ci", "hush"),
+            Login::from_text("anna/ci:hush"),
+            Login::from_text("\u{feff}anna/ci:hush\r\n"),
+        ] {
             let credentials = login.credentials().await.unwrap();
             assert_eq!((credentials.name.to_string().as_str(), credentials.secret.expose()), ("anna/ci", "hush"));
             assert_eq!(format!("{login:?}"), "Login(anna/ci)");
