@@ -147,7 +147,11 @@ pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 10] = [
     (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
     (StatusCode::CONFLICT, "partly-appended", "The append succeeded on some of its partitions only."),
     (StatusCode::PRECONDITION_FAILED, "precondition-failed", "A conditional header is false or not supported."),
-    (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unknown-encoding", "The `Content-Encoding` is not supported."),
+    (
+        StatusCode::UNSUPPORTED_MEDIA_TYPE,
+        "unknown-encoding",
+        "The `Content-Encoding` is not supported, or the body is a multipart form.",
+    ),
     (StatusCode::INTERNAL_SERVER_ERROR, "internal", "An unexpected error occurred in the node."),
     (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", "The request timed out and may have taken effect."),
 ];

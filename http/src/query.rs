@@ -10,6 +10,7 @@ use axum::{
 use percent_encoding::percent_decode_str;
 use quorate::TopicName;
 use quorate_cluster_config::visible;
+use quorate_views::unknown_name;
 use serde::de::DeserializeOwned;
 
 use crate::problem::Problem;
@@ -27,11 +28,6 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for InPath<
     }
 }
 
-/// The maximum edit distance for suggesting a name.
-const SLIPS_MAX: usize = 2;
-/// Longer names are neither compared nor echoed.
-const NAME_BYTES_MAX: usize = 64;
-
 /// The parameters of a request, each given once at most.
 #[derive(Debug)]
 pub(crate) struct Query(Vec<(&'static str, Vec<u8>)>);
@@ -44,7 +40,7 @@ impl Query {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             let name = String::from_utf8_lossy(&decoded(name)).into_owned();
             let Some(name) = known.iter().find(|known| **known == name) else {
-                return Err(Problem::malformed(unknown("parameter", &name, known)));
+                return Err(Problem::malformed(unknown_name("parameter", &name, known)));
             };
             if given.iter().any(|(other, _)| other == name) {
                 return Err(Problem::malformed(format!("the parameter {name} is given twice: remove one")));
@@ -87,22 +83,6 @@ impl Query {
 /// Decodes form encoding, in which `+` is a space.
 fn decoded(text: &str) -> Vec<u8> {
     percent_decode_str(&text.replace('+', " ")).collect()
-}
-
-/// Returns the message for an unknown name, with the closest known name as a suggestion.
-pub(crate) fn unknown(what: &str, name: &str, known: &[&str]) -> String {
-    let all = known.join(", ");
-    if name.len() > NAME_BYTES_MAX {
-        return format!("unknown {what} with a name of {} bytes: expected one of {all}", name.len());
-    }
-    let name = visible(name, "");
-    match known.iter().map(|known| (strsim::osa_distance(&name, known), known)).min() {
-        Some((slips, nearest)) if slips <= SLIPS_MAX => {
-            format!("unknown {what} {name}: did you mean {nearest}? Expected one of {all}")
-        }
-        Some(_) => format!("unknown {what} {name}: expected one of {all}"),
-        None => format!("unknown {what} {name}: this request accepts none"),
-    }
 }
 
 /// Parses a topic name from a path: `orders`, or `shop:orders` for a topic in a stream, because `/` separates path

@@ -13,7 +13,7 @@ use utoipa::{
     openapi::{RefOr, Schema},
 };
 
-use crate::{Shared, problem::Problem, query, records::receive};
+use crate::{Shared, problem::Problem, records::receive};
 
 /// Enough to name all partitions of a topic.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -52,7 +52,7 @@ impl<T: PartialSchema> Fields<T> {
         let known = known::<T>();
         let known: Vec<&str> = known.iter().map(String::as_str).collect();
         match given.keys().find(|name| !known.contains(&name.as_str())) {
-            Some(name) => Err(Problem::malformed(query::unknown("field", name, &known))),
+            Some(name) => Err(Problem::malformed(quorate_views::unknown_name("field", name, &known))),
             None => Ok(Self { given, of: PhantomData }),
         }
     }

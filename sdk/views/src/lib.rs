@@ -10,9 +10,11 @@ mod group;
 mod health;
 mod node;
 mod record;
+mod record_parser;
 mod recovery;
 mod replica;
 mod reset;
+mod suggestion;
 mod tasks;
 mod topic;
 
@@ -27,9 +29,11 @@ pub use group::{
 pub use health::{ConditionView, Health, Trouble};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use record::RecordView;
+pub use record_parser::{RecordJsonError, parse_record};
 pub use recovery::{OutlookView, RecoverView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
+pub use suggestion::unknown_name;
 pub use tasks::{CancelledView, LeavingView, MoveView, RebalanceView, TasksView};
 pub use topic::{
     AlteredView, CreatedView, PartitionView, RecoveryView, TopicDeletedView, TopicSummaryView, TopicView, TrimmedView,

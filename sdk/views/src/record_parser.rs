@@ -1,0 +1,207 @@
+//! Parses the JSON form of a record, as [`RecordView`](crate::RecordView) writes it.
+
+use std::{borrow::Cow, fmt};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use quorate::{Header, PartitionIndex, ProducerRecord, Record};
+use quorate_cluster_config::visible;
+use serde::{
+    Deserialize, Deserializer,
+    de::{Error, IgnoredAny, MapAccess, Visitor},
+};
+
+use crate::unknown_name;
+
+const FIELDS: [&str; 9] =
+    ["key", "key_base64", "value", "value_base64", "headers", "timestamp_ms", "partition", "offset", "topic"];
+
+/// The reason why a line is not a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordJsonError {
+    /// The cause, without a position.
+    pub reason: String,
+    /// The column at which parsing stopped. `None` if the object is well-formed but incomplete or not decodable.
+    pub column: Option<usize>,
+    /// True if the line is not valid JSON.
+    pub is_syntax: bool,
+}
+
+/// Parses one JSON object. A record without a timestamp gets `now_ms`. Text without escapes is not copied.
+///
+/// # Errors
+/// See [`RecordJsonError`].
+pub fn parse_record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, RecordJsonError> {
+    let object: Object<'_> = serde_json::from_slice(line).map_err(|error| {
+        let text = error.to_string();
+        let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason).to_owned();
+        RecordJsonError { reason, column: Some(error.column()), is_syntax: !error.is_data() }
+    })?;
+    object.finish(line, now_ms).map_err(|reason| RecordJsonError { reason, column: None, is_syntax: false })
+}
+
+/// A parsed JSON object that borrows text from the line where possible.
+#[derive(Default)]
+struct Object<'a> {
+    key: Option<Content<'a>>,
+    value: Option<Content<'a>>,
+    headers: Vec<OneHeader<'a>>,
+    timestamp_ms: Option<i64>,
+    partition: Option<PartitionIndex>,
+}
+
+/// A key or a value as it is written.
+enum Content<'a> {
+    Null,
+    Text(Cow<'a, str>),
+    Base64(Cow<'a, str>),
+}
+
+struct OneHeader<'a> {
+    key: Cow<'a, str>,
+    value: Content<'a>,
+}
+
+impl Object<'_> {
+    fn finish(self, line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String> {
+        let Some(value) = self.value else {
+            return Err("the record has no value: use \"value\":null for a null value".to_owned());
+        };
+        let headers = self.headers.into_iter().map(|header| {
+            Ok::<_, String>(Header { key: header.key.into_owned(), value: header.value.bytes(line, "a header")? })
+        });
+        let record = Record {
+            key: self.key.map_or(Ok(None), |key| key.bytes(line, "the key"))?,
+            value: value.bytes(line, "the value")?,
+            headers: headers.collect::<Result<_, _>>()?,
+            timestamp_ms: self.timestamp_ms.unwrap_or(now_ms),
+        };
+        Ok(ProducerRecord { record, partition: self.partition })
+    }
+}
+
+impl Content<'_> {
+    /// Text without escapes is not copied.
+    fn bytes(self, line: &Bytes, what: &str) -> Result<Option<Bytes>, String> {
+        match self {
+            Self::Null => Ok(None),
+            Self::Text(Cow::Borrowed(text)) => Ok(Some(line.slice_ref(text.as_bytes()))),
+            Self::Text(Cow::Owned(text)) => Ok(Some(text.into())),
+            Self::Base64(text) => match BASE64_STANDARD.decode(text.as_bytes()) {
+                Ok(bytes) => Ok(Some(bytes.into())),
+                Err(error) => Err(format!("{what} is not valid base64: {error}")),
+            },
+        }
+    }
+}
+
+/// Text, borrowed where it has no escapes.
+struct Text<'a>(Cow<'a, str>);
+
+impl<'de> Deserialize<'de> for Text<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Reader;
+        impl<'de> Visitor<'de> for Reader {
+            type Value = Text<'de>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a string (JSON inside a value must be encoded as a string)")
+            }
+
+            fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Text<'de>, E> {
+                Ok(Text(Cow::Borrowed(text)))
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Text<'de>, E> {
+                Ok(Text(Cow::Owned(text.to_owned())))
+            }
+        }
+        deserializer.deserialize_str(Reader)
+    }
+}
+
+/// Reads a key or value under one of its two names.
+fn content<'de, M: MapAccess<'de>>(
+    object: &mut M,
+    read: &mut Option<Content<'de>>,
+    is_base64: bool,
+) -> Result<(), M::Error> {
+    if read.is_some() {
+        return Err(M::Error::custom("a key or value is given twice: remove one"));
+    }
+    *read = Some(match object.next_value::<Option<Text<'de>>>()? {
+        None => Content::Null,
+        Some(Text(text)) if is_base64 => Content::Base64(text),
+        Some(Text(text)) => Content::Text(text),
+    });
+    Ok(())
+}
+
+impl<'de> Deserialize<'de> for Object<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Reader;
+        impl<'de> Visitor<'de> for Reader {
+            type Value = Object<'de>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a JSON object")
+            }
+
+            fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<Object<'de>, M::Error> {
+                let mut read = Object::default();
+                while let Some(Text(name)) = object.next_key()? {
+                    match &*name {
+                        "key" => content(&mut object, &mut read.key, false)?,
+                        "key_base64" => content(&mut object, &mut read.key, true)?,
+                        "value" => content(&mut object, &mut read.value, false)?,
+                        "value_base64" => content(&mut object, &mut read.value, true)?,
+                        "headers" => read.headers = object.next_value()?,
+                        "timestamp_ms" => read.timestamp_ms = object.next_value()?,
+                        "partition" => read.partition = object.next_value()?,
+                        // The offset and topic are determined by the append.
+                        "offset" | "topic" => _ = object.next_value::<IgnoredAny>()?,
+                        other => return Err(M::Error::custom(unknown_name("field", other, &FIELDS))),
+                    }
+                }
+                Ok(read)
+            }
+        }
+        deserializer.deserialize_map(Reader)
+    }
+}
+
+impl<'de> Deserialize<'de> for OneHeader<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Reader;
+        impl<'de> Visitor<'de> for Reader {
+            type Value = OneHeader<'de>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a header, such as {\"key\":\"kind\",\"value\":\"order\"}")
+            }
+
+            fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<OneHeader<'de>, M::Error> {
+                let (mut key, mut value) = (None, None);
+                while let Some(Text(name)) = object.next_key()? {
+                    match &*name {
+                        "key" => key = Some(object.next_value::<Text<'de>>()?.0),
+                        "value" => content(&mut object, &mut value, false)?,
+                        "value_base64" => content(&mut object, &mut value, true)?,
+                        other => {
+                            return Err(M::Error::custom(unknown_name(
+                                "field",
+                                other,
+                                &["key", "value", "value_base64"],
+                            )));
+                        }
+                    }
+                }
+                let key = key.ok_or_else(|| M::Error::custom("a header has no key"))?;
+                let missing = || M::Error::custom(format!("the header {} has no value", visible(&key, "")));
+                let value = value.ok_or_else(missing)?;
+                Ok(OneHeader { key, value })
+            }
+        }
+        deserializer.deserialize_map(Reader)
+    }
+}
