@@ -96,3 +96,14 @@ tests:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h
         exp_samples: []
+
+  - name: retention keeps deleting records that a group has not read, and has done so once for another
+    interval: 1m
+    input_series:
+      - { series: 'quorate_consumer_group_missed_records{job="quorate", instance="n1"}', values: "0+100x40" }
+      - { series: 'quorate_consumer_group_missed_records{job="quorate", instance="n2"}', values: "500x40" }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="QuorateGroupMissesRecords", alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{instance="n1"}', value: 1 }

@@ -99,6 +99,15 @@ groups:
           summary: "The lag of group {{ $labels.group }} on {{ $labels.topic }} has been growing for 30 minutes"
           action: "`quorate group describe {{ $labels.group }}` shows the members and the lag of each partition. Add members, or restart those that have stopped."
 
+      # The lag of such a group stops growing, because it does not count deleted records.
+      - alert: QuorateGroupMissesRecords
+        expr: delta(quorate_consumer_group_missed_records[15m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Records are being deleted before a consumer group coordinated by {{ $labels.instance }} has read them"
+          action: "`quorate group list` and `quorate group describe GROUP` show the groups. Restart their consumers, raise the retention, or delete unused groups."
+
       - alert: QuorateMembersLost
         expr: sum by (job) (increase(quorate_consumer_group_members_lost_total[15m])) > 3
         labels: { severity: info }

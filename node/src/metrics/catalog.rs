@@ -113,6 +113,8 @@ catalog! {
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
             "Retained records after the committed offset; reported by the group's coordinator";
+        CONSUMER_GROUP_MISSED_RECORDS: Gauge "consumer_group_missed_records" []
+            "Records that were deleted after the committed offset of a group, summed over the groups that this node coordinates";
         SERIES_LEFT_OUT: Gauge "series_left_out" []
             "Topic and group series that are omitted because of the limit on their number";
         CONSUMER_GROUPS: Gauge "consumer_groups" []

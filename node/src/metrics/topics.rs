@@ -29,6 +29,8 @@ pub(super) struct TopicSeries {
     topics: Vec<(String, TopicSize)>,
     /// Group, topic, partition, and the lag.
     lags: Vec<([String; 3], u64)>,
+    /// Records that were deleted before a group had read them.
+    missed: u64,
     left_out: usize,
 }
 
@@ -57,6 +59,7 @@ impl TopicSeries {
         for ([group, topic, partition], lag) in &self.lags {
             samples.add(&catalog::CONSUMER_GROUP_LAG, &[group, topic, partition], *lag as f64);
         }
+        samples.add(&catalog::CONSUMER_GROUP_MISSED_RECORDS, &[], self.missed as f64);
         samples.add(&catalog::SERIES_LEFT_OUT, &[], self.left_out as f64);
     }
 
@@ -75,6 +78,9 @@ impl TopicSeries {
                 Some((labels, Lag::records_after(*offset, retained.get(partition)?.clone())))
             })
             .collect();
+        let missed = (committed.offsets.iter())
+            .filter_map(|(_, partition, offset)| retained.get(partition)?.start.checked_sub(*offset))
+            .fold(0, u64::saturating_add);
         // Sorted, so that every scrape omits the same series.
         topics.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         lags.sort_unstable();
@@ -82,7 +88,7 @@ impl TopicSeries {
         topics.truncate(SERIES_MAX / 2);
         lags.truncate(SERIES_MAX - 2 * topics.len());
         let left_out = wanted - 2 * topics.len() - lags.len();
-        Self { topics, lags, left_out }
+        Self { topics, lags, missed, left_out }
     }
 }
 
@@ -123,6 +129,7 @@ mod tests {
             "quorate_topic_records{topic=\"orders\"} 50.0",
             "quorate_topic_bytes{topic=\"orders\"} 900.0",
             "quorate_consumer_group_lag{group=\"group-00000\",topic=\"orders\",partition=\"4\"} 7.0",
+            "quorate_consumer_group_missed_records 5.0",
             "quorate_series_left_out 3.0",
         ] {
             assert!(rendered.lines().any(|found| found == line), "{line}\n{rendered}");
