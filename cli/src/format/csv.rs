@@ -27,13 +27,22 @@ pub(super) fn write(view: &RecordView<'_>, out: &mut impl Write) -> io::Result<(
 }
 
 /// Returns a quoted cell, or an empty one for null. A `'` makes a spreadsheet treat a formula as text.
+///
+/// Spreadsheets in some locales split at `;` or tabs and ignore the quotes, so a formula is also escaped after those and after a line break.
 fn cell(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return String::new() };
     let bytes = visible_bytes(bytes, "\t\n");
     let text = String::from_utf8_lossy(&bytes);
-    let is_negative_number = text.starts_with('-') && text.parse::<f64>().is_ok_and(f64::is_finite);
-    let is_formula = text.trim_start().starts_with(FORMULA_STARTS) && !is_negative_number;
-    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
+    let mut cell = String::from('"');
+    for part in text.split_inclusive([';', '\t', '\n']) {
+        let is_negative_number = part.starts_with('-') && part.parse::<f64>().is_ok_and(f64::is_finite);
+        let start = part.trim_start_matches(|character: char| character.is_whitespace() || character == '"');
+        if start.starts_with(FORMULA_STARTS) && !is_negative_number {
+            cell.push('\'');
+        }
+        cell += &part.replace('"', "\"\"");
+    }
+    cell + "\""
 }
 
 #[cfg(test)]
@@ -49,7 +58,8 @@ mod tests {
             ("+1", "\"'+1\""),
             ("-1+1", "\"'-1+1\""),
             ("@SUM(A1)", "\"'@SUM(A1)\""),
-            ("\t =1", "\"'\t =1\""),
+            ("\t =1", "\"\t' =1\""),
+            ("x;=1;\"@a\"\n+1", "\"x;'=1;'\"\"@a\"\"\n'+1\""),
             ("\r=1", "\"\\r=1\""),
             ("-1.5", "\"-1.5\""),
         ] {

@@ -41,7 +41,7 @@ With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is give
 
 With --format json, each line is an object as printed by `quorate consume --format json`. Its key, value, headers, \
 timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
-headers. Blank lines are skipped, and do not count toward N below.
+headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
 
 The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
 Compressed input is rejected with an error that suggests a command to decompress it. --raw passes all bytes through \
