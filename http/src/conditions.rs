@@ -61,7 +61,8 @@ fn check_change(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), 
         "If-Match"
     } else if headers.get_all(IF_NONE_MATCH).iter().any(|value| !(is_put && is_of_topic && value == "*")) {
         "If-None-Match"
-    } else if headers.contains_key(IF_UNMODIFIED_SINCE) {
+    } else if headers.contains_key(IF_UNMODIFIED_SINCE) && !headers.contains_key(IF_MATCH) {
+        // `If-Match` takes precedence (RFC 9110, 13.1.4).
         "If-Unmodified-Since"
     } else {
         return Ok(());

@@ -54,16 +54,18 @@ impl Upload<'_> {
         let content_type = if self.is_json { " -H Content-Type:application/x-ndjson" } else { "" };
         let credentials = if self.caller.login.is_some() { ", add your credentials to curl" } else { "" };
         let url = self.url();
-        // One `split` cannot limit both bytes and lines. Both stop at the first part that fails.
+        // One `split` cannot limit both bytes and lines. Both stop at the first part that fails, and a redirect
+        // counts as a failure.
         format!(
             "send the file in several requests: make sure that it is uncompressed and not UTF-16{credentials}, and run \
              split -C {PART_MIB}M --filter='split -l {lines} \
-             --filter=\"curl -sS --fail-with-body{content_type} --data-binary @- \\\"{url}\\\"\"' FILE"
+             --filter=\"curl -sSL --max-redirs 0 --fail-with-body{content_type} --data-binary @- \\\"{url}\\\"\"' FILE"
         )
     }
 
     fn url(&self) -> String {
-        let scheme = if self.caller.visitor.is_encrypted { "https" } else { "http" };
+        let is_behind_tls = self.headers.get("x-forwarded-proto").is_some_and(|scheme| scheme == "https");
+        let scheme = if self.caller.visitor.is_encrypted || is_behind_tls { "https" } else { "http" };
         let is_plain =
             |host: &&str| host.chars().all(|letter| letter.is_ascii_alphanumeric() || "._:-[]".contains(letter));
         let host = self.headers.get(HOST).and_then(|host| host.to_str().ok()).filter(is_plain).unwrap_or("HOST");

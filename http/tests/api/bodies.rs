@@ -136,7 +136,7 @@ async fn the_advice_for_an_oversized_request_fits_that_request() {
     };
     let many = "{\"value\":\"a\"}\n".repeat(100_001);
     let dump = advice(RECORDS, &[NDJSON], many.clone()).await;
-    let command = r#"split -C 7M --filter='split -l 10000 --filter="curl -sS --fail-with-body -H Content-Type:application/x-ndjson --data-binary @- \"http://localhost:7301/v1/topics/orders/records\""' FILE"#;
+    let command = r#"split -C 7M --filter='split -l 10000 --filter="curl -sSL --max-redirs 0 --fail-with-body -H Content-Type:application/x-ndjson --data-binary @- \"http://localhost:7301/v1/topics/orders/records\""' FILE"#;
     assert!(dump.ends_with(command), "{dump}");
     let keyed = advice(&format!("{LINES}&key=$'{}", "k".repeat(1_022)), &[], many.clone()).await;
     assert!(keyed.contains("-l 512 ") && keyed.contains("?split=lines&key=%24%27k"), "{keyed}");
