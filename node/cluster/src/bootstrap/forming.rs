@@ -69,7 +69,10 @@ pub enum FormError {
         by: Address,
     },
     /// The node's join token could not be read or written.
-    #[error("{0}; {advice}", advice = advice::for_store(.0))]
+    #[error(
+        "{0}; {advice}",
+        advice = advice::for_shortage(.0, "check the disk; this node has no data yet, so it can start with an empty data directory")
+    )]
     Store(KvError),
     /// The data directory belongs to a different cluster than the configured nodes.
     #[error(
