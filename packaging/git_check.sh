@@ -16,9 +16,16 @@ mkdir -p "$kept"
 raft/rocksdb/bindings.sh "$target" >"$kept/bindings.rs"
 cmp "$kept/bindings.rs" raft/rocksdb/bindings.rs || { echo "the bindings are outdated: run make rocksdb-bindings" >&2 && exit 1; }
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# What cargo builds from this commit is of no use for the next one.
+touch "$work/started"
+clean_up() {
+    find "$target/debug/deps" "$target/debug/build" "$target/debug/.fingerprint" -mindepth 1 -maxdepth 1 -name '*quorate*' \
+        -newer "$work/started" -exec rm -rf {} + || true
+    rm -rf "$work"
+}
+trap clean_up EXIT
 
-# A repository of its own: cargo cannot fetch from a shallow clone. At the same URL each time, or what cargo builds from it would pile up.
+# A repository of its own: cargo cannot fetch from a shallow clone.
 repository=$kept/quorate
 rm -rf "$repository"
 git init --quiet "$repository"
@@ -36,8 +43,9 @@ fi
 export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some of this project's crates, which this check does not need.
 sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"
+# Without --rev, cargo install would reuse the libraries that it built from an earlier commit at this URL.
 for package in quorate-cli quorate-node; do
-    (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --locked --root "$work" $package)
+    (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --rev "$commit" --locked --root "$work" $package)
 done
 "$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
 packaging/first_use.sh "$work/bin"
