@@ -26,8 +26,8 @@ clean_up() {
 trap clean_up EXIT
 
 # A repository of its own: cargo cannot fetch from a shallow clone.
-repository=$kept/quorate
-rm -rf "$repository"
+# At a new URL each time: cargo install would reuse the libraries that it built from another commit at the same URL.
+repository=$work/quorate
 git init --quiet "$repository"
 git archive HEAD | tar -x -C "$repository"
 git -C "$repository" add --all --force
@@ -43,9 +43,8 @@ fi
 export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some of this project's crates, which this check does not need.
 sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"
-# Without --rev, cargo install would reuse the libraries that it built from an earlier commit at this URL.
 for package in quorate-cli quorate-node; do
-    (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --rev "$commit" --locked --root "$work" $package)
+    (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --locked --root "$work" $package)
 done
 "$work/bin/quorate-node" --version | grep "commit $(echo "$commit" | cut -c1-7)"
 packaging/first_use.sh "$work/bin"
