@@ -16,18 +16,11 @@ mkdir -p "$kept"
 raft/rocksdb/bindings.sh "$target" >"$kept/bindings.rs"
 cmp "$kept/bindings.rs" raft/rocksdb/bindings.rs || { echo "the bindings are outdated: run make rocksdb-bindings" >&2 && exit 1; }
 work=$(mktemp -d)
-# What cargo builds from this commit is of no use for the next one.
-touch "$work/started"
-clean_up() {
-    find "$target/debug/deps" "$target/debug/build" "$target/debug/.fingerprint" -mindepth 1 -maxdepth 1 -name '*quorate*' \
-        -newer "$work/started" -exec rm -rf {} + || true
-    rm -rf "$work"
-}
-trap clean_up EXIT
+trap 'rm -rf "$work"' EXIT
 
-# A repository of its own: cargo cannot fetch from a shallow clone.
-# At a new URL each time: cargo install would reuse the libraries that it built from another commit at the same URL.
-repository=$work/quorate
+# A repository of its own: cargo cannot fetch from a shallow clone. At the same URL each time, or what cargo builds from it would pile up.
+repository=$kept/quorate
+rm -rf "$repository"
 git init --quiet "$repository"
 git archive HEAD | tar -x -C "$repository"
 git -C "$repository" add --all --force
@@ -39,8 +32,10 @@ library=$(raft/rocksdb/configure.sh "$target" debug)
 if [ -n "$library" ]; then
     export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
 fi
-# Only intermediate files are shared: cargo install would move the programs of the checkout out of its target directory.
-export CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
+# Dependencies are kept between runs. The project's crates must be built again: cargo assumes that a git checkout never changes, and
+# would reuse those of an earlier commit.
+rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/base2histogram*
+export CARGO_BUILD_BUILD_DIR="$kept/build" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some of this project's crates, which this check does not need.
 sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"
 for package in quorate-cli quorate-node; do
