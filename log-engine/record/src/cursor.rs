@@ -23,6 +23,11 @@ impl Cursor {
         self.remaining.len()
     }
 
+    /// Returns the bytes that remain.
+    pub(crate) fn bytes_mut(&mut self) -> &mut Bytes {
+        &mut self.remaining
+    }
+
     pub(crate) fn byte(&mut self, field: &'static str) -> Result<u8, RecordError> {
         self.remaining.try_get_u8().map_err(|_| RecordError::Truncated { field })
     }

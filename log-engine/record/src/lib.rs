@@ -3,6 +3,7 @@
 //! A batch keeps the same bytes end to end: the producer sends them, Raft replicates them, the disk stores them, and
 //! the consumer gets them. This crate builds batches ([`BatchBuilder`]), checks them where they enter the system
 //! ([`validate`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
+//! A [`RecordReader`] decodes them incrementally, within a memory limit.
 //!
 //! A batch is a 61-byte big-endian header ([`layout`]), followed by the records, which may be compressed. The CRC-32C
 //! covers everything from byte 21 on. The bytes before it ([`UNPROTECTED_SIZE`]) change when the leader assigns
@@ -36,6 +37,7 @@ mod attributes;
 mod batch_builder;
 mod batch_error;
 mod batch_header;
+mod batch_reader;
 mod batches;
 mod build_error;
 mod codec;
@@ -44,8 +46,10 @@ mod cursor;
 pub mod layout;
 mod producer_stamp;
 mod record;
+mod record_decoding;
 mod record_encoding;
 mod record_error;
+mod record_reader;
 mod records_iter;
 mod stamp;
 mod validate;
@@ -54,6 +58,7 @@ mod varint;
 pub use batch_builder::BatchBuilder;
 pub use batch_error::BatchError;
 pub use batch_header::{BatchHeader, HeaderOf, KnownBatchHeader};
+pub use batch_reader::{BatchReader, RecordHead};
 pub use batches::{Batches, split_batches};
 pub use build_error::BuildError;
 pub use codec::Codec;
@@ -62,6 +67,7 @@ pub use layout::{HEADER_SIZE, UNPROTECTED_SIZE};
 pub use producer_stamp::{ProducerStamp, advance_sequence};
 pub use record::{Header, Record};
 pub use record_error::RecordError;
+pub use record_reader::{ReadStep, RecordReader, Undecodable};
 pub use records_iter::{DecodeLimits, DecodedRecord, RecordsIter, decode_batch};
 pub use stamp::{UNSTAMPED_BASE_OFFSET, UNSTAMPED_LEADER_EPOCH, stamp};
 pub use validate::{BatchLimits, validate, validate_of_kafka, verify_crc};

@@ -44,6 +44,14 @@ pub enum RecordError {
         /// Count in the record.
         found: usize,
     },
+    /// The record is larger than the limit of a [`RecordReader`](crate::RecordReader).
+    #[error("the record has {size} bytes, the limit of this reader is {size_max}")]
+    TooLargeToRead {
+        /// Size of the key, the value and the headers as encoded, in bytes.
+        size: usize,
+        /// The limit, in bytes.
+        size_max: usize,
+    },
     /// A header key is not valid UTF-8.
     #[error("a header key is not valid UTF-8 at byte {valid_up_to}")]
     HeaderKeyNotUtf8 {

@@ -4,13 +4,9 @@ use bytes::Bytes;
 
 use crate::cursor::Cursor;
 use crate::layout::HEADER_SIZE;
+use crate::record_decoding::{Body, read_timestamp_delta};
 use crate::validate::check_intact;
-use crate::{BatchError, BatchHeader, Header, KnownBatchHeader, Record, RecordError, compression};
-
-/// A header has a key length and a value length, one byte each.
-const HEADER_SIZE_MIN: usize = 2;
-/// The maximum number of headers for which memory is allocated before they are read: a record may state a wrong count.
-const HEADERS_TRUSTED: usize = 16;
+use crate::{BatchError, BatchHeader, KnownBatchHeader, Record, RecordError, compression};
 
 /// The limits for decoding a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +17,14 @@ pub struct DecodeLimits {
     /// Maximum number of headers in a record. A header can take two bytes in the batch, but about fifty in memory.
     /// Default: 65,536.
     pub header_count_max: usize,
+}
+
+impl DecodeLimits {
+    /// The limits with which Quorate's own readers decode stored batches: 256 MiB, and the default number of headers.
+    #[must_use]
+    pub fn of_readers() -> Self {
+        Self { decompressed_bytes_max: 256 << 20, ..Self::default() }
+    }
 }
 
 impl Default for DecodeLimits {
@@ -53,7 +57,8 @@ pub struct RecordsIter {
 /// Checks a batch, decompresses it if necessary, and iterates over its records.
 ///
 /// `batch` must be exactly one batch: see [`split_batches`](crate::split_batches). Keys, values and header values are
-/// slices of the batch, or of the buffer it was decompressed into, and keep that memory alive.
+/// slices of the batch, or of the buffer it was decompressed into, and keep that memory alive. A
+/// [`RecordReader`](crate::RecordReader) needs less memory, because it decompresses incrementally.
 ///
 /// # Errors
 ///
@@ -77,42 +82,13 @@ impl RecordsIter {
 
     fn decode_next(&mut self) -> Result<DecodedRecord, RecordError> {
         let mut body = Cursor::new(self.records.bytes("record length")?);
-        // Record attributes: reserved by Kafka, without a meaning.
-        body.byte("record attributes")?;
-        let timestamp_delta = body.varlong("timestamp delta")?;
-        let offset_delta = body.varint("offset delta")?;
-        if offset_delta != self.index {
-            return Err(RecordError::InvalidOffsetDelta { expected: self.index, found: offset_delta });
+        let timestamp_ms = self.header.base_timestamp.wrapping_add(read_timestamp_delta(&mut body, self.index)?);
+        let record = Body::parse(body, self.header_count_max)?.into_record(timestamp_ms)?;
+        if self.index == self.header.last_offset_delta && self.records.remaining() > 0 {
+            return Err(RecordError::TrailingBytes { count: self.records.remaining() });
         }
-        let record = Record {
-            key: body.nullable_bytes("key length")?,
-            value: body.nullable_bytes("value length")?,
-            headers: decode_headers(&mut body, self.header_count_max)?,
-            timestamp_ms: self.header.base_timestamp.wrapping_add(timestamp_delta),
-        };
-        let is_last = self.index == self.header.last_offset_delta;
-        let trailing = body.remaining() + if is_last { self.records.remaining() } else { 0 };
-        if trailing > 0 {
-            return Err(RecordError::TrailingBytes { count: trailing });
-        }
-        Ok(DecodedRecord { offset: self.header.base_offset + i64::from(offset_delta), record })
+        Ok(DecodedRecord { offset: self.header.base_offset + i64::from(self.index), record })
     }
-}
-
-fn decode_headers(body: &mut Cursor, header_count_max: usize) -> Result<Vec<Header>, RecordError> {
-    let count = body.count("header count", HEADER_SIZE_MIN)?;
-    if count > header_count_max {
-        return Err(RecordError::TooManyHeaders { header_count_max, found: count });
-    }
-    let mut headers = Vec::with_capacity(count.min(HEADERS_TRUSTED));
-    for _ in 0..count {
-        let key = body.bytes("header key length")?;
-        let key = str::from_utf8(&key)
-            .map_err(|error| RecordError::HeaderKeyNotUtf8 { valid_up_to: error.valid_up_to() })?
-            .to_owned();
-        headers.push(Header { key, value: body.nullable_bytes("header value length")? });
-    }
-    Ok(headers)
 }
 
 impl Iterator for RecordsIter {

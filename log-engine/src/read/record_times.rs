@@ -3,13 +3,19 @@
 //! It is built on first use and stays in memory as long as the segment exists, at about 1.5 KiB per segment. It is
 //! never written to disk.
 
-use quorate_record::{BatchHeader, DecodeLimits, decode_batch};
+use parking_lot::Mutex;
+use quorate_record::{BatchHeader, BatchReader, DecodeLimits};
 
 use super::Found;
 use crate::{Frame, IndexPoint};
 
 /// The approximate number of stretches in a full segment. A lookup rereads one of them.
 const STRETCHES: u64 = 64;
+
+/// The memory that each lookup may use for decompression, in bytes.
+const DECOMPRESSION_BYTES_MAX: usize = 8 << 20;
+/// Held while a batch is read that needs more, because its producer chose a large window.
+static LARGE_WINDOW: Mutex<()> = Mutex::new(());
 
 /// Less than the timestamp of any record that can be asked for. Kafka clients write it for "none".
 pub(crate) const NO_TIME: i64 = -1;
@@ -88,17 +94,22 @@ pub(crate) fn stated(batch: &BatchHeader) -> Option<i64> {
 
 /// Offset and timestamp of each record, if this is a batch that was accepted.
 ///
-/// The leader does not validate individual records. Data that cannot be decoded counts as one record with the timestamp
-/// from the batch header.
+/// Keys, values and headers are not decoded. The rest of a batch that cannot be decompressed or split into records counts
+/// as one record with the timestamp from the batch header.
 pub(crate) fn records(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
     let batch = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok());
     batch.into_iter().flat_map(|(stamp, header)| {
-        let (decoded, failed) = match decode_batch(frame.payload.clone(), &DecodeLimits::default()) {
-            Ok(decoded) => (Some(decoded), None),
+        let (heads, failed) = match BatchReader::new(&frame.payload, &DecodeLimits::of_readers()) {
+            Ok(heads) => (Some(heads), None),
             Err(error) => (None, Some(Err(error))),
         };
+        let is_large = heads.as_ref().is_some_and(|heads| heads.memory_size() > DECOMPRESSION_BYTES_MAX);
+        let guard = is_large.then(|| LARGE_WINDOW.lock());
         let stated_ms = header.max_timestamp.max(header.base_timestamp);
-        let times = decoded.into_iter().flatten().chain(failed);
-        (stamp.base_offset..).zip(times.map(move |record| record.map_or(stated_ms, |found| found.record.timestamp_ms)))
+        let times = heads.into_iter().flatten().chain(failed).map(move |head| {
+            let _held_by_the_iterator = &guard;
+            head.map_or(stated_ms, |head| head.timestamp_ms)
+        });
+        (stamp.base_offset..stamp.base_offset + header.record_count as u64).zip(times)
     })
 }

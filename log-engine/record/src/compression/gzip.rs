@@ -2,22 +2,17 @@
 //!
 //! Format: RFC 1952.
 
-use std::io::Read;
-
+use bytes::{Buf, Bytes};
 use flate2::bufread::MultiGzDecoder;
 
-use super::DecompressError;
+use super::{Opened, Stream};
 
-/// Decompresses all members, as Java's `GZIPInputStream` does. The output grows as data comes.
-pub(super) fn decompress(members: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
-    let mut plain = Vec::new();
-    // Read one byte more than allowed, to tell records that are too large from those that just fit.
-    let bounded = (size_max as u64).saturating_add(1);
-    MultiGzDecoder::new(members).take(bounded).read_to_end(&mut plain).map_err(DecompressError::malformed)?;
-    if plain.len() > size_max {
-        return Err(DecompressError::TooLarge);
-    }
-    Ok(plain)
+/// The window and the tables of a decoder, in bytes.
+const STATE_SIZE: usize = 64 << 10;
+
+/// Decompresses all members, as Java's `GZIPInputStream` does.
+pub(super) fn open(members: Bytes, _size_max: usize) -> Opened {
+    Ok(Box::new(Stream { decoder: MultiGzDecoder::new(members.reader()), state_size: STATE_SIZE }))
 }
 
 #[cfg(test)]
@@ -29,6 +24,11 @@ mod tests {
     use flate2::{Compression, write::GzEncoder};
 
     use super::*;
+    use crate::compression::DecompressError;
+
+    fn decompress(records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
+        crate::compression::all(open, records, size_max)
+    }
 
     fn member(plain: &[u8]) -> Vec<u8> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());

@@ -10,11 +10,11 @@
 
 use std::io::Write;
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use lz4_flex::block::{DecompressError as BlockError, decompress_into};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
-use super::DecompressError;
+use super::{DecompressError, Opened, Pieces};
 
 const MAGIC: u32 = 0x184d_2204;
 const FLAG_VERSION_MASK: u8 = 0b1100_0000;
@@ -40,40 +40,58 @@ pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Vec<u8>, String
     encoder.finish().map_err(|error| error.to_string())
 }
 
-/// Decompresses exactly one frame.
-pub(super) fn decompress(mut frame: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
-    let descriptor = Descriptor::read(&mut frame)?;
-    let mut plain = Vec::new();
-    loop {
+/// Decompresses exactly one frame, block by block.
+pub(super) fn open(mut frame: Bytes, _size_max: usize) -> Opened {
+    let mut blocks = &frame[..];
+    let descriptor = Descriptor::read(&mut blocks)?;
+    let piece_size_max = descriptor.block_size_max.min(blocks.len().saturating_mul(EXPANSION_MAX));
+    frame.advance(frame.len() - blocks.len());
+    Ok(Box::new(Blocks { descriptor, piece_size_max, remaining: frame }))
+}
+
+/// The blocks of a frame.
+struct Blocks {
+    descriptor: Descriptor,
+    piece_size_max: usize,
+    remaining: Bytes,
+}
+
+impl Pieces for Blocks {
+    fn append_to(&mut self, plain: &mut Vec<u8>, size_max: usize) -> Result<bool, DecompressError> {
+        let (descriptor, mut frame) = (&self.descriptor, &self.remaining[..]);
         let block_header = read_u32(&mut frame, "block header")?;
         if block_header == 0 {
-            break;
+            if descriptor.has_content_checksum {
+                take(&mut frame, CHECKSUM_SIZE, "content checksum")?;
+            }
+            if !frame.is_empty() {
+                return Err(DecompressError::malformed(format!("{} bytes follow the frame", frame.len())));
+            }
+            return Ok(false);
         }
         let block_size = (block_header & !BLOCK_IS_PLAIN) as usize;
         if block_size > descriptor.block_size_max {
             return Err(DecompressError::malformed(format!("a block of {block_size} bytes exceeds the maximum")));
         }
         let block = take(&mut frame, block_size, "block")?;
-        let room = size_max - plain.len();
         if block_header & BLOCK_IS_PLAIN != 0 {
-            if block.len() > room {
+            if block.len() > size_max {
                 return Err(DecompressError::TooLarge);
             }
             plain.extend_from_slice(block);
         } else {
-            decompress_block(block, descriptor.block_size_max, room, &mut plain)?;
+            decompress_block(block, descriptor.block_size_max, size_max, plain)?;
         }
         if descriptor.has_block_checksums {
             take(&mut frame, CHECKSUM_SIZE, "block checksum")?;
         }
+        self.remaining.advance(self.remaining.len() - frame.len());
+        Ok(true)
     }
-    if descriptor.has_content_checksum {
-        take(&mut frame, CHECKSUM_SIZE, "content checksum")?;
+
+    fn memory_size(&self) -> usize {
+        2 * self.piece_size_max
     }
-    if !frame.is_empty() {
-        return Err(DecompressError::malformed(format!("{} bytes follow the frame", frame.len())));
-    }
-    Ok(plain)
 }
 
 /// Decompresses one block, to at most `room` bytes, and appends the result to `plain`.
@@ -158,6 +176,10 @@ mod tests {
     use lz4_flex::frame::FrameDecoder;
 
     use super::*;
+
+    fn decompress(records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
+        crate::compression::all(open, records, size_max)
+    }
 
     fn text(size: usize) -> Vec<u8> {
         b"all work and no play ".iter().copied().cycle().take(size).collect()

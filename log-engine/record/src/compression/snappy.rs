@@ -6,10 +6,11 @@
 //!
 //! Format of a block: <https://github.com/google/snappy/blob/main/format_description.txt>
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use snap::raw::{Decoder, decompress_len};
 
-use super::DecompressError;
+use super::snappy_stream::LargeBlock;
+use super::{DecompressError, Opened, Pieces};
 
 /// The magic bytes of the `snappy-java` framing. Two version fields of four bytes each follow.
 const FRAMES_MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
@@ -17,28 +18,81 @@ const VERSIONS_SIZE: usize = 8;
 /// The greatest growth by decompression: a copy of at most 64 bytes takes three.
 const EXPANSION_MAX: usize = 22;
 
-pub(super) fn decompress(records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
-    let mut plain = Vec::new();
-    let Some(mut frames) = records.strip_prefix(&FRAMES_MAGIC) else {
-        decompress_block(records, size_max, &mut plain)?;
-        return Ok(plain);
-    };
-    // Java's reader accepts all versions that claim to be compatible with the first, and there has been no other.
-    take(&mut frames, VERSIONS_SIZE, "versions")?;
-    while !frames.is_empty() {
-        let size = take(&mut frames, size_of::<u32>(), "size of a block")?.get_u32();
-        let block = take(&mut frames, size as usize, "block")?;
-        decompress_block(block, size_max, &mut plain)?;
+/// Larger blocks are decompressed in pieces, which is slower.
+const WHOLE_BLOCK_SIZE_MAX: usize = 1 << 20;
+
+pub(super) fn open(records: Bytes, _size_max: usize) -> Opened {
+    let mut blocks = Blocks { is_framed: records.starts_with(&FRAMES_MAGIC), remaining: Some(records) };
+    if let Some(frames) = blocks.remaining.as_mut().filter(|_| blocks.is_framed) {
+        // Java's reader accepts all versions that claim to be compatible with the first, and there has been no other.
+        take(frames, FRAMES_MAGIC.len() + VERSIONS_SIZE, "versions")?;
     }
-    Ok(plain)
+    // A malformed block is reported when its turn comes.
+    let sizes = blocks.clone().map_while(Result::ok).map(|block| match stated_size(&block) {
+        Ok(size) if size > WHOLE_BLOCK_SIZE_MAX => LargeBlock::new(block, size).map_or(0, |block| block.memory_size()),
+        size => 2 * size.unwrap_or(0),
+    });
+    let memory_size = sizes.max().unwrap_or(0);
+    Ok(Box::new(Snappy { blocks, large: None, memory_size }))
 }
 
-/// Decompresses one block and appends the result to `plain`, which may have `size_max` bytes then.
-fn decompress_block(block: &[u8], size_max: usize, plain: &mut Vec<u8>) -> Result<(), DecompressError> {
-    let size = decompress_len(block).map_err(DecompressError::malformed)?;
-    if size > size_max - plain.len() {
-        return Err(DecompressError::TooLarge);
+/// The compressed blocks, in either framing.
+#[derive(Clone)]
+struct Blocks {
+    is_framed: bool,
+    remaining: Option<Bytes>,
+}
+
+impl Iterator for Blocks {
+    type Item = Result<Bytes, DecompressError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if !self.is_framed {
+            return self.remaining.take().map(Ok);
+        }
+        let frames = self.remaining.as_mut().filter(|frames| !frames.is_empty())?;
+        let size = take(frames, size_of::<u32>(), "size of a block");
+        Some(size.and_then(|mut size| take(frames, size.get_u32() as usize, "block")))
     }
+}
+
+struct Snappy {
+    blocks: Blocks,
+    /// The block that is partly decompressed.
+    large: Option<LargeBlock>,
+    memory_size: usize,
+}
+
+impl Pieces for Snappy {
+    fn append_to(&mut self, plain: &mut Vec<u8>, size_max: usize) -> Result<bool, DecompressError> {
+        if let Some(large) = &mut self.large {
+            if !large.append_to(plain, size_max)? {
+                self.large = None;
+            }
+            return Ok(true);
+        }
+        let Some(block) = self.blocks.next().transpose()? else { return Ok(false) };
+        if decompress_len(&block).is_ok_and(|size| size > size_max) {
+            return Err(DecompressError::TooLarge);
+        }
+        let (start, size) = (plain.len(), stated_size(&block)?);
+        if size > WHOLE_BLOCK_SIZE_MAX {
+            self.large = Some(LargeBlock::new(block, size)?);
+        } else {
+            plain.resize(start + size, 0);
+            Decoder::new().decompress(&block, &mut plain[start..]).map_err(DecompressError::malformed)?;
+        }
+        Ok(true)
+    }
+
+    fn memory_size(&self) -> usize {
+        self.memory_size
+    }
+}
+
+/// Returns the size of a block after decompression.
+fn stated_size(block: &[u8]) -> Result<usize, DecompressError> {
+    let size = decompress_len(block).map_err(DecompressError::malformed)?;
     // Check this before allocating: a block of a few bytes may claim the whole limit.
     if size > block.len().saturating_mul(EXPANSION_MAX) {
         return Err(DecompressError::malformed(format!(
@@ -46,14 +100,14 @@ fn decompress_block(block: &[u8], size_max: usize, plain: &mut Vec<u8>) -> Resul
             block.len()
         )));
     }
-    let start = plain.len();
-    plain.resize(start + size, 0);
-    Decoder::new().decompress(block, &mut plain[start..]).map_err(DecompressError::malformed)?;
-    Ok(())
+    Ok(size)
 }
 
-fn take<'a>(frames: &mut &'a [u8], size: usize, field: &str) -> Result<&'a [u8], DecompressError> {
-    frames.split_off(..size).ok_or_else(|| DecompressError::malformed(format!("the records end within the {field}")))
+fn take(frames: &mut Bytes, size: usize, field: &str) -> Result<Bytes, DecompressError> {
+    if size > frames.len() {
+        return Err(DecompressError::malformed(format!("the records end within the {field}")));
+    }
+    Ok(frames.split_to(size))
 }
 
 #[cfg(test)]
@@ -63,6 +117,10 @@ mod tests {
     use snap::raw::Encoder;
 
     use super::*;
+
+    fn decompress(records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
+        crate::compression::all(open, records, size_max)
+    }
 
     fn block(plain: &[u8]) -> Vec<u8> {
         Encoder::new().compress_vec(plain).unwrap()
@@ -96,6 +154,18 @@ mod tests {
     fn the_most_that_a_block_can_hold_is_read() {
         let zeros = vec![0; 1 << 20];
         assert!(decompress(&block(&zeros), zeros.len()).unwrap() == zeros);
+    }
+
+    #[test]
+    fn a_large_block_is_read_in_pieces() {
+        let noise = (0..300_000u32).flat_map(|number| number.wrapping_mul(2_654_435_761).to_le_bytes());
+        let text = (0..100_000).flat_map(|number| format!("all work {number} and no play ").into_bytes());
+        let plain: Vec<u8> = noise.chain(text).chain(vec![7; 2 << 20]).collect();
+        let compressed = block(&plain);
+        assert!(open(compressed.clone().into(), plain.len()).unwrap().memory_size() < 2 << 20);
+        assert!(decompress(&compressed, plain.len()).unwrap() == plain);
+        let cut = decompress(&compressed[..compressed.len() - 1], plain.len());
+        assert!(matches!(cut, Err(DecompressError::Malformed(_))));
     }
 
     #[test]

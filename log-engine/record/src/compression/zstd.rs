@@ -2,14 +2,15 @@
 //!
 //! Format: RFC 8878.
 
-use std::io::{self, Cursor, Read};
+use std::io::{self, Cursor};
 
+use bytes::{Buf, Bytes};
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::stream::read::Decoder;
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
 use zstd::zstd_safe::{find_frame_compressed_size, get_error_name};
 
-use super::DecompressError;
+use super::{DecompressError, Opened, Pieces, Stream};
 
 /// First bytes of a frame. The library also accepts skippable frames and the formats before zstd 0.8. No batch needs
 /// them.
@@ -20,6 +21,11 @@ const WINDOW_LOG_BOUNDS: (u32, u32) = (23, 27);
 /// The greatest growth by decompression: a block holds at most 128 KiB and takes at least four bytes, three of them its
 /// header.
 const EXPANSION_MAX: u64 = (128 << 10) / 4;
+/// The tables and block buffers of a decoder, in bytes.
+const CONTEXT_SIZE: usize = 512 << 10;
+/// A frame that states at most this size is decompressed in one step, which is faster.
+const WHOLE_FRAME_SIZE_MAX: u64 = 2 << 20;
+const FLAG_SINGLE_SEGMENT: u8 = 0b0010_0000;
 
 /// Appends one frame to `head_size` zero bytes. `None` if it would not be smaller than `plain`.
 pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Option<Vec<u8>>, String> {
@@ -42,49 +48,68 @@ pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Option<Vec<u8>>
 }
 
 /// Decompresses exactly one frame.
-pub(super) fn decompress(frame: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
+pub(super) fn open(frame: Bytes, size_max: usize) -> Opened {
     if !frame.starts_with(&MAGIC) {
         return Err(DecompressError::malformed("it does not begin with a frame"));
     }
     let frame_size =
-        find_frame_compressed_size(frame).map_err(|code| DecompressError::malformed(get_error_name(code)))?;
+        find_frame_compressed_size(&frame).map_err(|code| DecompressError::malformed(get_error_name(code)))?;
     if frame_size != frame.len() {
         return Err(DecompressError::malformed(format!("{} bytes follow the frame", frame.len() - frame_size)));
     }
-    match zstd::decompressed_size(frame) {
+    let window_size = window_size(&frame);
+    match zstd::decompressed_size(&frame) {
         Some(size) if size > size_max as u64 => Err(DecompressError::TooLarge),
         // Check this before allocating: a frame of a few bytes may claim the whole limit.
         Some(size) if size > frame.len() as u64 * EXPANSION_MAX => Err(DecompressError::malformed(format!(
             "{} bytes cannot hold the claimed size of {size} bytes",
             frame.len()
         ))),
-        Some(size) => decompress_known(frame, size as usize),
-        None => decompress_unknown(frame, size_max),
+        Some(size) if size <= window_size.max(WHOLE_FRAME_SIZE_MAX) => {
+            Ok(Box::new(Whole { frame, size: size as usize }))
+        }
+        _ => {
+            let (window_log_min, window_log_max) = WINDOW_LOG_BOUNDS;
+            let wanted = size_max.checked_next_power_of_two().map_or(window_log_max, usize::ilog2);
+            let window_log = wanted.clamp(window_log_min, window_log_max);
+            // The decoder rejects a larger window, and writes to no more of it than the frame can fill.
+            let used = window_size.min(1 << window_log).min(frame.len() as u64 * EXPANSION_MAX);
+            let mut decoder = Decoder::with_buffer(frame.reader()).map_err(DecompressError::malformed)?;
+            decoder.window_log_max(window_log).map_err(DecompressError::malformed)?;
+            Ok(Box::new(Stream { decoder, state_size: CONTEXT_SIZE + used as usize }))
+        }
     }
 }
 
-/// Decompresses a frame that states its size, as ours do: one allocation, and no window.
-fn decompress_known(frame: &[u8], size: usize) -> Result<Vec<u8>, DecompressError> {
-    let mut plain = Vec::with_capacity(size);
-    let mut decompressor = Decompressor::new().map_err(DecompressError::malformed)?;
-    decompressor.decompress_to_buffer(frame, &mut plain).map_err(DecompressError::malformed)?;
-    Ok(plain)
+/// Returns the window that a frame needs, in bytes (section 3.1.1.1.2). A single segment is its own window.
+fn window_size(frame: &[u8]) -> u64 {
+    match frame.get(MAGIC.len()..) {
+        Some([flags, descriptor, ..]) if flags & FLAG_SINGLE_SEGMENT == 0 => {
+            let base = 1 << (10 + (descriptor >> 3));
+            base + base / 8 * u64::from(descriptor & 0b111)
+        }
+        _ => u64::MAX,
+    }
 }
 
-/// Decompresses a frame of unknown size, as streaming producers write them. The output grows as data comes.
-fn decompress_unknown(frame: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
-    let (window_log_min, window_log_max) = WINDOW_LOG_BOUNDS;
-    let wanted = size_max.checked_next_power_of_two().map_or(window_log_max, usize::ilog2);
-    let mut decoder = Decoder::with_buffer(frame).map_err(DecompressError::malformed)?;
-    decoder.window_log_max(wanted.clamp(window_log_min, window_log_max)).map_err(DecompressError::malformed)?;
-    let mut plain = Vec::new();
-    // Read one byte more than allowed, to tell a frame that is too large from one that just fits.
-    let bounded = (size_max as u64).saturating_add(1);
-    decoder.take(bounded).read_to_end(&mut plain).map_err(DecompressError::malformed)?;
-    if plain.len() > size_max {
-        return Err(DecompressError::TooLarge);
+/// A frame that states its size, as ours do, and is one piece: one allocation, and no window.
+struct Whole {
+    frame: Bytes,
+    size: usize,
+}
+
+impl Pieces for Whole {
+    fn append_to(&mut self, plain: &mut Vec<u8>, _size_max: usize) -> Result<bool, DecompressError> {
+        debug_assert!(plain.is_empty(), "nothing precedes the only piece");
+        plain.reserve_exact(self.size);
+        let mut decompressor = Decompressor::new().map_err(DecompressError::malformed)?;
+        decompressor.decompress_to_buffer(&self.frame, plain).map_err(DecompressError::malformed)?;
+        Ok(false)
     }
-    Ok(plain)
+
+    fn memory_size(&self) -> usize {
+        CONTEXT_SIZE + self.size
+    }
 }
 
 fn is_output_too_small(error: &io::Error) -> bool {
@@ -101,6 +126,10 @@ mod tests {
     use zstd::stream::write::Encoder;
 
     use super::*;
+
+    fn decompress(records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
+        crate::compression::all(open, records, size_max)
+    }
 
     fn text(size: usize) -> Vec<u8> {
         b"all work and no play ".iter().copied().cycle().take(size).collect()

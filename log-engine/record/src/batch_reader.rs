@@ -1,0 +1,161 @@
+//! Incremental decompression of one batch, record by record.
+
+use bytes::{Buf, Bytes};
+
+use crate::compression::Decompressor;
+use crate::cursor::Cursor;
+use crate::layout::HEADER_SIZE;
+use crate::record_decoding::read_timestamp_delta;
+use crate::validate::check_intact;
+use crate::{BatchError, BatchHeader, DecodeLimits, RecordError};
+
+/// The most bytes before the key of a record: length, attributes, timestamp delta and offset delta.
+const HEAD_SIZE_MAX: usize = 5 + 1 + 10 + 5;
+
+/// The fields of a record that are known before its key, value and headers are decompressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordHead {
+    /// Offset in the partition.
+    pub offset: i64,
+    /// Timestamp, milliseconds since the Unix epoch.
+    pub timestamp_ms: i64,
+    /// Size of the key, the value and the headers as encoded, in bytes.
+    pub size: usize,
+}
+
+/// An iterator over the heads of the records in one batch. Its [memory](Self::memory_size) does not depend on the size
+/// or the number of the records. To decode whole records, use a [`RecordReader`](crate::RecordReader).
+///
+/// The iteration ends after an error, because the start of the next record is unknown.
+#[derive(Debug)]
+pub struct BatchReader {
+    header: BatchHeader,
+    /// `None` if no further piece follows.
+    decompressor: Option<Decompressor>,
+    /// The error that ended decompression. It is reported only once the bytes before it are used up.
+    failure: Option<BatchError>,
+    memory_size: usize,
+    /// The decompressed bytes that are not read yet.
+    pending: Cursor,
+    /// The number of heads returned.
+    count: i32,
+    /// The bytes of the current record that are not read yet.
+    unread_size: usize,
+}
+
+impl BatchReader {
+    /// Checks the header, the size and the CRC of `batch`, which must be exactly one batch. Decompresses nothing yet.
+    ///
+    /// # Errors
+    ///
+    /// If a check fails, or the beginning of the compressed records is malformed or states a size above the limit.
+    pub fn new(batch: &Bytes, limits: &DecodeLimits) -> Result<Self, BatchError> {
+        let header = BatchHeader::parse(batch)?;
+        check_intact(batch, &header)?;
+        let records = batch.slice(HEADER_SIZE..);
+        let decompressor = Decompressor::new(header.compression, records.clone(), limits.decompressed_bytes_max)?;
+        let memory_size = decompressor.as_ref().map_or(0, Decompressor::memory_size);
+        let pending = Cursor::new(if decompressor.is_some() { Bytes::new() } else { records });
+        Ok(Self { header, decompressor, failure: None, memory_size, pending, count: 0, unread_size: 0 })
+    }
+
+    /// Returns the most memory that decompression takes at once, in bytes. Little of it is allocated before the first
+    /// record is read. It is a few MiB at most, unless the producer chose a large window or block size.
+    pub fn memory_size(&self) -> usize {
+        self.memory_size
+    }
+
+    /// Returns the key, the value and the headers of the current record, as encoded. Unless `is_copied`, they may share
+    /// memory with other records.
+    pub(crate) fn body(&mut self, is_copied: bool) -> Result<Bytes, BatchError> {
+        let body = if !is_copied && self.unread_size <= self.pending.remaining() {
+            self.pending.bytes_mut().split_to(std::mem::take(&mut self.unread_size))
+        } else {
+            let mut body = Vec::with_capacity(self.unread_size);
+            self.consume(|part| body.extend_from_slice(part))?;
+            body.into()
+        };
+        if self.count == self.header.record_count {
+            self.fill(1);
+            match self.pending.remaining() {
+                0 => self.failure.take().map_or(Ok(()), Err)?,
+                count => return Err(self.malformed(RecordError::TrailingBytes { count })),
+            }
+        }
+        Ok(body)
+    }
+
+    /// Passes the rest of the current record to `sink`.
+    fn consume(&mut self, mut sink: impl FnMut(&[u8])) -> Result<(), BatchError> {
+        while self.unread_size > 0 {
+            self.fill(1);
+            let pending = self.pending.bytes_mut();
+            let size = self.unread_size.min(pending.len());
+            if size == 0 {
+                return Err(self.malformed(RecordError::Truncated { field: "record" }));
+            }
+            sink(&pending[..size]);
+            pending.advance(size);
+            self.unread_size -= size;
+        }
+        Ok(())
+    }
+
+    /// Decompresses until `size` bytes are pending, or the records end.
+    fn fill(&mut self, size: usize) {
+        if self.pending.remaining() >= size || self.decompressor.is_none() {
+            return;
+        }
+        let mut plain = std::mem::take(self.pending.bytes_mut()).as_ref().to_vec();
+        while plain.len() < size
+            && let Some(decompressor) = &mut self.decompressor
+        {
+            let appended = decompressor.append_to(&mut plain);
+            if appended != Ok(true) {
+                (self.decompressor, self.failure) = (None, appended.err());
+            }
+        }
+        self.pending = Cursor::new(plain.into());
+    }
+
+    fn next_head(&mut self) -> Result<RecordHead, BatchError> {
+        self.consume(|_| {})?;
+        self.fill(HEAD_SIZE_MAX);
+        let index = self.count;
+        self.count += 1;
+        let found = self.pending.varint("record length").map_err(|error| self.malformed(error))?;
+        let remaining = self.pending.remaining();
+        let invalid = RecordError::InvalidLength { field: "record length", found, remaining };
+        let length = match (usize::try_from(found), &self.decompressor) {
+            (Ok(length), _) if length <= remaining => length,
+            (Ok(length), Some(decompressor)) => decompressor.allows(length - remaining).map(|()| length)?,
+            _ => return Err(self.malformed(invalid)),
+        };
+        let delta = read_timestamp_delta(&mut self.pending, index).map_err(|error| self.malformed(error))?;
+        let size = length.checked_sub(remaining - self.pending.remaining()).ok_or_else(|| self.malformed(invalid))?;
+        self.unread_size = size;
+        let (offset, timestamp_ms) =
+            (self.header.base_offset + i64::from(index), self.header.base_timestamp.wrapping_add(delta));
+        Ok(RecordHead { offset, timestamp_ms, size })
+    }
+
+    /// Returns the error for the current record. If decompression has failed, that is the cause.
+    fn malformed(&mut self, source: RecordError) -> BatchError {
+        self.failure.take().unwrap_or(BatchError::MalformedRecord { index: self.count - 1, source })
+    }
+}
+
+impl Iterator for BatchReader {
+    type Item = Result<RecordHead, BatchError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.count == self.header.record_count {
+            return None;
+        }
+        let head = self.next_head();
+        if head.is_err() {
+            self.count = self.header.record_count;
+        }
+        Some(head)
+    }
+}
