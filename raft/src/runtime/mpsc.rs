@@ -5,7 +5,6 @@ use std::{
     fmt,
     future::poll_fn,
     mem,
-    pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker, ready},
 };
@@ -14,7 +13,7 @@ use openraft::{
     OptionalSend,
     async_runtime::{Mpsc, MpscReceiver, MpscSender, MpscWeakSender, SendError, TryRecvError},
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::coop;
 
 use super::register;
@@ -33,8 +32,10 @@ struct Queue<T> {
 
 struct State<T> {
     messages: VecDeque<T>,
-    /// The senders that found the queue full, in order of arrival. While there are any, `messages` is full.
-    blocked: VecDeque<Blocked<T>>,
+    /// The senders that found the queue full, in order of arrival. While there are any, no slot is free.
+    blocked: VecDeque<Blocked>,
+    /// The number of slots that belong to unblocked senders that have not used them yet.
+    reserved: usize,
     /// The last ticket of a blocked sender.
     tickets: u64,
     /// Wakes the receiver, if it waits.
@@ -44,9 +45,8 @@ struct State<T> {
     closed: bool,
 }
 
-struct Blocked<T> {
+struct Blocked {
     ticket: u64,
-    message: T,
     sender: Option<Waker>,
 }
 
@@ -54,10 +54,7 @@ impl<T> State<T> {
     /// Takes the first message. The first blocked sender gets the free slot, and must be woken.
     fn take(&mut self) -> Option<(T, Option<Waker>)> {
         let message = self.messages.pop_front()?;
-        let unblocked = self.blocked.pop_front().and_then(|blocked| {
-            self.messages.push_back(blocked.message);
-            blocked.sender
-        });
+        let unblocked = self.offer_slot();
         if self.messages.is_empty() {
             if self.messages.capacity() > SLOTS_KEPT {
                 self.messages = VecDeque::new();
@@ -69,67 +66,91 @@ impl<T> State<T> {
         Some((message, unblocked))
     }
 
-    /// The queue position of a blocked sender; `None` once its message is in the queue.
+    /// Reserves a free slot for the first blocked sender, which must be woken.
+    fn offer_slot(&mut self) -> Option<Waker> {
+        let blocked = self.blocked.pop_front()?;
+        self.reserved += 1;
+        blocked.sender
+    }
+
+    fn used_slots(&self) -> usize {
+        self.messages.len() + self.reserved
+    }
+
+    /// The queue position of a blocked sender; `None` once it has a slot.
     fn place(&self, ticket: u64) -> Option<usize> {
         self.blocked.binary_search_by_key(&ticket, |blocked| blocked.ticket).ok()
     }
+}
 
-    fn unblock(&mut self, ticket: u64) -> Option<Blocked<T>> {
-        self.place(ticket).and_then(|place| self.blocked.remove(place))
-    }
+/// Enqueues a message for which there is a slot, and wakes the receiver.
+fn enqueue<T>(mut state: MutexGuard<'_, State<T>>, message: T) {
+    state.messages.push_back(message);
+    let receiver = state.receiver.take();
+    drop(state);
+    receiver.into_iter().for_each(Waker::wake);
 }
 
 impl<T> Queue<T> {
-    /// Enqueues a message. If the queue is full, its sender is blocked and gets a ticket.
-    fn push(&self, message: T) -> Result<Option<u64>, SendError<T>> {
+    /// Enqueues a message. If the queue is full, returns it with a place among the blocked senders.
+    fn push(&self, message: T) -> Result<Option<(T, Ticket<'_, T>)>, SendError<T>> {
         let mut state = self.state.lock();
         if state.closed {
             return Err(SendError(message));
         }
-        if state.messages.len() >= self.bound {
+        if state.used_slots() >= self.bound {
             state.tickets += 1;
-            let ticket = state.tickets;
-            state.blocked.push_back(Blocked { ticket, message, sender: None });
-            return Ok(Some(ticket));
+            let number = state.tickets;
+            state.blocked.push_back(Blocked { ticket: number, sender: None });
+            return Ok(Some((message, Ticket { queue: self, number })));
         }
-        state.messages.push_back(message);
-        let receiver = state.receiver.take();
-        drop(state);
-        receiver.into_iter().for_each(Waker::wake);
+        enqueue(state, message);
         Ok(None)
     }
 }
 
-/// Waits until the message of a blocked sender is in the queue. If it is dropped earlier, the message is not sent.
-struct Room<'a, T> {
+/// The place of a blocked sender, and then its slot. Dropping it passes both to the next sender.
+struct Ticket<'a, T> {
     queue: &'a Queue<T>,
-    ticket: u64,
+    number: u64,
 }
 
-impl<T> Future for Room<'_, T> {
-    type Output = Result<(), SendError<T>>;
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+impl<T> Ticket<'_, T> {
+    /// Waits until this sender has a slot, or the receiver is dropped.
+    fn poll_slot(&self, context: &mut Context<'_>) -> Poll<()> {
         let mut state = self.queue.state.lock();
-        if state.closed {
-            let blocked = state.unblock(self.ticket);
-            drop(state);
-            return Poll::Ready(blocked.map_or(Ok(()), |blocked| Err(SendError(blocked.message))));
-        }
-        let Some(place) = state.place(self.ticket) else {
-            return Poll::Ready(Ok(()));
-        };
+        let Some(place) = state.place(self.number).filter(|_| !state.closed) else { return Poll::Ready(()) };
         let replaced = register(&mut state.blocked[place].sender, context);
         drop(state);
         drop(replaced);
         Poll::Pending
     }
+
+    fn redeem(self, message: T) -> Result<(), SendError<T>> {
+        let queue = self.queue;
+        mem::forget(self);
+        let mut state = queue.state.lock();
+        if state.closed {
+            return Err(SendError(message));
+        }
+        state.reserved -= 1;
+        enqueue(state, message);
+        Ok(())
+    }
 }
 
-impl<T> Drop for Room<'_, T> {
+impl<T> Drop for Ticket<'_, T> {
     fn drop(&mut self) {
-        let blocked = self.queue.state.lock().unblock(self.ticket);
-        drop(blocked);
+        let mut state = self.queue.state.lock();
+        if let Some(place) = state.place(self.number) {
+            let blocked = state.blocked.remove(place);
+            drop(state);
+            return drop(blocked);
+        }
+        state.reserved -= 1;
+        let next = state.offer_slot();
+        drop(state);
+        next.into_iter().for_each(Waker::wake);
     }
 }
 
@@ -163,17 +184,14 @@ impl<T> Sender<T> {
     /// # Errors
     /// If the queue is full or has no receiver.
     pub fn try_send(&self, message: T) -> Result<(), NotSent> {
-        let mut state = self.0.state.lock();
-        if state.closed || state.messages.len() >= self.0.bound {
+        let state = self.0.state.lock();
+        if state.closed || state.used_slots() >= self.0.bound {
             let why = if state.closed { NotSent::Closed } else { NotSent::Full };
             drop(state);
             drop(message);
             return Err(why);
         }
-        state.messages.push_back(message);
-        let receiver = state.receiver.take();
-        drop(state);
-        receiver.into_iter().for_each(Waker::wake);
+        enqueue(state, message);
         Ok(())
     }
 
@@ -213,6 +231,7 @@ impl Mpsc for Queues {
         let state = State {
             messages: VecDeque::new(),
             blocked: VecDeque::new(),
+            reserved: 0,
             tickets: 0,
             receiver: None,
             senders: 1,
@@ -224,11 +243,11 @@ impl Mpsc for Queues {
 }
 
 impl<T: OptionalSend> MpscSender<Queues, T> for Sender<T> {
+    /// If the future is dropped before it completes, the message is not sent.
     async fn send(&self, message: T) -> Result<(), SendError<T>> {
-        match self.0.push(message)? {
-            None => Ok(()),
-            Some(ticket) => Room { queue: &self.0, ticket }.await,
-        }
+        let Some((message, ticket)) = self.0.push(message)? else { return Ok(()) };
+        poll_fn(|context| ticket.poll_slot(context)).await;
+        ticket.redeem(message)
     }
 
     fn downgrade(&self) -> WeakSender<T> {

@@ -87,10 +87,15 @@ fn blocked_senders_are_served_in_their_order_except_those_that_gave_up() {
     assert_eq!(alarms.iter().map(|alarm| alarm.rang()).collect::<Vec<_>>(), [0, 0, 1, 0]);
     let mut late = Box::pin(sender.send(4));
     assert!(poll(late.as_mut(), &wakers[0]).is_pending());
-    assert_eq!([(); 3].map(|()| receiver.try_recv()), [Ok(2), Ok(3), Ok(4)]);
-    assert!(poll(late.as_mut(), &wakers[0]).is_ready());
-    assert!(blocked.iter_mut().flatten().zip(&wakers).all(|(send, waker)| poll(send.as_mut(), waker).is_ready()));
+    assert!(blocked[1].take().is_some_and(|mut send| poll(send.as_mut(), &wakers[2]).is_ready()));
+    assert_eq!(receiver.try_recv(), Ok(2));
+    // The third has the slot now. It gives up, so its message is not sent, and the slot goes to the next.
+    blocked[2] = None;
     assert!(receiver.try_recv().is_err());
+    assert_eq!((alarms[0].rang(), sender.try_send(5)), (1, Err(NotSent::Full)));
+    assert!(poll(late.as_mut(), &wakers[0]).is_ready());
+    assert_eq!(receiver.try_recv(), Ok(4));
+    assert_eq!(sender.try_send(5), Ok(()));
 }
 
 #[test]
