@@ -30,6 +30,8 @@ RENDERED = {
     "one": ["replicas=1", "seeds=1", "storage.className=fast"],
     "more": ["replicas=7", "rack=cellar", "settings.log\\.writer_threads=4", "settings.kafka\\.create_topics=true"],
     "outside": ["outside.domain=kafka.example.com", "outside.annotations.host=POD.kafka.example.com"],
+    "ipv6": ["ipFamily=IPv6", "outside.domain=kafka.example.com", "settings.listen=[::1]:7101", "settings.rack=cellar"],
+    "mounted": ["access=open", "extraVolumes[0].name=tls,extraVolumes[0].secret.secretName=tls", "extraVolumeMounts[0].name=tls,extraVolumeMounts[0].mountPath=/tls"],
     "monitored": ["monitor.enabled=true", "monitor.endpoint.scheme=https", "priorityClassName=high", "nodeSelector.disk=ssd"],
 }
 REFUSED = {"replicas=2": "wait for the others forever", "seeds=1": "a second cluster", "acess=open": "acess", "access=closd": "access"}
@@ -71,6 +73,12 @@ def check(release: str, values: list[str], node: str | None) -> None:
         for version in VERSIONS if found["kind"] != "PodMonitor" else ():
             kubernetes_validate.validate(found, version, strict=True)
     pods = next(found for found in objects if found["kind"] == "StatefulSet")["spec"]["template"]["spec"]
+    names = [variable["name"] for variable in pods["containers"][0]["env"]]
+    volumes = {"data"} | {volume["name"] for volume in pods.get("volumes", [])}
+    if len(names) != len(set(names)) or volumes != {mount["name"] for mount in pods["containers"][0]["volumeMounts"]}:
+        sys.exit(f"{release}: a variable is set twice, or volumes and mounts differ: {pods}")
+    if ("0.0.0.0" in rendered.stdout) == ("ipFamily=IPv6" in values):
+        sys.exit(f"{release}: the nodes listen on the wrong IP family")
     if node:
         variables = environment(pods, f"{release}-0") | {"QUORATE_SERVICE_HOST": "10.0.0.7"}
         shown = subprocess.run([node, "config", "show"], env=variables, capture_output=True, text=True, check=False)
@@ -87,7 +95,7 @@ def changed(name: str, change: Callable[[str], str], values: list[str]) -> subpr
         original = chart / "templates" / name
         text = change(original.read_text("utf-8"))
         original.unlink()
-        original.with_name("changed.yaml").write_text(text, "utf-8")
+        original.with_name("changed.yaml" if name == "NOTES.txt" else original.name).write_text(text, "utf-8")
         return template("quorate", values, chart)
 
 
@@ -128,6 +136,17 @@ def check_notes() -> None:
     print("notes: they help with a lost volume")
 
 
+def check_gitops() -> None:
+    """With an existing secret, renderings are identical. A version with build metadata gives a valid label."""
+    first, second = (template("quorate", ["existingSecret=own"]).stdout for _ in range(2))
+    if first != second or "secretName: own" not in first:
+        sys.exit(f"renderings with an existing secret differ, or do not use it: {first}")
+    ran = changed("../Chart.yaml", lambda text: re.sub(r"(?m)^version: .*", "version: 0.1.0+abc", text), [])
+    if 'helm.sh/chart: "quorate-0.1.0_abc"' not in ran.stdout:
+        sys.exit(f"the version is not a valid label: {ran.stdout}{ran.stderr}")
+    print("gitops: renderings are reproducible")
+
+
 def check_monitor() -> None:
     """The alerts find the job of a release of any name, beside relabelings of the user."""
     rendered = template("events", ["monitor.enabled=true", "monitor.endpoint.relabelings[0].targetLabel=team"])
@@ -148,6 +167,7 @@ def main() -> None:
         if refused.returncode == 0 or reason not in refused.stderr:
             sys.exit(f"{value} should be refused with {reason!r}: {refused.stderr}")
     check_scaling()
+    check_gitops()
     check_notes()
     check_monitor()
 

@@ -10,6 +10,12 @@ seeds: 3
 # closed: clients must log in, and the nodes authenticate each other with a shared secret.
 # open: no authentication. Anyone who can reach the pods can read, write and delete everything.
 access: closed
+# The name of a Secret whose key `secret` holds the output of `quorate tls secret`. If empty, the chart generates one.
+# Required with Argo CD and `helm template`, which would generate a different one each time.
+existingSecret: ""
+
+# IPv4, or IPv6 if pods have IPv6 addresses. With IPv6, the nodes also accept IPv4.
+ipFamily: IPv4
 
 image:
   repository: quorate
@@ -33,6 +39,9 @@ resources:
 
 # Node settings, as in docs/configuration.md: `log.writer_threads: 4`.
 settings: {}
+# Additional volumes of the pods, such as a Secret with the files for tls.cert, tls.key and tls.client_ca.
+extraVolumes: []
+extraVolumeMounts: []
 
 # The failure domain of all pods. If empty, each pod uses its zone, which Kubernetes provides since version 1.35.
 rack: ""

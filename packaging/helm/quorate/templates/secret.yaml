@@ -1,4 +1,4 @@
-{{- if eq .Values.access "closed" }}
+{{- if and (eq .Values.access "closed") (not .Values.existingSecret) }}
 {{- $name := printf "%s-cluster" .Release.Name }}
 {{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
 # Needed only to form the cluster. It never changes, so that an upgrade does not restart pods.

@@ -48,6 +48,10 @@ metadata:
   {{- end }}
 spec:
   type: {{ $.Values.outside.type }}
+  {{- if eq $.Values.outside.type "LoadBalancer" }}
+  # Keeps the addresses of clients, by which nodes throttle failed logins and divide connection slots.
+  externalTrafficPolicy: Local
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     {{- include "quorate.selector" $ | nindent 4 }}

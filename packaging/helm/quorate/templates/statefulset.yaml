@@ -98,50 +98,16 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             - name: QUORATE_RACK
-              {{- if .Values.rack }}
-              value: {{ .Values.rack | quote }}
+              {{- with get .Values.settings "rack" | default .Values.rack }}
+              value: {{ . | quote }}
               {{- else }}
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
               {{- end }}
-            - name: QUORATE_DATA_DIR
-              value: /var/lib/quorate
-            - name: QUORATE_LISTEN
-              value: 0.0.0.0:7101
-            - name: QUORATE_ADVERTISE
-              value: {{ include "quorate.host" (dict "root" . "pod" "$(POD_NAME)") }}:7101
-            - name: QUORATE_PEER_LISTEN
-              value: 0.0.0.0:7201
-            - name: QUORATE_PEER_ADVERTISE
-              value: {{ include "quorate.host" (dict "root" . "pod" "$(POD_NAME)") }}:7201
-            - name: QUORATE_HTTP_LISTEN
-              value: 0.0.0.0:7301
-            - name: QUORATE_TLS__NAMES
-              value: {{ include "quorate.names" . | quote }}
-            - name: QUORATE_SEEDS
-              value: {{ include "quorate.seeds" . }}
-            {{- if eq .Values.access "open" }}
-            - name: QUORATE_OPEN
-              value: "true"
-            {{- else }}
-            - name: QUORATE_CLUSTER_SECRET_FILE
-              value: /etc/quorate/cluster/secret
-            {{- if gt (int .Values.seeds) 1 }}
-            - name: QUORATE_INVITATION_FILE
-              value: /etc/quorate/invitation/secret
-            {{- end }}
-            {{- end }}
-            {{- with .Values.outside }}
-            {{- if .domain }}
-            - name: QUORATE_LISTENERS
-              value: outside=0.0.0.0:{{ .port }} advertise=$(POD_NAME).{{ .domain }}:{{ .port }}
-            {{- end }}
-            {{- end }}
-            {{- range $key, $value := omit .Values.settings "tls.names" }}
-            {{- /* As a string, a large number of a values file would become 1.07e+09. */}}
+            {{- range $key, $value := include "quorate.settings" . | fromYaml }}
             - name: QUORATE_{{ $key | replace "." "__" | upper }}
-              value: {{ if kindIs "string" $value }}{{ $value | quote }}{{ else }}{{ $value | toJson | quote }}{{ end }}
+              value: {{ $value | quote }}
             {{- end }}
           ports:
             - name: clients
@@ -192,11 +158,19 @@ spec:
               mountPath: /etc/quorate/invitation
               readOnly: true
             {{- end }}
-      {{- if eq .Values.access "closed" }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- if or (eq .Values.access "closed") .Values.extraVolumes }}
       volumes:
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- end }}
+      {{- if eq .Values.access "closed" }}
         - name: cluster
           secret:
-            secretName: {{ .Release.Name }}-cluster
+            secretName: {{ .Values.existingSecret | default (printf "%s-cluster" .Release.Name) }}
             defaultMode: 0400
         # Absent while the cluster forms. `quorate node invite` creates an invitation for a pod that joins later.
         - name: invitation
