@@ -9,7 +9,8 @@ judge.py compares that, also with what `quorate consume` reads. So no script jud
 
 tls runs kcat and other programs over encrypted connections (tls.py), and kcat-logins is about passwords and tokens (logins.py).
 kafka-acls has Kafka's own tools create a user and give him rights (rights.py).
-kafka-connect and kafka-streams run programs of Apache Kafka (pipelines.py). The suites are tests that clients bring along (suites.py);
+kafka-connect, kafka-streams, debezium-mariadb and spring-kafka run whole programs (pipelines.py).
+The suites are tests that clients bring along (suites.py);
 librdkafka's takes half an hour with its build.
 
 These start clusters of their own: closed, passwords and new-certificate (closed.py), revoked-key and waiting-fetch (revoked.py),
@@ -66,6 +67,8 @@ TESTS = {
     "upgrade": upgrade.test,
     "kafka-connect": pipelines.test_connect,
     "kafka-streams": pipelines.test_streams,
+    "debezium-mariadb": pipelines.test_debezium,
+    "spring-kafka": pipelines.test_spring,
     "kafka-python-suite": suites.test_kafka_python,
     "librdkafka-suite": suites.test_librdkafka,
     "http-api": http_api.test,

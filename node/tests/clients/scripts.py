@@ -15,18 +15,18 @@ FEWER_CODECS = {"kafkajs": ["none", "gzip"]}
 SCRIPT_SECONDS = 60
 
 
-def run_script(command, environment, work, name):
+def run_script(command, environment, work, name, seconds=SCRIPT_SECONDS):
     """Says what went wrong, or None."""
     errors = work / f"{name}.err"
     with open(work / f"{name}.out", "w") as out, open(errors, "w") as err:
-        code = processes.run(command, SCRIPT_SECONDS, env=environment, cwd=work, stdout=out, stderr=err)
+        code = processes.run(command, seconds, env=environment, cwd=work, stdout=out, stderr=err)
     if code == 0:
         return None
     # Stack traces are indented, and what went wrong stands above or below them.
     lines = [line for line in errors.read_text(errors="replace").splitlines() if line.strip() and not line[0].isspace()]
     named = [line for line in lines if re.search("error|exception|panic|fail", line, re.IGNORECASE)]
     said = (named or lines or ["it said nothing"])[-1]
-    return f"has not ended after {SCRIPT_SECONDS} s: {said}" if code is None else said
+    return f"has not ended after {seconds} s: {said}" if code is None else said
 
 
 def test(folder, cluster, kept, work, name=None, further=None):
