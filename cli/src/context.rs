@@ -110,8 +110,14 @@ impl Context {
     /// Interactive users expect an immediate error if no server is listening, so this fails early in that case.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         let begun = Instant::now();
-        let Target { servers, socket, tls, login, context } = self.cluster.resolve().await?;
+        let target = self.cluster.resolve().await?;
         self.asked.get_or_init(|| begun.elapsed());
+        self.connect_to(target).await
+    }
+
+    /// Like [`connect`](Self::connect), for a cluster that the command line does not select.
+    pub(crate) async fn connect_to(&self, target: Target) -> Result<Client, Failure> {
+        let Target { servers, socket, tls, login, context } = target;
         if let Some(name) = context {
             self.saved.get_or_init(|| name);
         }

@@ -137,15 +137,23 @@ impl Target {
     }
 
     async fn saved(name: &Name, cluster: &Cluster) -> Result<Self, Failure> {
-        let login = match (&cluster.login, &cluster.certificate) {
-            // The variable takes precedence, so the password manager need not be run.
-            _ if variables::read(variables::TOKEN)?.is_some() => None,
+        // The variable takes precedence, so the password manager need not be run.
+        let login = if variables::read(variables::TOKEN)?.is_some() { None } else { Self::login_of(cluster).await? };
+        Ok(Self { context: Some(name.clone()), ..Self::of(cluster, login) })
+    }
+
+    /// A saved cluster with this login.
+    pub(crate) fn of(cluster: &Cluster, login: Option<Login>) -> Self {
+        Self { servers: cluster.servers.clone(), socket: None, tls: cluster.ca.clone(), login, context: None }
+    }
+
+    /// The saved login of a cluster, with its secret.
+    pub(crate) async fn login_of(cluster: &Cluster) -> Result<Option<Login>, Failure> {
+        Ok(match (&cluster.login, &cluster.certificate) {
             (Some(saved), _) => Some(Login::token(&saved.name.to_string(), secret::of(saved).await?)),
             (None, Some(saved)) => Some(Login::certificate(&saved.file, &saved.key)),
             (None, None) => None,
-        };
-        let context = Some(name.clone());
-        Ok(Self { servers: cluster.servers.clone(), socket: None, tls: cluster.ca.clone(), login, context })
+        })
     }
 }
 

@@ -80,6 +80,9 @@ fn a_saved_login_is_for_the_user_alone_and_its_secret_is_never_shown() {
     let added = command.stdin(File::open(&secret).unwrap()).output().unwrap();
     let expected = "CURRENT  CONTEXT  SERVERS      LOGIN\n*        prod     127.0.0.1:9  anna/ci\n";
     assert_eq!(String::from_utf8(added.stdout).unwrap(), expected, "{}", String::from_utf8_lossy(&added.stderr));
+    assert!(
+        String::from_utf8_lossy(&added.stderr).contains("the context is saved, but its login failed: cannot reach")
+    );
     let saved = config.path().join("quorate/contexts.toml");
     assert_eq!(fs::metadata(&saved).unwrap().permissions().mode() & 0o777, 0o600);
     assert!(fs::read_to_string(&saved).unwrap().contains("hush"));

@@ -53,6 +53,12 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     anna.ok(&["user", "create", "bob", "--password-stdin"], b"correct horse\n").await;
     let given = anna.ok(&["grant", "bob", "write", "shop/orders", "--group", "billing"], b"").await;
     assert_eq!(given, b"bob has: write shop/orders, read group:billing\n");
+    let (home, address) = (tempfile::tempdir().unwrap(), cluster.nodes[0].client_address());
+    let add = ["context", "add", "prod", &address, "--login", "anna", "--secret-stdin"];
+    for (secret, is_wrong) in [("wrong", true), (&login["anna:".len()..], false)] {
+        let added = anonymous.with_home(home.path(), "anna").run(&add, secret.as_bytes()).await;
+        assert_eq!((added.code, added.stderr.contains("its login failed")), (Some(0), is_wrong), "{added:?}");
+    }
     let bob = anonymous.with_login("bob:correct horse");
     bob.ok(&["produce", "shop/orders"], b"one cup\n").await;
     let refused =

@@ -11,16 +11,17 @@ use tokio::time::timeout;
 use crate::confirm;
 use crate::context::Context;
 use crate::contexts::{Cluster, Contexts, is_local};
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 use crate::saved_login::{SavedCertificate, SavedLogin, SavedSecret};
 use crate::secret;
+use crate::target::Target;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The first context added becomes the current context. An existing context keeps its login and its `--ca` unless you \
 specify new ones; to start over, remove it first. The secret is stored in a file that only you can read, unless you \
 use --secret-command. The environment variable QUORATE_TOKEN, in the form anna/ci:SECRET, takes precedence over the \
-saved login.
+saved login. A new login is tried, and a warning is printed if it fails.
 
 Examples:
   quorate context add staging 10.0.0.1:7101,10.0.0.2:7101
@@ -53,12 +54,16 @@ pub(crate) struct AddArgs {
     /// in a PEM file, or the system trust store
     #[arg(long, value_name = "sha256:…|FILE|system")]
     ca: Option<Tls>,
+    /// Save the login without trying it
+    #[arg(long)]
+    no_check: bool,
 }
 
 const NOT_ADDED: &str = "the context was not added";
 
 pub(super) async fn run(context: &Context, args: AddArgs) -> Result<Contexts, Failure> {
-    let AddArgs { name, servers, login, secret_stdin, secret_command, certificate, key, ca } = args;
+    let AddArgs { name, servers, login, secret_stdin, secret_command, certificate, key, ca, no_check } = args;
+    let is_new_login = login.is_some() || certificate.is_some();
     let certificate = certificate.zip(key).map(|(file, key)| saved(file, key)).transpose()?;
     // New addresses are assumed to belong to the same cluster. To switch clusters, the user removes the context first.
     let old = Contexts::load()?.contexts.remove(&name);
@@ -85,15 +90,31 @@ pub(super) async fn run(context: &Context, args: AddArgs) -> Result<Contexts, Fa
             Some(SavedLogin { name: login, secret })
         }
     };
+    let (login, certificate) = match (login, certificate) {
+        (None, None) => (old_login, old_certificate),
+        given => given,
+    };
+    let cluster = Cluster { servers, ca, login, certificate };
+    if is_new_login && !no_check {
+        check_login(context, &cluster).await;
+    }
     Contexts::change(|contexts| {
         contexts.current.get_or_insert_with(|| name.clone());
-        let (login, certificate) = match (login, certificate) {
-            (None, None) => (old_login, old_certificate),
-            given => given,
-        };
-        contexts.contexts.insert(name, Cluster { servers, ca, login, certificate });
+        contexts.contexts.insert(name, cluster);
         Ok(())
     })
+}
+
+/// Tries the login, and warns if it fails. It is saved anyway, because scripts may add a context before they create its
+/// cluster or its user.
+async fn check_login(context: &Context, cluster: &Cluster) {
+    let connect = async {
+        let target = Target::of(cluster, Target::login_of(cluster).await?);
+        context.renewed().connect_to(target).await
+    };
+    if let Err(failure) = connect.await {
+        warn(&format!("the context is saved, but its login failed: {failure}"));
+    }
 }
 
 /// Checks that the files contain a certificate and its key, and returns their absolute paths.
