@@ -32,6 +32,7 @@ use quorate_metadata::Identity;
 use quorate_node_broker::{
     Broker,
     access::until_key_is_known,
+    auth::presented_certificate,
     caller::{Caller, Channel},
 };
 use quorate_node_cluster::{
@@ -39,7 +40,7 @@ use quorate_node_cluster::{
     log_limit,
     net::{Listener, Prefixed, Stream},
 };
-use quorate_protocol::tls::{ClientCertificate, is_tls};
+use quorate_protocol::tls::is_tls;
 use tokio::{io::AsyncReadExt, time::timeout};
 
 use self::{probes::FIRST_BYTES, revocable::RevocableStream};
@@ -104,7 +105,7 @@ async fn read_prefix(
     if is_tls(first[0]) {
         let (secured, binding) = broker.cluster.certificates().http_port.accept(Prefixed::new(first, stream)).await?;
         caller.channel = Channel::Tls { binding };
-        let certificate = ClientCertificate::of(&secured);
+        let certificate = presented_certificate(&secured, from.ip());
         stream = Box::new(secured);
         if let Some(certificate) = certificate
             && let Some(member) = broker.cluster.member()

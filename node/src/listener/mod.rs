@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::Identity;
 use quorate_node_broker::{
     Broker, access,
+    auth::presented_certificate,
     caller::Channel as Protection,
     limits::ConnectionTable,
     session::{ClientListener, ClientSession},
@@ -111,7 +112,7 @@ async fn connection(mut session: ClientSession, mut stream: Stream) -> Result<()
         let accepting = session.broker.cluster.certificates().client_port.accept(Prefixed::new(first, stream));
         let (secured, binding) = timeout_at(until, accepting).await.map_err(timed_out)??;
         session.caller.channel = Protection::Tls { binding };
-        if let Some(certificate) = ClientCertificate::of(&secured) {
+        if let Some(certificate) = presented_certificate(&secured, session.caller.from.ip()) {
             identify_certificate(&mut session, &certificate)?;
             is_certified = session.caller.who != Identity::Anonymous;
         }

@@ -105,6 +105,9 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
         assert!(log_in(&closed.addresses, "bob/ci", &wrong).await.is_err());
     }
 
+    assert!(log_in(&closed.addresses, "anna", &wrong).await.is_err());
+    assert!(log_in(&closed.addresses, "misplaced-password", &wrong).await.is_err());
+
     // Without a permission, the topic is hidden. A permission on all other topics does not cover it.
     let outsider = closed.client("outsider", &["manage */*"]).await;
     for client in [&bob, &outsider] {
@@ -124,6 +127,8 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
             ["bob", "topic.trim", "topic:shop/orders", "done"],
             ["bob", "group.reset", "group:shop-1", "done"],
             ["bob", "admin", "cluster", "refused"],
+            ["", "login", "user:bob", "refused"],
+            ["", "login", "user:anna", "refused"],
             ["", "login", "cluster", "refused"],
             ["auditor", "read", "topic:_quorate/audit", "done"],
         ])
@@ -131,7 +136,7 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     let reset = audit.find(["bob", "group.reset", "group:shop-1", "done"]).next().unwrap();
     let fields = ["detail", "credential", "address"].map(|field| text(reset, field));
     assert_eq!(fields, ["shop/orders[0]=1", "password", "127.0.0.1"]);
-    let guesses = audit.find(["", "login", "cluster", "refused"]).count();
+    let guesses = audit.find(["", "login", "user:bob", "refused"]).count();
     // Each node writes two records per minute: one at the first attempt, and one with the count at the end of the minute.
     let minutes = started.elapsed().as_secs() as usize / 60 + 1;
     assert!(guesses <= 2 * minutes * closed.addresses.len(), "{guesses} records in {minutes} minutes");

@@ -8,7 +8,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use quorate_cluster_config::{LoginName, NodeId};
+use quorate_cluster_config::NodeId;
 use quorate_metadata::{AuditOutcome, AuditRecord, Identity};
 use quorate_node_cluster::budget::Origin;
 use tokio::{sync::Notify, time::Instant};
@@ -163,12 +163,14 @@ impl Audit {
 
     /// Records a denied request of an unauthenticated client. Repeats are aggregated.
     pub fn count_unauthenticated(&self, action: &'static str, from: IpAddr) {
-        if !self.is_on() {
-            return;
+        if self.is_on() {
+            self.count_rejection(action, from, "cluster".to_owned());
         }
+    }
+
+    fn count_rejection(&self, action: &'static str, from: IpAddr, resource: String) {
         let (address, outcome) = (Origin::from(from).to_string(), AuditOutcome::Refused);
-        let (resource, detail) = ("cluster".to_owned(), String::new());
-        let event = Event { by: None, address, action, resource, detail, outcome };
+        let event = Event { by: None, address, action, resource, detail: String::new(), outcome };
         self.change(|buffer| {
             if buffer.unauthenticated.is_new(&event) {
                 buffer.push(event, 1, Instant::now());
@@ -176,12 +178,13 @@ impl Audit {
         });
     }
 
-    /// Records a login, or a failed one if `login` is `None`.
-    pub(crate) fn login(&self, from: IpAddr, login: Option<&LoginName>) {
-        match login {
-            Some(login) => self.logged_in(from, Identity::User(login.clone())),
-            None => self.count_unauthenticated("login", from),
-        }
+    /// Records a failed login. `account` must exist, because any other name may be a misplaced password.
+    pub(crate) fn login_failed(&self, from: IpAddr, account: Option<String>) {
+        self.count_rejection(
+            "login",
+            from,
+            account.map_or_else(|| "cluster".to_owned(), |name| format!("user:{name}")),
+        );
     }
 
     /// Records that a client has authenticated as a user.

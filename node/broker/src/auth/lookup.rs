@@ -9,6 +9,15 @@ pub(crate) fn allows_anonymous(state: &MetadataState) -> bool {
     state.rights(&Identity::Anonymous).is_some_and(|rights| rights.are_any())
 }
 
+/// Returns as much of a login name as exists: the user with the token, only the user, or nothing.
+pub(super) fn account(state: &MetadataState, name: &str) -> Option<String> {
+    let login = LoginName::parse(name).ok()?;
+    match state.credential(&login) {
+        Some(_) => Some(login.to_string()),
+        None => state.user(&login.user).map(|user| user.name.to_string()),
+    }
+}
+
 /// Returns the verifier for a login name. For an unknown name, returns a decoy that matches no secret.
 pub(super) fn verifier(state: &MetadataState, name: &str, hash: ScramHash) -> Verifier {
     let login = LoginName::parse(name).ok();

@@ -17,6 +17,7 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{LoginName, ScramHash, Verifier};
+use quorate_metadata::Identity;
 use quorate_node_cluster::Member;
 use quorate_protocol::scram::{Challenge, ClientFirst, ScramError, is_secret_of};
 use tokio::sync::Semaphore;
@@ -27,6 +28,7 @@ use self::{
 };
 use crate::audit::Audit;
 
+pub use certificates::presented_certificate;
 pub use fingerprint::{login_mark, session_key};
 pub(crate) use lookup::allows_anonymous;
 
@@ -77,22 +79,10 @@ impl Logins {
         first: &[u8],
         binding: Option<&[u8]>,
     ) -> Result<(String, PendingLogin), ScramError> {
-        let pending = self.challenge(member, from, hash, first, binding);
-        pending.inspect_err(|_| self.audit.login(from, None))
-    }
-
-    fn challenge(
-        &self,
-        member: &Member,
-        from: IpAddr,
-        hash: ScramHash,
-        first: &[u8],
-        binding: Option<&[u8]>,
-    ) -> Result<(String, PendingLogin), ScramError> {
-        let first = ClientFirst::read(first, binding)?;
+        let first = ClientFirst::read(first, binding).inspect_err(|_| self.audit.login_failed(from, None))?;
         let name = first.name().to_owned();
         let throttle_key = throttle_key(&name, from);
-        self.check_throttle(throttle_key)?;
+        self.check_throttle(throttle_key).inspect_err(|_| self.audit_login(member, from, &name, None))?;
         let verifier = lookup::verifier(&member.metadata.state(), &name, hash);
         let (message, challenge) = first.challenge(verifier.clone());
         Ok((message, PendingLogin { name, from, throttle_key, verifier, challenge }))
@@ -105,9 +95,9 @@ impl Logins {
         pending: PendingLogin,
         proof: &[u8],
     ) -> Result<(String, LoggedIn), ScramError> {
-        let from = pending.from;
+        let (from, name) = (pending.from, pending.name.clone());
         let finished = self.check_proof(member, pending, proof);
-        self.audit.login(from, finished.as_ref().ok().map(|(_, user)| &user.login));
+        self.audit_login(member, from, &name, finished.as_ref().ok().map(|(_, user)| user));
         finished
     }
 
@@ -126,14 +116,30 @@ impl Logins {
 
     /// Verifies a SASL PLAIN message (RFC 4616), which contains the secret in plaintext.
     pub async fn check_plain(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
-        let checked = self.check_secret(member, from, message).await;
-        self.audit.login(from, checked.as_ref().ok().map(|user| &user.login));
+        let Some((name, secret)) = read_plain(message) else {
+            self.audit.login_failed(from, None);
+            return Err(ScramError::Malformed("it is not a valid SASL PLAIN message"));
+        };
+        let checked = self.check_secret(member, from, name, secret).await;
+        self.audit_login(member, from, name, checked.as_ref().ok());
         checked
     }
 
-    async fn check_secret(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
-        let (name, secret) =
-            read_plain(message).ok_or(ScramError::Malformed("it is not a valid SASL PLAIN message"))?;
+    /// Records an attempt to log in under `name`, which failed unless it resulted in `user`.
+    fn audit_login(&self, member: &Member, from: IpAddr, name: &str, user: Option<&LoggedIn>) {
+        match user {
+            Some(user) => self.audit.logged_in(from, Identity::User(user.login.clone())),
+            None => self.audit.login_failed(from, lookup::account(&member.metadata.state(), name)),
+        }
+    }
+
+    async fn check_secret(
+        &self,
+        member: &Member,
+        from: IpAddr,
+        name: &str,
+        secret: &str,
+    ) -> Result<LoggedIn, ScramError> {
         let throttle_key = throttle_key(name, from);
         let state = member.metadata.state();
         let verifier = lookup::verifier(&state, name, lookup::any_hash(&state, name));

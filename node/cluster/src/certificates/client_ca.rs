@@ -33,10 +33,12 @@ impl ClientCaFile {
         Ok(true)
     }
 
-    /// Returns the user named in a certificate, if one of the CAs signed it.
-    pub(super) fn user(&self, shown: &ClientCertificate) -> Option<Name> {
-        let authorities = self.last.lock().as_ref().map(|(_, authorities)| authorities.clone())?;
-        authorities.have_signed(shown).then(|| subject(shown.der())).flatten()
+    /// Returns the user named in a certificate that one of the CAs signed, or the reason why there is none.
+    pub(super) fn user(&self, shown: &ClientCertificate) -> Result<Name, String> {
+        let authorities = self.last.lock().as_ref().map(|(_, authorities)| authorities.clone());
+        authorities.ok_or("tls.client_ca is not loaded")?.verify(shown)?;
+        subject(shown.der())
+            .ok_or_else(|| "its subject must have exactly one common name (CN) that is a valid user name".to_owned())
     }
 }
 

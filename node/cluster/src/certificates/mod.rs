@@ -85,9 +85,10 @@ impl Certificates {
         Ok(())
     }
 
-    /// Returns the user named in a client certificate, if a configured client CA signed it.
-    pub fn user(&self, shown: &ClientCertificate) -> Option<Name> {
-        self.client_ca.as_ref()?.user(shown)
+    /// Returns the user named in a client certificate that a configured client CA signed, or the reason why there is
+    /// none.
+    pub fn user(&self, shown: &ClientCertificate) -> Result<Name, String> {
+        self.client_ca.as_ref().ok_or("tls.client_ca is not set")?.user(shown)
     }
 
     /// Presents this certificate on new connections.

@@ -44,6 +44,12 @@ impl ClientCertificate {
         Some(Self { chain, key })
     }
 
+    /// Returns true if the client presented a certificate, even one that cannot be parsed.
+    #[must_use]
+    pub fn is_presented<S>(stream: &ServerStream<S>) -> bool {
+        stream.get_ref().1.peer_certificates().is_some_and(|chain| !chain.is_empty())
+    }
+
     /// The key that the client has proved to have.
     #[must_use]
     pub fn key(&self) -> ClientKey {
@@ -87,9 +93,37 @@ impl ClientAuthorities {
 
     /// Returns true if one of the CAs signed this certificate and it is currently valid for client authentication.
     #[must_use]
-    pub fn have_signed(&self, ClientCertificate { chain, .. }: &ClientCertificate) -> bool {
-        let Some((certificate, others)) = chain.split_first() else { return false };
-        self.0.verify_client_cert(certificate, others, UnixTime::now()).is_ok()
+    pub fn have_signed(&self, certificate: &ClientCertificate) -> bool {
+        self.verify(certificate).is_ok()
+    }
+
+    /// Checks that one of the CAs signed this certificate and that it is currently valid for client authentication.
+    ///
+    /// # Errors
+    /// The reason, as a clause about the certificate.
+    pub fn verify(&self, ClientCertificate { chain, .. }: &ClientCertificate) -> Result<(), String> {
+        use rustls::CertificateError as Problem;
+        let (certificate, others) = chain.split_first().ok_or("it is empty")?;
+        let reason = match self.0.verify_client_cert(certificate, others, UnixTime::now()) {
+            Ok(_) => return Ok(()),
+            Err(Error::InvalidCertificate(Problem::Expired | Problem::ExpiredContext { .. })) => {
+                "it or its issuer has expired"
+            }
+            Err(Error::InvalidCertificate(Problem::NotValidYet | Problem::NotValidYetContext { .. })) => {
+                "it or its issuer is not valid yet; check the clocks"
+            }
+            Err(Error::InvalidCertificate(Problem::UnknownIssuer | Problem::BadSignature)) => {
+                "no CA in tls.client_ca signed it, or the client did not send the intermediate certificates"
+            }
+            Err(Error::InvalidCertificate(Problem::InvalidPurpose | Problem::InvalidPurposeContext { .. })) => {
+                "its extended key usage does not include clientAuth"
+            }
+            Err(error) if error.to_string().contains("CaUsedAsEndEntity") => {
+                "it is a CA certificate; issue one with basicConstraints=CA:FALSE"
+            }
+            Err(error) => return Err(error.to_string()),
+        };
+        Err(reason.to_owned())
     }
 }
 

@@ -119,6 +119,8 @@ async fn a_client_is_known_by_the_key_of_its_certificate_and_by_who_has_signed_i
         let have_signed =
             |authority| ClientAuthorities::from_pem(pem(authority).as_bytes()).unwrap().have_signed(&shown);
         assert_eq!([&theirs, &others].map(have_signed), [true, false]);
+        let reason = ClientAuthorities::from_pem(pem(&others).as_bytes()).unwrap().verify(&shown).unwrap_err();
+        assert!(reason.starts_with("no CA in tls.client_ca signed it"), "{reason}");
         // The ticket comes with the first bytes.
         far.write_all(b"hello").await.unwrap();
         far.flush().await.unwrap();
