@@ -44,7 +44,7 @@ id! {
     ProducerId
 }
 
-/// The identity of a cluster: 128 random bits, fixed when the cluster forms.
+/// The identity of a cluster: 128 mostly random bits, fixed when the cluster forms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 

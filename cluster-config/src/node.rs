@@ -84,9 +84,9 @@ pub struct NodeConfig {
     /// `seeds` or `join`.
     #[serde(default)]
     pub standby: bool,
-    /// Allows a new cluster to form without authentication even though other machines can reach it. Anyone who can
-    /// connect can then read, write and delete everything. Default `false`. Existing clusters and joining nodes do not
-    /// need it. Cannot be combined with `cluster_secret_file`.
+    /// Accepts connections from public addresses in a cluster that was formed without a secret. Anyone who can connect
+    /// can then read, write and delete everything. Default `false`: such a cluster accepts only loopback and private
+    /// addresses, unless this was set when it formed. Cannot be combined with `cluster_secret_file`.
     #[serde(default)]
     pub open: bool,
     /// The file that contains the secret of a new cluster. All nodes that form the cluster must use the same secret;

@@ -28,7 +28,7 @@ pub(crate) fn commit() -> Option<&'static str> {
 Example: add a node to that cluster:\n  \
     quorate-node --data-dir /var/lib/quorate/4 --listen 127.0.0.1:7104 --peer-listen 127.0.0.1:7204 \\\n      \
     --http-listen 127.0.0.1:7304 --join 127.0.0.1:7201,127.0.0.1:7202\n\n\
-A new cluster that is reachable from other machines requires --cluster-secret-file or --open.\n\n\
+A new cluster without --cluster-secret-file or --open accepts only loopback and private addresses.\n\n\
 Exit codes:\n  \
     0  stopped by a signal, or removed by `quorate node remove`\n  \
     1  failed; the error is printed as one line on stderr\n  \
@@ -72,8 +72,8 @@ pub(crate) struct Args {
     /// If this node has no data yet, wait until `quorate node add` adds it to a cluster
     #[arg(long, global = true, conflicts_with = "seeds")]
     standby: bool,
-    /// Allow a new cluster to form without authentication even though it is reachable from other machines; anyone who
-    /// can connect has full access
+    /// Accept connections from public addresses even though the cluster requires no authentication; anyone who can
+    /// connect has full access
     #[arg(long, global = true)]
     open: bool,
     /// File containing the secret of a new cluster, the same on all seeds. The cluster then requires authentication and

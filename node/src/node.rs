@@ -15,6 +15,7 @@ use quorate_node_cluster::{
     net::{Listener, Net},
     node_key, open_files,
     peers::{Dialer, Directory, Expulsion, Greeting, Keyring, NodeTransport},
+    private_only::{Port, guard},
     read_secrets, start_all, transfer_all_leadership,
 };
 use quorate_raft::{
@@ -98,14 +99,15 @@ impl Node {
         let broker = Broker::new(cluster.clone());
         read_secrets(&cluster)?;
         let mut tasks = JoinSet::new();
+        let peer_listener = guard(peer_listener, &cluster, Port::Peers);
         tasks.spawn(PeerServer::run(cluster.clone(), Arc::new(BrokerServices(broker.clone())), peer_listener));
         for (kind, listener) in client_listeners {
-            tasks.spawn(crate::listener::run(broker.clone(), kind, listener));
+            tasks.spawn(crate::listener::run(broker.clone(), kind, guard(listener, &cluster, Port::Clients)));
         }
         let mut web = None;
         if let Some(listener) = http_listener {
             let WebGuard(interface) = web.insert(Web::prepare(&broker));
-            tasks.spawn(http::serve(listener, broker.clone(), interface.clone()));
+            tasks.spawn(http::serve(guard(listener, &cluster, Port::Clients), broker.clone(), interface.clone()));
         }
         service_manager::ready();
         form(&cluster).await?;

@@ -224,27 +224,45 @@ async fn a_node_that_is_none_of_the_seeds_joins_their_cluster() {
 
 /// Runs where nobody else is. Its exit code tells the step that failed.
 const REACHABLE: &str = r#"
-ip link set lo up && ip addr add 10.83.0.2/32 dev lo || exit 10
-node() { exec "$bin/quorate-node" --data-dir data --listen 10.83.0.2:7101 --peer-listen 10.83.0.2:7201 "$@"; }
-health() { "$bin/quorate" --server 10.83.0.2:7101 cluster health; }
-metrics() { exec 3<>/dev/tcp/127.0.0.1/7301 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && cat <&3; }
-until_up() { for _ in $(seq 200); do health >health 2>&1 && return; sleep 0.1; done; return 1; }
-(node) 2>refused; [ $? = 1 ] || exit 11
-grep '10.83.0.2:7101 is reachable from other machines, and the cluster would not require authentication: .*--cluster-secret-file, or use --open$' refused || exit 12
-(node --open) 2>open & until_up || exit 13
-grep 'anyone who can reach 10.83.0.2:7101 can read, write and delete everything; `quorate security status`' health || exit 14
-metrics | grep '^quorate_open_to_everyone 1' || exit 20
-kill $! && wait $! || exit 15
-grep 'anyone who can reach' open || exit 16
-(node) 2>again & until_up || exit 17
-# A restarted node is healthy before it has registered again, and warns only after that.
-for _ in $(seq 200); do grep -q 'anyone who can reach' again && break; sleep 0.1; done
-kill $! && wait $! || exit 18
-[ "$(grep -c 'anyone who can reach' again)" = 1 ] || exit 19
+ip link set lo up && for ip in 10.83.0.2 203.0.113.1 203.0.113.2; do ip addr add $ip/32 dev lo || exit 10; done
+trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT
+# node NAME DIGIT PEER_IP FLAGS: the client and HTTP ports listen on all addresses.
+node() {
+    exec "$bin/quorate-node" --data-dir $1 --listen 0.0.0.0:710$2 --advertise 10.83.0.2:710$2 --peer-listen 0.0.0.0:720$2 \
+        --peer-advertise $3:720$2 --http-listen 0.0.0.0:730$2 "${@:4}" 2>>log
+}
+eventually() { for _ in $(seq 300); do "$@" >last 2>&1 && return; sleep 0.1; done; return 1; }
+# A connection to a local address also comes from that address.
+get() { exec 3<>/dev/tcp/$1/$2 && printf 'GET %s HTTP/1.0\r\n\r\n' $3 >&3 && grep -a "$4" <&3; }
+serves() { (get $1 730$2 /livez '200 OK') && "$bin/quorate" --server $1:710$2 --timeout 2s cluster health; }
+rejects() { ! (get $1 730$2 /livez .) && ! "$bin/quorate" --server $1:710$2 --timeout 200ms cluster health; }
+stop() { kill $(jobs -p); wait; }
+
+node first 1 203.0.113.1 &
+eventually serves 10.83.0.2 1 || exit 11
+grep 'anyone who can reach 10.83.0.2:7101 can read, write and delete everything; .* private addresses' last || exit 12
+(get 127.0.0.1 7301 /metrics '^quorate_open_to_everyone 1') || exit 13
+rejects 203.0.113.2 1 && eventually grep 'rejected a connection from a public address.*--open' log || exit 14
+eventually grep 'WARN.*anyone who can reach' log || exit 15
+# The peer port accepts the addresses of the nodes, and no other public address.
+"$bin/quorate-node" --data-dir stranger --listen 127.0.0.1:7103 --peer-listen 127.0.0.1:7203 --http-listen off --join 203.0.113.2:7201 2>stranger.log &
+node second 2 203.0.113.1 --join 203.0.113.1:7201 &
+eventually serves 10.83.0.2 2 && rejects 203.0.113.2 2 || exit 16
+"$bin/quorate" --server 10.83.0.2:7101 node list >last && ! grep :7103 last || exit 17
+stop
+node first 1 203.0.113.1 --open &
+node second 2 203.0.113.1 --join 203.0.113.1:7201 &
+eventually serves 203.0.113.2 1 && eventually serves 10.83.0.2 2 && rejects 203.0.113.2 2 || exit 18
+stop
+# A cluster that was formed with --open needs no flag later.
+node open 1 10.83.0.2 --open &
+eventually serves 203.0.113.2 1 && stop || exit 19
+node open 1 10.83.0.2 &
+eventually serves 203.0.113.2 1 || exit 20
 "#;
 
 #[test]
-fn a_cluster_that_others_can_reach_forms_open_only_if_told_to_and_then_starts_as_ever() {
+fn a_reachable_cluster_without_authentication_accepts_only_private_addresses_until_it_is_opened() {
     if let Err(why) = netns::possible() {
         println!("skipped: a test needs a network namespace, which cannot be created here: {why}");
         return;
@@ -254,6 +272,6 @@ fn a_cluster_that_others_can_reach_forms_open_only_if_told_to_and_then_starts_as
     let script = format!("cd {} && bin={bin}\n{REACHABLE}", fixture.0.path().display());
     let code = netns::enter("bash".as_ref(), &["-c".into(), script.into()]).unwrap();
     let read = |name: &str| fs::read_to_string(fixture.0.path().join(name)).unwrap_or_default();
-    let said = ["refused", "open", "health", "again"].map(read).join("\n");
+    let said = ["log", "last"].map(read).join("\n");
     assert_eq!(code, 0, "{said}");
 }

@@ -25,8 +25,8 @@ impl NodeConfig {
         (!self.peer_listen.is_loopback()).then(|| self.peer_advertised())
     }
 
-    /// Returns true if a new cluster may form without authentication: either `open` is set, or no other machine can
-    /// reach the node.
+    /// Returns true if a new cluster without authentication accepts connections from any address: either `open` is
+    /// set, or no other machine can reach the node.
     #[must_use]
     pub fn may_form_open(&self) -> bool {
         self.open || self.exposed().is_none()

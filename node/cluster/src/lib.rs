@@ -58,6 +58,7 @@ pub mod peer_keys;
 pub mod peer_server;
 pub mod peers;
 mod planner;
+pub mod private_only;
 pub mod recovery;
 mod registration;
 mod registry;

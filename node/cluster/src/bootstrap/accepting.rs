@@ -57,9 +57,6 @@ impl Cluster {
             None if self.secrets.forming().is_some() => {
                 Err("it has a cluster secret, so it only forms a cluster that requires authentication")
             }
-            None if !config.may_form_open() => {
-                Err("it is reachable from other machines and was not started with --open")
-            }
             _ => Ok(node),
         }
     }

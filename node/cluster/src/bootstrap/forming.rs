@@ -26,6 +26,7 @@ use crate::{
     Cluster, advice,
     identity::{Formation, Identity},
     peers::{PeerFailure, Purpose, RpcPool},
+    private_only,
     secrets::secret_file::SecretFileError,
 };
 
@@ -37,14 +38,6 @@ pub(crate) const REPORT_EVERY: u32 = 25;
 /// An error that prevents this node from forming, joining or rejoining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum FormError {
-    /// The new cluster would give unauthenticated clients on other machines full access.
-    #[error(
-        "{exposed} is reachable from other machines, and the cluster would not require authentication: generate a secret with `quorate tls secret > FILE` and pass it to all seeds with --cluster-secret-file, or use --open"
-    )]
-    OpenToOthers {
-        /// The address that is reachable from other machines.
-        exposed: Address,
-    },
     /// See [`SecretFileError`].
     #[error(transparent)]
     SecretFile(#[from] SecretFileError),
@@ -207,7 +200,7 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
         }
         match seed_responses::next(config, &seeds, &responses) {
             Next::Propose => {
-                let formation = Formation::new(ClusterId(rand::random()), &seeds);
+                let formation = Formation::new(private_only::new_cluster_id(config), &seeds);
                 let own = (address, cluster.keyring().own());
                 let keys = cluster.secrets.forming().map(|_| seed_responses::keys(&formation, own, &responses));
                 if let Err(error) = cluster.accept_formation(formation, keys).await {

@@ -51,17 +51,6 @@ impl From<ConnectError> for SeedResponse {
     }
 }
 
-impl SeedResponse {
-    /// Returns true if the responding node already belongs to a cluster or has accepted a formation.
-    fn is_of_cluster(&self) -> bool {
-        match self {
-            Self::Hello(hello, _) => hello.cluster.is_some(),
-            Self::Closed(_) | Self::TurnedAway => true,
-            Self::OtherCluster(_) | Self::Removed | Self::Silent(_) => false,
-        }
-    }
-}
-
 /// Decides the next step after querying the other seeds. `seeds` is the complete, sorted seed list.
 pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address, SeedResponse)]) -> Next {
     let mut missing = None;
@@ -100,14 +89,9 @@ pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address
             SeedResponse::Silent(why) => missing = Some(why.clone()),
         }
     }
-    let (is_new, is_closed) =
-        (!responses.iter().any(|(_, response)| response.is_of_cluster()), config.cluster_secret_file.is_some());
-    match (config.exposed(), missing) {
-        (Some(exposed), _) if is_new && !is_closed && !config.may_form_open() => {
-            Next::Fail(FormError::OpenToOthers { exposed: exposed.clone() })
-        }
-        (_, None) if seeds.first() == Some(config.peer_advertised()) => Next::Propose,
-        (_, missing) => Next::Wait(missing),
+    match missing {
+        None if seeds.first() == Some(config.peer_advertised()) => Next::Propose,
+        missing => Next::Wait(missing),
     }
 }
 
@@ -166,22 +150,15 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_that_others_can_reach_forms_open_only_if_somebody_says_so() {
-        for response in
-            [SeedResponse::Hello(hello(2, None, false), None), SeedResponse::Silent("it is down".to_owned())]
-        {
-            let refused = after(|_| {}, response);
-            assert!(refused.starts_with("10.0.0.1:7201 is reachable from other machines"), "{refused}");
-            assert!(refused.contains("--cluster-secret-file") && refused.ends_with("--open"), "{refused}");
-        }
+    fn the_first_seed_proposes_once_the_others_respond() {
+        assert_eq!(after(|_| {}, SeedResponse::Hello(hello(2, None, false), None)), "Propose");
         assert_eq!(after(open, SeedResponse::Hello(hello(2, None, false), None)), "Propose");
         assert_eq!(after(with_secret, SeedResponse::Hello(hello(2, None, false), Some(NodeKey([2; 32])))), "Propose");
-        let at_home = |config: &mut NodeConfig| config.peer_listen = Address::parse("127.0.0.1:7201").unwrap();
-        assert!(after(at_home, SeedResponse::Silent("down".to_owned())).starts_with("Wait"));
+        assert!(after(|_| {}, SeedResponse::Silent("down".to_owned())).starts_with("Wait"));
     }
 
     #[test]
-    fn nobody_is_asked_to_open_a_cluster_that_exists() {
+    fn no_second_cluster_forms_beside_one_that_exists() {
         assert!(after(|_| {}, SeedResponse::Hello(hello(2, Some(7), true), None)).starts_with("Join"));
         assert!(after(|_| {}, SeedResponse::Hello(hello(2, Some(7), false), None)).starts_with("Wait"));
         assert!(after(|_| {}, SeedResponse::TurnedAway).starts_with("Wait"));

@@ -3,7 +3,7 @@
 use quorate_cluster_config::{Address, NodeConfig};
 use quorate_protocol::Condition;
 
-use crate::Member;
+use crate::{Member, private_only};
 
 /// Returns an address at which other machines get full access: as an administrator without logging in, or as a node.
 fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&Address> {
@@ -20,13 +20,17 @@ pub fn open_address_of(member: &Member) -> Option<&Address> {
 
 /// Returns the condition of a node that has such an address.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
+    let restriction = match private_only::applies(&member.config, member.identity.cluster) {
+        true => ". Without --open, only connections from loopback and private addresses are accepted",
+        false => "",
+    };
     open_address_of(member).map(|address| Condition {
         node: member.identity.node,
         kind: "open_to_everyone".to_owned(),
         // The node can still serve clients.
         unhealthy: false,
         message: format!(
-            "anyone who can reach {address} can read, write and delete everything; `quorate security status` shows how to secure the cluster"
+            "anyone who can reach {address} can read, write and delete everything; `quorate security status` shows how to secure the cluster{restriction}"
         ),
     })
 }
