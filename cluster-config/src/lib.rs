@@ -5,6 +5,7 @@
 //! * [`Name`], [`TopicName`], [`Address`]: validated user input.
 //! * [`limits`]: the limits shared across crates, and the relations between them.
 //! * [`TopicConfig`]: the settings of one topic.
+//! * [`topic_options`]: its further settings, under the names of Kafka's topic configs.
 //! * [`NodeConfig`]: the settings of one node process, loaded from defaults, TOML, environment and flags.
 //! * [`Encoding`]: the encoding of a text file.
 //! * [`moment`]: parsing of timestamps that users enter.
@@ -31,6 +32,7 @@ mod node_key;
 mod text;
 mod topic;
 mod topic_name;
+pub mod topic_options;
 mod verifier;
 mod visible;
 mod web_origin;
@@ -58,6 +60,7 @@ pub use node::{
 pub use node_key::NodeKey;
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};
+pub use topic_options::{TopicOptionChanges, TopicOptions};
 pub use verifier::{InvitationVerifier, ScramHash, Verifier};
 pub use visible::{LogLines, is_control, visible, visible_bytes};
 pub use web_origin::{WebOrigin, WebOriginError};

@@ -8,7 +8,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_cluster_config::{
-    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName,
+    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptions,
 };
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
@@ -120,6 +120,13 @@ pub enum Row {
         /// The metadata index of the revocation. `None` deletes the row.
         revoked_at: Option<u64>,
     },
+    /// The options that are set on a topic.
+    TopicOptions {
+        /// The topic.
+        topic: TopicId,
+        /// Its options. If there are none, the row is deleted.
+        options: TopicOptions,
+    },
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -169,6 +176,8 @@ pub struct MetadataState {
     streams: Set<Name>,
     topics: Map<TopicId, TopicRow>,
     names: Map<TopicName, TopicId>,
+    /// Omits topics without options.
+    options: Map<TopicId, TopicOptions>,
     /// Derived from the topics and reassignments, like the name index.
     carried: ReplicaCounts,
     tombstones: Map<ReplicaId, Tombstone>,
@@ -202,6 +211,12 @@ impl MetadataState {
     #[must_use]
     pub fn topic_named(&self, name: &TopicName) -> Option<&TopicRow> {
         self.names.get(name).and_then(|id| self.topics.get(id))
+    }
+
+    /// The options that are set on a topic; none if the topic does not exist.
+    #[must_use]
+    pub fn topic_options(&self, id: TopicId) -> &TopicOptions {
+        self.options.get(&id).unwrap_or(TopicOptions::EMPTY)
     }
 
     /// Returns true if a topic with this id existed and was deleted.
@@ -314,6 +329,9 @@ impl MetadataState {
         let rows = rows.chain((peers.revision > 0).then(|| Row::Peers(peers.clone())));
         let rows = rows.chain((!invitations.is_empty()).then(|| Row::Invitations(invitations.clone())));
         let rows = rows.chain(audit.rows());
+        let options = self.options.iter();
+        let rows =
+            rows.chain(options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: options.clone() }));
         rows.chain(moves.values().copied().map(Row::Move)).collect()
     }
 
@@ -375,6 +393,8 @@ impl MetadataState {
                 Row::RecordsLost(lost) => self.audit.load_lost(lost),
                 Row::ClientKey(row) => self.users.load_key(row),
                 Row::RevokedKey { key, revoked_at } => self.users.load_revoked_key(key, revoked_at),
+                Row::TopicOptions { topic, options } if options.is_empty() => _ = self.options.remove_mut(&topic),
+                Row::TopicOptions { topic, options } => self.options.insert_mut(topic, options),
             }
         }
     }

@@ -254,6 +254,8 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::ClientKey(row) => client_key(&row.login),
         Row::RevokedKey { key, revoked_at: None } => return Ok(batch.delete(revoked_key(key))),
         Row::RevokedKey { key, .. } => revoked_key(key),
+        Row::TopicOptions { topic, options } if options.is_empty() => return Ok(batch.delete(row_key(b'o', topic.0))),
+        Row::TopicOptions { topic, .. } => row_key(b'o', topic.0),
     };
     Ok(batch.put(key, bincode::serialize(row).map_err(|error| KvError(error.to_string()))?))
 }

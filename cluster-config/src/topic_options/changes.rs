@@ -1,0 +1,93 @@
+//! A request to set and reset options.
+
+use serde::{Deserialize, Serialize};
+
+use super::{TopicOption, TopicOptionError};
+
+/// Changes of the options of a topic, which are applied together or not at all.
+///
+/// ```
+/// # use quorate_cluster_config::TopicOptionChanges;
+/// let changes = TopicOptionChanges::new().set("max.message.bytes", 65_536).reset("segment.ms");
+/// assert!(changes.checked().is_ok());
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicOptionChanges {
+    resets_others: bool,
+    /// `None` resets the option.
+    values: Vec<(String, Option<String>)>,
+}
+
+impl TopicOptionChanges {
+    /// Returns changes that change nothing yet.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets an option.
+    #[must_use]
+    pub fn set(mut self, name: impl Into<String>, value: impl ToString) -> Self {
+        self.values.push((name.into(), Some(value.to_string())));
+        self
+    }
+
+    /// Resets an option to its default.
+    #[must_use]
+    pub fn reset(mut self, name: impl Into<String>) -> Self {
+        self.values.push((name.into(), None));
+        self
+    }
+
+    /// Resets all options that these changes do not set, including retention and the segment size.
+    #[must_use]
+    pub fn reset_others(self) -> Self {
+        Self { resets_others: true, ..self }
+    }
+
+    /// Returns true if the options that are not named are reset.
+    #[must_use]
+    pub fn resets_others(&self) -> bool {
+        self.resets_others
+    }
+
+    /// Returns true if there are no changes.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        !self.resets_others && self.values.is_empty()
+    }
+
+    /// Returns true if the option is set or reset by name.
+    #[must_use]
+    pub fn names(&self, name: &str) -> bool {
+        self.iter().any(|(named, _)| named == name)
+    }
+
+    /// Returns the named options with their new values; `None` for a reset.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        self.values.iter().map(|(name, value)| (name.as_str(), value.as_deref()))
+    }
+
+    /// Checks the changes against the table, and returns them with their values in canonical form.
+    ///
+    /// # Errors
+    /// For the first option that is unknown, repeated, or has a value that is invalid or not supported.
+    pub fn checked(&self) -> Result<Self, TopicOptionError> {
+        let mut checked = Self { resets_others: self.resets_others, values: Vec::new() };
+        for (name, value) in self.iter() {
+            let option = TopicOption::named(name)?;
+            if checked.names(name) {
+                return Err(TopicOptionError::Repeated(name.to_owned()));
+            }
+            checked.values.push((name.to_owned(), value.map(|value| option.parse(value)).transpose()?));
+        }
+        Ok(checked)
+    }
+}
+
+/// Collects names with their new values; `None` resets an option.
+impl FromIterator<(String, Option<String>)> for TopicOptionChanges {
+    fn from_iter<I: IntoIterator<Item = (String, Option<String>)>>(values: I) -> Self {
+        Self { resets_others: false, values: values.into_iter().collect() }
+    }
+}
