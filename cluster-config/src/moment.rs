@@ -1,10 +1,19 @@
-//! Parses the timestamp that follows an `@`: a Unix time in any unit that `date` prints, an RFC 3339 time, or a time
-//! relative to now.
+//! Parses the times that users type: a Unix time in any unit that `date` prints, a date with an optional time of day,
+//! or a time relative to now. The CLI, the HTTP API and the console all use it, and it reads the times that they print.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Examples for error messages.
-pub const EXAMPLES: &str = "@1700000000 (s, ms, us or ns since 1970), @2026-01-31T12:00:00Z or @-1h";
+pub const EXAMPLES: &str = "2026-01-31 or 2026-01-31T12:00 (UTC unless an offset such as +01:00 follows), \
+    @1700000000 (s, ms, us or ns since 1970) or @-1h";
+
+/// Reads a position that is a time, as milliseconds since 1970. The `@` is optional before a date. Returns `None` if
+/// the text is another kind of position, such as an offset.
+#[must_use]
+pub fn position(text: &str, now: SystemTime) -> Option<Result<i64, String>> {
+    let is_date = text.split_once('-').is_some_and(|(year, _)| year.len() == 4 && is_digits(year));
+    text.strip_prefix('@').or(is_date.then_some(text)).map(|time| parse(time, now))
+}
 
 /// Reads the text after the `@` as milliseconds since 1970. Times such as `-1h` count back from `now`.
 ///
@@ -13,10 +22,14 @@ pub const EXAMPLES: &str = "@1700000000 (s, ms, us or ns since 1970), @2026-01-3
 pub fn parse(text: &str, now: SystemTime) -> Result<i64, String> {
     let read = match text.strip_prefix('-') {
         Some(ago) => humantime::parse_duration(ago).ok().and_then(|ago| before(now, ago)),
-        None if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => since_1970(text),
-        None => rfc3339(text),
+        None if is_digits(text) => since_1970(text),
+        None => calendar(text),
     };
     read.ok_or_else(|| format!("@{text} is not a valid time since 1970: use a format such as {EXAMPLES}"))
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Infers the unit from the number of digits, which is distinct for each unit from 2001 to 2286.
@@ -37,31 +50,41 @@ fn before(now: SystemTime, ago: Duration) -> Option<i64> {
     now.duration_since(UNIX_EPOCH).ok()?.checked_sub(ago)?.as_millis().try_into().ok()
 }
 
-/// RFC 3339 with `Z` or an offset from UTC such as `+01:00`.
-fn rfc3339(text: &str) -> Option<i64> {
-    let text = text.to_ascii_uppercase();
-    let (local, offset_minutes) = match text.strip_suffix('Z') {
-        Some(local) => (local, 0),
-        None => {
-            let (local, offset) = text.split_at_checked(text.len().checked_sub("+00:00".len())?)?;
-            (local, offset_minutes(offset)?)
-        }
+/// Reads a date, optionally followed by a time of day and a zone. Omitted parts are zero, and the default zone is UTC.
+fn calendar(text: &str) -> Option<i64> {
+    let text = text.trim().to_ascii_uppercase();
+    let (date, rest) = text.split_at_checked("2026-01-31".len())?;
+    let (clock, zone) = match rest.strip_prefix(['T', ' ']) {
+        Some(rest) => rest.split_at(rest.find(|sign| !matches!(sign, '0'..='9' | ':' | '.')).unwrap_or(rest.len())),
+        None => ("", rest),
     };
-    let as_if_utc = humantime::parse_rfc3339(&format!("{local}Z")).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    let ms: i64 = as_if_utc.as_millis().try_into().ok()?;
+    let offset_minutes = match zone.trim_start() {
+        "" | "Z" | "UTC" => 0,
+        _ if clock.is_empty() => return None,
+        offset => offset_minutes(offset)?,
+    };
+    let omitted = match clock.len() {
+        0 | 2 | 5 => &"00:00:00"[clock.len()..],
+        _ => "",
+    };
+    let as_if_utc = humantime::parse_rfc3339(&format!("{date}T{clock}{omitted}Z")).ok()?;
+    let ms: i64 = as_if_utc.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()?;
     ms.checked_sub(offset_minutes * 60_000)
 }
 
+/// Reads `+01:00`, `+0100` or `+01`.
 fn offset_minutes(offset: &str) -> Option<i64> {
     let (sign, offset) = match offset.split_at_checked(1)? {
         ("+", offset) => (1, offset),
         ("-", offset) => (-1, offset),
         _ => return None,
     };
-    let (hours, minutes) = offset.split_once(':')?;
+    let (hours, minutes) = match offset.split_at_checked(2)? {
+        (hours, "") => (hours, "00"),
+        (hours, minutes) => (hours, minutes.strip_prefix(':').unwrap_or(minutes)),
+    };
     let number = |text: &str, max: i64| {
-        let digits = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse::<i64>().ok().filter(|number| digits && *number <= max)
+        text.parse::<i64>().ok().filter(|number| text.len() == 2 && is_digits(text) && *number <= max)
     };
     Some(sign * (number(hours, 23)? * 60 + number(minutes, 59)?))
 }
@@ -102,6 +125,25 @@ mod tests {
     }
 
     #[test]
+    fn dates_and_printed_times_are_read_as_utc_with_or_without_the_at_sign() {
+        for (text, ms) in [
+            ("2023-11-14", 1_699_920_000_000),
+            ("2023-11-14 UTC", 1_699_920_000_000),
+            ("2023-11-14 22:13", 1_699_999_980_000),
+            ("2023-11-14T22:13:20", 1_700_000_000_000),
+            ("2023-11-14 22:13:20.123 UTC", 1_700_000_000_123),
+            ("2023-11-14 23:13:20 +0100", 1_700_000_000_000),
+            ("2023-11-14 23:13:20+01", 1_700_000_000_000),
+        ] {
+            assert_eq!(position(text, UNIX_EPOCH), Some(Ok(ms)), "{text}");
+            assert_eq!(position(&format!("@{text}"), UNIX_EPOCH), Some(Ok(ms)), "{text}");
+        }
+        for other in ["2023", "-2023", "first", "0.42-1.17", "0.12-1.17"] {
+            assert_eq!(position(other, UNIX_EPOCH), None, "{other}");
+        }
+    }
+
+    #[test]
     fn a_time_before_now_counts_from_now() {
         assert_eq!(read("-1h"), Ok(1_700_000_000_123 - 3_600_000));
         assert_eq!(read("-1d 12h"), Ok(1_700_000_000_123 - 36 * 3_600_000));
@@ -124,8 +166,12 @@ mod tests {
             "170000000000000",
             "17000000000000000",
             "170000000000000000",
-            "2023-11-14",
-            "2023-11-14T22:13:20",
+            "2023-11",
+            "2023-02-30",
+            "2023-11-14 2",
+            "2023-11-14+01:00",
+            "2023-11-14 22:13 CET",
+            "14/11/2023",
             "2023-13-14T22:13:20Z",
             "2023-11-14T22:13:20+24:00",
             "2023-11-14T22:13:20+1:000",

@@ -287,7 +287,7 @@ pub enum MetadataRefusal {
     #[error("node {0} is not registered; see `quorate node list`")]
     UnknownNode(NodeId),
     /// No such reassignment is in progress: it is complete, or at another step.
-    #[error("partition {0} has no such reassignment in progress; see `quorate topic describe`")]
+    #[error("partition {0} has no such reassignment in progress; see `quorate cluster tasks`")]
     NoSuchMove(PartitionId),
     /// The reassignment only removes a replica, so there is nothing to roll back.
     #[error("the reassignment of partition {0} only removes a replica and cannot be canceled")]

@@ -80,7 +80,7 @@ fn describe(rescue: &MetadataRescue) -> String {
         list(&rescue.left),
     );
     text.push_str(if rescue.done {
-        "the metadata was recovered from this node: start it, then the others, and run `quorate topic recover` for \
+        "the metadata was recovered from this node: start it, then the others, and run `quorate topic recover TOPIC` for \
          partitions without a majority"
     } else {
         "nothing was changed; metadata changes after that entry would be lost. If no other surviving node has a higher \

@@ -363,7 +363,7 @@ impl Client {
 
     /// Returns the first offset of the first batch that the leader received at or after a time, given in milliseconds
     /// since the Unix epoch by the leader's clock. Returns the end offset if there is no such batch. Linearizable, like
-    /// [`offset`](Self::offset).
+    /// [`offset`](Self::offset). To look up a record by its own timestamp, use [`offset_by`](Self::offset_by).
     ///
     /// # Errors
     /// Same as [`offset`](Self::offset).

@@ -31,7 +31,7 @@ pub use alteration::TopicAlteration;
 pub use builder::ClientBuilder;
 pub use client::Client;
 pub use consumer::{
-    ConsumedRecord, Consumer, ConsumerBuilder, OnTruncated, Position, RawBatches, ReadBatches, ReadRecords,
+    ConsumedRecord, Consumer, ConsumerBuilder, OnTruncated, Position, RawBatches, ReadBatches, ReadRecords, TimeKind,
 };
 pub use error::Error;
 pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceEvent};

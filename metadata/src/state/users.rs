@@ -215,7 +215,7 @@ impl MetadataState {
             return Ok(());
         }
         let why = "no administrator would have a non-expiring password or token, so eventually nobody could \
-                   log in: first set a password for an administrator with `quorate user password`";
+                   log in: first set a password for an administrator with `quorate user password USER`";
         Err(MetadataRefusal::Invalid(why.to_owned()))
     }
 

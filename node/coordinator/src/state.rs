@@ -197,7 +197,7 @@ impl CoordinatorState {
             return Ok(());
         }
         let message = format!(
-            "the coordinator has reached its maximum of {} groups; delete some (quorate group delete)",
+            "the coordinator has reached its maximum of {} groups; delete some with `quorate group delete GROUP`",
             limits::GROUPS_PER_COORDINATOR_MAX
         );
         Err(Refusal::LimitReached(message))

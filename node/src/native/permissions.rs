@@ -24,6 +24,8 @@ pub(crate) fn check<E>(
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
         Call::Fetch { request } => topic(request.topic, TopicAccess::Read),
         Call::Offsets { request } => topic(request.topic, TopicAccess::See),
+        Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
+        Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
         Call::PartitionCount { request } => topic(request.topic, TopicAccess::See),
         Call::Outlook { topic: id } => topic(*id, TopicAccess::See),
         Call::ReleaseProducer { request } => topic(request.topic, TopicAccess::Write),
@@ -115,6 +117,7 @@ macro_rules! with_all_calls {
     ($macro:ident, $($argument:ident)*) => {
         $macro!($($argument)*,
             ClusterInfo Topics CreateTopic DeleteTopic AllocateProducerId Produce Fetch Offsets Trim Drain AddNode RemoveNode Rebalance
+            OffsetAtTimestamp ArrivalTime
             CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate TopicsPage Conditions PartitionCount
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority)
     };

@@ -3,7 +3,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use quorate_cluster_config::{NodeId, ProducerId, TopicId, limits};
+use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicName, limits};
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
     access,
@@ -19,12 +19,13 @@ use quorate_node_broker::{
 };
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol,
-    ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, FetchAnyRequest,
-    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
-    PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse, TasksResponse, TopicInfo,
-    TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
+    AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
+    ClientProtocol, ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
+    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
+    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
+    QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse,
+    TasksResponse, TimestampRequest, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
+    TopicsResponse, TrimRequest, TrimResponse,
 };
 use tarpc::{
     context::Context,
@@ -155,7 +156,15 @@ impl QuorateApi for Server {
 
     async fn topics(self, _: Context, request: TopicsRequest) -> Result<TopicsResponse, ApiError> {
         let member = self.session.member()?;
-        let mut found = member.topics(&request, self.visible()).await?;
+        // A user without any permission must reach a coordinator, too: it names the permission that is missing.
+        let is_by_id = matches!(request.selector, TopicSelector::Id(_));
+        let is_visible = |state: &MetadataState, topic: &TopicRow| {
+            self.session.access.sees(state, topic) || is_by_id && topic.name == TopicName::consumer_groups()
+        };
+        let mut found = member.topics(&request, is_visible).await.map_err(|error| match &request.selector {
+            TopicSelector::Name(name) => self.session.access.explain_unknown(&member.metadata.state(), name, error),
+            TopicSelector::All | TopicSelector::Id(_) => error,
+        })?;
         self.session.listener.readdress(member, &mut found.nodes).await;
         Ok(found)
     }
@@ -288,6 +297,18 @@ impl QuorateApi for Server {
 
     async fn offsets(self, context: Context, request: OffsetsRequest) -> Result<OffsetsResponse, ApiError> {
         lookups::offsets(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn offset_at_timestamp(
+        self,
+        context: Context,
+        request: TimestampRequest,
+    ) -> Result<OffsetsResponse, ApiError> {
+        lookups::offset_at_timestamp(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {
+        lookups::arrival_time(self.session.member()?, request, work_until(context.deadline)).await
     }
 }
 

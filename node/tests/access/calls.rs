@@ -10,11 +10,11 @@ use quorate_cluster_config::{
     ReplicaId, TopicConfig, TopicId, TopicName,
 };
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, AuthorityChange, Committer, CoordinatorRequest, CreateTopicRequest,
-    DeleteTopicRequest, DrainRequest, FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat, MemberId, MemberSettings,
-    OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest, QuorateApiRequest as Call, RecoverRequest,
-    ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom, TopicSelector, TopicsPageRequest, TopicsRequest,
-    TrimRequest, coordinator_of,
+    AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CoordinatorRequest,
+    CreateTopicRequest, DeleteTopicRequest, DrainRequest, FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat,
+    MemberId, MemberSettings, OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest,
+    QuorateApiRequest as Call, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom,
+    TimestampRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TrimRequest, coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -115,6 +115,8 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
     let release = ReleaseRequest { topic, partition, producer: ProducerId(1), producer_epoch: 0, next_sequence: 0 };
     vec![
         sample(Call::Offsets { request: OffsetsRequest { topic, partition, query: OffsetQuery::Last } }, MONITOR, &[]),
+        sample(Call::OffsetAtTimestamp { request: TimestampRequest { topic, partition, ms: 0 } }, MONITOR, &[]),
+        sample(Call::ArrivalTime { request: ArrivalRequest { topic, partition, offset: 0 } }, MONITOR, &[]),
         sample(Call::PartitionCount { request: PartitionCountRequest { topic, known: 9, max_wait: WAIT } }, READ, &[]),
         sample(Call::Outlook { topic }, READ, &["manage group:*"]),
         sample(Call::Fetch { request: fetch }, READ, MONITOR),

@@ -67,3 +67,27 @@ async fn two_tenants_see_nothing_of_each_other() {
     }
     assert_eq!(closed.admin.groups().await.unwrap().len(), 2);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_permission_is_reported_as_such() {
+    let closed = Closed::start(1).await;
+    let (ledger, group) = (topic("shop"), name("billing"));
+    let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
+    let id = closed.admin.create_topic(&ledger, config).await.unwrap().id;
+    let producer = closed.admin.producer(&ledger).build().await.unwrap();
+    producer.send(Record::new("unread", 0).into()).await.unwrap().await.unwrap();
+    closed.admin.reset_group(&group, &[(quorate::PartitionId { topic: id, index: 0 }, Some(0))]).await.unwrap();
+
+    let bob = closed.client("bob", &[]).await;
+    assert!(bob.groups().await.unwrap().is_empty() && bob.topics().await.unwrap().is_empty());
+    for (code, message) in [refusal(bob.group(&group).await), refusal(bob.delete_group(&group).await)] {
+        assert!(code == ErrorCode::NotAuthorized && message.contains("group:billing"), "{message}");
+    }
+    let (_, message) = refusal(bob.topic(&ledger).await);
+    assert!(message.contains("bob needs the permission 'read shop/ledger'"), "{message}");
+
+    // Lag is known without the permission to read records.
+    let monitor = closed.client("monitor", &["monitor"]).await;
+    let lags = monitor.group_lag(&monitor.group(&group).await.unwrap(), Duration::from_secs(30)).await;
+    assert_eq!(lags.values().map(|lag| lag.records).collect::<Vec<_>>(), [1]);
+}

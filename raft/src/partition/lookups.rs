@@ -1,4 +1,4 @@
-//! Lookups for Kafka clients: records by timestamp, and end offsets of leader epochs. Only the leader serves them, and
+//! Lookups of records by timestamp, and end offsets of leader epochs. Only the leader serves them, and
 //! only from committed entries.
 
 use quorate_log_engine::{ReadStart, RecordTime, TimeLookupStep, TimedRecord};

@@ -147,3 +147,26 @@ pub struct OffsetsResponse {
     /// The offset.
     pub offset: u64,
 }
+
+/// Asks the leader for the first retained record whose own timestamp is at or after a time. The response is the end
+/// offset if there is no such record. Linearizable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimestampRequest {
+    /// The topic's id.
+    pub topic: TopicId,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// Milliseconds since the Unix epoch. Records with a negative timestamp are never found.
+    pub ms: i64,
+}
+
+/// Asks the leader for the time at which a record arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArrivalRequest {
+    /// The topic's id.
+    pub topic: TopicId,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The offset of the record. If it was deleted, the first retained record is used.
+    pub offset: u64,
+}

@@ -30,6 +30,8 @@ pub const LOGINS_SINCE: u16 = 9;
 pub const QUOTAS_SINCE: u16 = 10;
 /// The first version with idempotency keys.
 pub const KEYS_SINCE: u16 = 11;
+/// The first version with lookups of an offset by record timestamp, and of the arrival time of a record.
+pub const TIME_LOOKUPS_SINCE: u16 = 12;
 
 const CLIENT_MAGIC: &[u8; 4] = b"QRTC";
 const NODE_MAGIC: &[u8; 4] = b"QRTN";
@@ -61,7 +63,7 @@ pub enum HandshakeError {
     /// Clients must log in.
     #[error(
         "authentication required: log in with quorate://USER:SECRET@HOST:PORT, or save a login with `quorate \
-         context add`"
+         context add NAME HOST:PORT --login USER`"
     )]
     LoginNeeded,
     /// Authentication requires TLS, because the exchange would be exposed on the network.

@@ -41,12 +41,12 @@ pub use coordinator::{
 pub use dial::connect_tcp;
 pub use error::{ApiError, ErrorCode};
 pub use fetch::{
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, OffsetQuery, OffsetsRequest, OffsetsResponse,
-    PARKED_FETCHES_MAX, ParkedAnswer, ParkedFetch, ServeFrom,
+    ArrivalRequest, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, OffsetQuery, OffsetsRequest,
+    OffsetsResponse, PARKED_FETCHES_MAX, ParkedAnswer, ParkedFetch, ServeFrom, TimestampRequest,
 };
 pub use handshake::{
-    HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, VERSION_MAX, VERSION_MIN, Verdict, accept_client,
-    answer_hello, connect_client, hear_hello,
+    HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE, VERSION_MAX, VERSION_MIN,
+    Verdict, accept_client, answer_hello, connect_client, hear_hello,
 };
 pub use health::Problem;
 pub use idempotency::{is_key, stamp_of_key};

@@ -9,12 +9,12 @@ use quorate_cluster_config::{NodeId, ProducerId, TopicId};
 use tarpc::context::Context;
 
 use crate::{
-    AddNodeRequest, AlterTopicRequest, ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ClusterInfo,
-    Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErrorCode, FetchAnyRequest,
-    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
-    PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest,
-    SecurityRequest, SecurityResponse, TasksResponse, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest,
-    TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
+    AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
+    ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErrorCode,
+    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
+    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, SecurityRequest, SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicSelector,
+    TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -165,6 +165,17 @@ service! {
                     Err(no_certificates())
                 }
             }
+        }
+        /// Since version 12: the offset of the first record with a timestamp at or after a time.
+        fn offset_at_timestamp(_api, _context, request: TimestampRequest) -> OffsetsResponse {
+            let TimestampRequest { .. } = request;
+            Err(ApiError::new(ErrorCode::InvalidRequest, "the node does not support lookups by record timestamp"))
+        }
+        /// Since version 12: the time at which the leader received a record, in milliseconds since the Unix epoch.
+        /// `None` if it is unknown.
+        fn arrival_time(_api, _context, request: ArrivalRequest) -> Option<i64> {
+            let ArrivalRequest { .. } = request;
+            Ok(None)
         }
     }
 }

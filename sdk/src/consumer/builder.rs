@@ -13,6 +13,7 @@ use super::{
     engine::{Engine, Start},
     handle::Consumer,
     position::{OnTruncated, Position},
+    time_kind::TimeKind,
 };
 use crate::{admin::require_partition, client::Client, error::Error};
 
@@ -40,6 +41,7 @@ pub(crate) struct FetchSettings {
     /// The only node whose replicas are read.
     pub(crate) node: Option<NodeId>,
     pub(crate) on_truncated: OnTruncated,
+    pub(crate) seek_by: TimeKind,
 }
 
 impl ConsumerBuilder {
@@ -66,6 +68,13 @@ impl ConsumerBuilder {
     /// no end.
     pub fn until(mut self, position: Position) -> Self {
         self.until = Some(position);
+        self
+    }
+
+    /// Selects the time to which [`Position::AtTime`] and [`Position::Ago`] refer, in [`from`](Self::from),
+    /// [`until`](Self::until) and [`Consumer::seek`]. Default: [`TimeKind::Arrival`].
+    pub fn seek_by(mut self, kind: TimeKind) -> Self {
+        self.fetch.seek_by = kind;
         self
     }
 
@@ -122,13 +131,13 @@ impl ConsumerBuilder {
         for partition in &partitions {
             require_partition(&topic, *partition)?;
         }
-        let (client, from, until) = (&self.client, self.from, self.until);
+        let (client, from, until, by) = (&self.client, self.from, self.until, self.fetch.seek_by);
         let starts: Vec<(PartitionId, Start)> = stream::iter(partitions)
             .map(|index| async move {
                 let partition = PartitionId { topic: topic.id, index };
-                let offset = from.resolve(client, partition).await?;
+                let offset = from.resolve(client, partition, by).await?;
                 let end = match until {
-                    Some(until) => Some(until.resolve(client, partition).await?),
+                    Some(until) => Some(until.resolve(client, partition, by).await?),
                     None => None,
                 };
                 Ok::<_, Error>((partition, Start { offset, at_first: from == Position::First, was_read: false, end }))
@@ -156,6 +165,7 @@ impl Default for FetchSettings {
             serve_from: ServeFrom::Leader,
             node: None,
             on_truncated: OnTruncated::Error,
+            seek_by: TimeKind::Arrival,
         }
     }
 }

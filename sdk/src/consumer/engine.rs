@@ -122,6 +122,10 @@ impl Engine {
         }
     }
 
+    pub(crate) fn seek_by(&self) -> super::TimeKind {
+        self.settings.seek_by
+    }
+
     /// Also reads partitions that the topic gets beyond the `known` ones, each from its beginning.
     pub(super) fn grow_with(&mut self, topic: TopicId, name: Arc<TopicName>, known: PartitionIndex) {
         self.watcher = Some(PartitionWatcher::watch(self.client.clone(), topic, name, known));

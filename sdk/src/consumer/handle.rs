@@ -136,7 +136,7 @@ impl Consumer {
         if !self.engine.reads(id) {
             return Err(not_read("seek in", id));
         }
-        let offset = position.resolve(self.engine.client(), id).await?;
+        let offset = position.resolve(self.engine.client(), id, self.engine.seek_by()).await?;
         self.engine.seek(id, offset, position == Position::First);
         Ok(())
     }

@@ -11,6 +11,7 @@ mod partition_watcher;
 mod position;
 mod read;
 mod recovered;
+mod time_kind;
 
 pub use builder::ConsumerBuilder;
 pub(crate) use builder::{FetchSettings, OFFSETS_IN_FLIGHT_MAX};
@@ -19,3 +20,4 @@ pub(crate) use handle::not_read;
 pub use handle::{ConsumedRecord, Consumer, RawBatches};
 pub use position::{OnTruncated, Position};
 pub use read::{ReadBatches, ReadRecords};
+pub use time_kind::TimeKind;

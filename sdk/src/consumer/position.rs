@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_cluster_config::PartitionId;
 use quorate_protocol::OffsetQuery;
 
+use super::TimeKind;
 use crate::{client::Client, error::Error, time::unix_time_ms};
 
 /// A position in a partition.
@@ -17,8 +18,8 @@ pub enum Position {
     Last,
     /// A specific offset.
     Offset(u64),
-    /// The first batch that the leader received at or after this time, by the leader's clock, or the end if there is
-    /// none. Record timestamps are ignored, and the whole batch is read.
+    /// The first record at or after this time, or the end if there is none. By default, this is the time at which the
+    /// leader received the record's batch; [`seek_by`](crate::ConsumerBuilder::seek_by) selects record timestamps.
     AtTime {
         /// Milliseconds since the Unix epoch.
         ms: i64,
@@ -45,7 +46,7 @@ pub enum OnTruncated {
 
 impl Position {
     /// Resolves this position to an offset.
-    pub(crate) async fn resolve(self, client: &Client, partition: PartitionId) -> Result<u64, Error> {
+    pub(crate) async fn resolve(self, client: &Client, partition: PartitionId, by: TimeKind) -> Result<u64, Error> {
         let query = match self {
             Self::Offset(offset) => return Ok(offset),
             Self::First => OffsetQuery::First,
@@ -56,6 +57,6 @@ impl Position {
                 OffsetQuery::AtTime { ms: unix_time_ms().saturating_sub(ago_ms) }
             }
         };
-        client.partition_offset(partition, query).await
+        client.partition_offset_by(partition, query, by).await
     }
 }

@@ -14,7 +14,7 @@ use quorate_protocol::{MemberSettings, ServeFrom};
 use super::{CommitMode, GroupConsumer, RebalanceEvent, handle::Settings, membership::Membership};
 use crate::{
     client::Client,
-    consumer::{Engine, FetchSettings, OnTruncated, Position},
+    consumer::{Engine, FetchSettings, OnTruncated, Position, TimeKind},
     error::Error,
 };
 
@@ -89,6 +89,12 @@ impl GroupConsumerBuilder {
     /// are added to a topic later are always read from the beginning.
     pub fn from(mut self, position: Position) -> Self {
         self.settings.from = position;
+        self
+    }
+
+    /// Same as [`ConsumerBuilder::seek_by`](crate::ConsumerBuilder::seek_by).
+    pub fn seek_by(mut self, kind: TimeKind) -> Self {
+        self.fetch.seek_by = kind;
         self
     }
 

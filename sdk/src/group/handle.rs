@@ -206,7 +206,7 @@ impl GroupConsumer {
         if !self.engine.reads(partition) {
             return Err(not_read("seek in", partition));
         }
-        let offset = position.resolve(self.engine.client(), partition).await?;
+        let offset = position.resolve(self.engine.client(), partition, self.engine.seek_by()).await?;
         self.engine.seek(partition, offset, position == Position::First);
         self.handed_out.remove(&partition);
         Ok(())

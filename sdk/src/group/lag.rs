@@ -3,7 +3,7 @@
 use std::{ops::Range, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::{FetchRequest, OffsetQuery, ServeFrom};
+use quorate_protocol::{ArrivalRequest, FetchRequest, OffsetQuery, ServeFrom, TIME_LOOKUPS_SINCE};
 use quorate_record::{BatchHeader, split_batches};
 
 use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_ms};
@@ -13,8 +13,8 @@ use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_m
 pub struct Lag {
     /// The number of unread records.
     pub records: u64,
-    /// The age of the batch that contains the first unread record, measured from its newest timestamp with the local
-    /// clock. Zero if there are no unread records, or if that timestamp is negative or in the future.
+    /// The time since the leader received the first unread record, by the local clock; zero if there is none. Record
+    /// timestamps do not matter, unless the leader runs a build that cannot report arrival times.
     pub time: Duration,
 }
 
@@ -27,9 +27,9 @@ impl Lag {
     }
 }
 
-/// Returns the age of a record. Kafka clients use negative timestamps for "none".
+/// Returns the age of a record. Producers use zero and negative timestamps for "none".
 fn age(timestamp_ms: i64, now_ms: i64) -> Duration {
-    let age_ms = if timestamp_ms < 0 { 0 } else { now_ms.saturating_sub(timestamp_ms).max(0) };
+    let age_ms = if timestamp_ms <= 0 { 0 } else { now_ms.saturating_sub(timestamp_ms).max(0) };
     Duration::from_millis(age_ms.unsigned_abs())
 }
 
@@ -44,13 +44,22 @@ impl Client {
         let end = self.partition_offset(partition, OffsetQuery::Last).await?;
         let start = self.partition_offset(partition, OffsetQuery::First).await?;
         let records = Lag::records_after(offset, start..end);
-        let newest_ms = if records == 0 { None } else { self.newest_time_at(partition, end - records).await? };
-        Ok(Lag { records, time: newest_ms.map_or(Duration::ZERO, |newest_ms| age(newest_ms, unix_time_ms())) })
+        let since_ms = if records == 0 { None } else { self.arrival_time(partition, end - records).await? };
+        Ok(Lag { records, time: since_ms.map_or(Duration::ZERO, |since_ms| age(since_ms, unix_time_ms())) })
     }
 
-    /// The newest timestamp in the batch that holds an offset.
-    async fn newest_time_at(&self, partition: PartitionId, offset: u64) -> Result<Option<i64>, Error> {
-        Ok(self.batch_at(partition, offset).await?.map(|batch| batch.max_timestamp))
+    /// Returns the time at which a record arrived. If the leader cannot tell, the newest timestamp in the record's batch
+    /// is the best estimate.
+    async fn arrival_time(&self, id: PartitionId, offset: u64) -> Result<Option<i64>, Error> {
+        let call = self.call(format!("read the lag of {}", self.router().topology().place(id)));
+        let request = ArrivalRequest { topic: id.topic, partition: id.index, offset };
+        let ask = |api: NodeApi, context| async move {
+            if api.version < TIME_LOOKUPS_SINCE { Ok(Ok(None)) } else { api.arrival_time(context, request).await }
+        };
+        match self.router().call_leader(id.topic, id.index, call, ask).await? {
+            None => Ok(self.batch_at(id, offset).await?.map(|batch| batch.max_timestamp)),
+            arrived => Ok(arrived),
+        }
     }
 
     /// The leader epoch of the batch that holds an offset. `None` if there is no such batch.
@@ -91,6 +100,6 @@ mod tests {
 
     #[test]
     fn a_record_without_a_timestamp_or_from_the_future_has_no_age() {
-        assert_eq!([900, -1, i64::MIN, 1_001].map(|timestamp_ms| age(timestamp_ms, 1_000).as_millis()), [100, 0, 0, 0]);
+        assert_eq!([900, 0, i64::MIN, 1_001].map(|timestamp_ms| age(timestamp_ms, 1_000).as_millis()), [100, 0, 0, 0]);
     }
 }

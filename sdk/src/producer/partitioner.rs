@@ -1,4 +1,4 @@
-//! The partitioner, which is compatible with Kafka's.
+//! The partitioner, which is compatible with that of Kafka's Java client.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -14,7 +14,7 @@ pub(super) enum Choice {
     Sticky(PartitionIndex),
 }
 
-/// Chooses partitions as Kafka's clients do: by the hash of the key; without a key, one partition until its batch is
+/// Chooses partitions as Kafka's Java client does: by the hash of the key; without a key, one partition until its batch is
 /// full, then the next.
 #[derive(Debug)]
 pub(super) struct Partitioner {
@@ -46,8 +46,9 @@ impl Partitioner {
     }
 }
 
-/// Returns the partition that producers choose for a key in a topic with `partition_count` partitions. The formula is
-/// Kafka's: `toPositive(murmur2(key)) % partition_count`.
+/// Returns the partition that this crate's producers choose for a key in a topic with `partition_count` partitions. The
+/// formula is that of Kafka's Java client: `toPositive(murmur2(key)) % partition_count`. librdkafka uses it only with
+/// `partitioner=murmur2_random`.
 #[must_use]
 pub fn partition_of_key(key: &[u8], partition_count: u32) -> PartitionIndex {
     (murmur2(key) & 0x7fff_ffff) % partition_count.max(1)

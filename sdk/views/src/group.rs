@@ -59,7 +59,7 @@ pub struct MemberView {
 /// The progress of a consumer group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupPartitionView {
-    /// The topic name, or `null` if the topic was deleted.
+    /// The topic name, or `null` if the topic was deleted or the user has no permission on it.
     pub topic: Option<String>,
     /// The topic ID.
     pub topic_id: u64,
@@ -75,7 +75,7 @@ pub struct GroupPartitionView {
     pub committed_at_ms: Option<i64>,
     /// The number of records that the group has not consumed, or `null` if unknown.
     pub lag: Option<u64>,
-    /// The age of the first unconsumed record.
+    /// The time since the first unconsumed record arrived at the leader.
     pub lag_ms: Option<u64>,
 }
 

@@ -8,6 +8,9 @@
 mod cluster;
 mod group;
 mod health;
+mod lag;
+mod misread;
+mod newest;
 mod node;
 mod record;
 mod record_parser;
@@ -27,6 +30,9 @@ pub use group::{
     GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, ResetPartitionView, ResetView,
 };
 pub use health::{ConditionView, Health, Trouble};
+pub use lag::RetainedOffsets;
+pub use misread::Misread;
+pub use newest::{NewestError, newest_offsets};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use record::RecordView;
 pub use record_parser::{RecordJsonError, parse_record};

@@ -11,7 +11,7 @@ use serde::{
     de::{Error, IgnoredAny, MapAccess, Visitor},
 };
 
-use crate::unknown_name;
+use crate::{Misread, unknown_name};
 
 const FIELDS: [&str; 9] =
     ["key", "key_base64", "value", "value_base64", "headers", "timestamp_ms", "partition", "offset", "topic"];
@@ -21,7 +21,7 @@ const FIELDS: [&str; 9] =
 pub struct RecordJsonError {
     /// The cause, without a position.
     pub reason: String,
-    /// The column at which parsing stopped. `None` if the object is well-formed but incomplete or not decodable.
+    /// The column at which parsing stopped. `None` if the reason concerns the line as a whole.
     pub column: Option<usize>,
     /// True if the line is not valid JSON.
     pub is_syntax: bool,
@@ -33,11 +33,24 @@ pub struct RecordJsonError {
 /// See [`RecordJsonError`].
 pub fn parse_record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, RecordJsonError> {
     let object: Object<'_> = serde_json::from_slice(line).map_err(|error| {
+        let misread = Misread::of(line, false).or_else(|| Misread::of(line, true));
+        if let Some((format, Some(filter))) = misread.map(Misread::conversion) {
+            let reason = format!(
+                "expected one JSON object per line, but the input looks like {format}: convert it with `{filter}`"
+            );
+            return RecordJsonError { reason, column: None, is_syntax: !error.is_data() };
+        }
         let text = error.to_string();
         let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason).to_owned();
         RecordJsonError { reason, column: Some(error.column()), is_syntax: !error.is_data() }
     })?;
     object.finish(line, now_ms).map_err(|reason| RecordJsonError { reason, column: None, is_syntax: false })
+}
+
+/// Returns true if the line is a record with a partition or a timestamp, which users' own JSON rarely is.
+pub(crate) fn is_dumped_record(line: &[u8]) -> bool {
+    let object = serde_json::from_slice::<Object<'_>>(line);
+    object.is_ok_and(|object| object.value.is_some() && (object.partition.is_some() || object.timestamp_ms.is_some()))
 }
 
 /// A parsed JSON object that borrows text from the line where possible.

@@ -38,7 +38,7 @@ pub enum ResetError<E> {
 
 /// Resolves a position in each partition to an offset, and returns the offsets in the order of `positions`.
 ///
-/// `lookup` is [`Client::offset`] for the topic, with the caller's timeout and error type.
+/// `lookup` is [`Client::offset_by`] for the topic, with the caller's timeout and error type.
 ///
 /// # Errors
 /// Returns the error of the first partition whose lookup fails or whose explicit offset is out of range.

@@ -57,7 +57,7 @@ pub(super) fn set(state: &MetadataState, of: &QuotaOf, numbers: &[(QuotaKind, Op
         if *number == Some(0) {
             return refuse(format!(
                 "a quota of 0 would lock {of} out: use at least 1, or revoke the permissions with \
-                 `quorate grant revoke`"
+                 `quorate grant revoke USER PERMISSION TOPICS`"
             ));
         }
         quota.set(*kind, *number);

@@ -13,6 +13,12 @@ pub(super) fn unknown_topic(id: TopicId, named: Option<&TopicName>) -> ApiError 
     ApiError::new(ErrorCode::UnknownTopic, message)
 }
 
+/// The error for a topic name on which the client has no permission, whether or not the topic exists.
+pub(super) fn hidden_topic(state: &MetadataState, identity: &Identity, name: &TopicName, wanted: &Grant) -> ApiError {
+    let why = missing(state, identity, wanted).message;
+    ApiError::new(ErrorCode::UnknownTopic, format!("topic {name} does not exist or is not visible to you; {why}"))
+}
+
 pub(super) fn no_login() -> ApiError {
     let message = "authentication required: log in with a user name and a password or token";
     ApiError::new(ErrorCode::NotAuthenticated, message)

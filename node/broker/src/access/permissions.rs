@@ -13,7 +13,7 @@ use quorate_cluster_config::{
 };
 use quorate_coordinator::Requester;
 use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Rights, TopicAccess, TopicRow};
-use quorate_protocol::ApiError;
+use quorate_protocol::{ApiError, ErrorCode};
 use tokio::sync::{Notify, futures::Notified};
 
 use super::{audit_events::action_of, denial, requirement::Requirement};
@@ -202,6 +202,15 @@ impl Access {
     /// Returns the client's access to the topic with this name, whether or not it exists.
     pub fn on_name(&self, state: &MetadataState, name: &TopicName) -> TopicAccess {
         self.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(name))
+    }
+
+    /// Adds the missing permission to the error for a topic that was not found. The result depends only on the name, so
+    /// it does not reveal whether the topic exists.
+    pub fn explain_unknown(&self, state: &MetadataState, name: &TopicName, error: ApiError) -> ApiError {
+        if error.code != ErrorCode::UnknownTopic || self.on_name(state, name) >= TopicAccess::See {
+            return error;
+        }
+        denial::hidden_topic(state, &self.identity(), name, &on_topic(name, TopicAccess::See))
     }
 
     /// Returns true if the client has a permission.

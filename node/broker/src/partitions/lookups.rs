@@ -5,7 +5,9 @@ use std::sync::Arc;
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
-use quorate_protocol::{ApiError, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse};
+use quorate_protocol::{
+    ApiError, ArrivalRequest, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse, TimestampRequest,
+};
 use quorate_raft::{LookupError, PartitionReplica};
 use tokio::time::{Instant, timeout_at};
 
@@ -64,6 +66,31 @@ pub async fn offsets(
         OffsetQuery::Last => confirmed_end(&replica, id, deadline).await?,
     };
     Ok(OffsetsResponse { offset })
+}
+
+/// Looks up the offset of the first record with a timestamp at or after a time, or else the end offset.
+pub async fn offset_at_timestamp(
+    member: &Arc<Member>,
+    TimestampRequest { topic, partition, ms }: TimestampRequest,
+    deadline: Instant,
+) -> Result<OffsetsResponse, ApiError> {
+    // Read first: a later end could lie beyond a matching record that is appended during the lookup.
+    let end = offsets(member, OffsetsRequest { topic, partition, query: OffsetQuery::Last }, deadline).await?;
+    let found = record_at(member, PartitionId { topic, index: partition }, RecordTime::From(ms), deadline).await?;
+    Ok(found.map_or(end, |record| OffsetsResponse { offset: record.offset }))
+}
+
+/// Looks up the time at which the leader received a record. Returns `None` if the record is not committed.
+pub async fn arrival_time(
+    member: &Member,
+    ArrivalRequest { topic, partition, offset }: ArrivalRequest,
+    deadline: Instant,
+) -> Result<Option<i64>, ApiError> {
+    let id = PartitionId { topic, index: partition };
+    let replica = find(member, id)?;
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    let read = async { Ok(replica.read(offset.max(replica.log_start_offset()), 1).await?) };
+    Ok(with_deadline(id, read, deadline).await?.first().map(|frame| frame.leader_time_ms))
 }
 
 /// Returns the end offset of a partition, which covers all records acknowledged before this call.

@@ -137,7 +137,7 @@ impl Resignation {
             named.push(format!("{} more", waiting.len() - NAMED_MAX));
         }
         let message = format!(
-            "it is drained, but still leads partitions until other nodes can take over: {}; see `quorate topic describe`",
+            "it is drained, but still leads partitions until other nodes can take over: {}; see `quorate topic describe TOPIC`",
             named.join(", ")
         );
         let partitions: BTreeSet<PartitionId> = waiting.keys().copied().collect();

@@ -1,7 +1,6 @@
 //! ListOffsets: looks up the earliest offset, the latest offset, or an offset by record timestamp.
 //!
-//! Lookups by time use the producers' timestamps, unlike those of the native protocol, which use the time at which the
-//! leader received the records.
+//! Lookups by time use the producers' timestamps, never the time at which the leader received the records.
 
 use std::sync::Arc;
 

@@ -147,7 +147,7 @@ fn number(op: &AlterClientQuotasRequestOp) -> Result<(QuotaKind, Option<u64>), K
         OUT => QuotaKind::Out,
         other => {
             let message = format!(
-                "the quota {other:?} is not supported: set {IN} or {OUT}, or use `quorate quota set` to limit \
+                "the quota {other:?} is not supported: set {IN} or {OUT}, or see `quorate quota set --help` to limit \
                  requests and connections"
             );
             return Err(invalid(message));

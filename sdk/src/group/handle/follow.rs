@@ -123,7 +123,7 @@ impl GroupConsumer {
         let shared = Arc::clone(self.shared());
         let committed = shared.client.committed(&shared.group, Some(added.iter().copied().collect())).await?;
         let committed: BTreeMap<PartitionId, u64> = committed.into_iter().map(|(id, at)| (id, at.offset)).collect();
-        let (from, client) = (self.settings.from, &shared.client);
+        let (from, by, client) = (self.settings.from, self.engine.seek_by(), &shared.client);
         let at_first = from == Position::First;
         let starts: Vec<(PartitionId, Result<Start, Error>)> = stream::iter(added.iter().copied())
             .map(|id| {
@@ -134,7 +134,7 @@ impl GroupConsumer {
                         Some(offset) => {
                             Ok(Start { offset, at_first: at_first && offset == 0, was_read: offset > 0, end: None })
                         }
-                        None => from.resolve(client, id).await.map(|offset| Start {
+                        None => from.resolve(client, id, by).await.map(|offset| Start {
                             offset,
                             at_first,
                             was_read: false,

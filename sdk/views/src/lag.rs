@@ -1,0 +1,67 @@
+//! The lag of consumer groups, from the offsets that nodes have reported. It needs no request per partition, so lists
+//! of groups use it.
+
+use std::{collections::HashMap, ops::Range};
+
+use quorate::{GroupInfo, Lag, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
+
+/// The offsets that each partition holds.
+#[derive(Clone, Debug, Default)]
+pub struct RetainedOffsets(HashMap<PartitionId, Range<u64>>);
+
+impl RetainedOffsets {
+    /// Collects the offsets of all partitions of these topics.
+    pub fn of<'a>(topics: impl IntoIterator<Item = &'a TopicInfo>) -> Self {
+        let partitions = topics.into_iter().flat_map(|topic| topic.partitions.iter().map(|info| (topic.id, info)));
+        partitions.map(|(topic, info)| (PartitionId { topic, index: info.index }, retained(info))).collect()
+    }
+
+    /// Returns the number of unread records in each known partition for which the group has committed an offset.
+    pub fn lags<'a>(&'a self, group: &'a GroupInfo) -> impl Iterator<Item = (PartitionId, u64)> + 'a {
+        let committed = group.committed.iter();
+        committed
+            .filter_map(|(id, committed)| Some((*id, Lag::records_after(committed.offset, self.0.get(id)?.clone()))))
+    }
+}
+
+impl FromIterator<(PartitionId, Range<u64>)> for RetainedOffsets {
+    fn from_iter<I: IntoIterator<Item = (PartitionId, Range<u64>)>>(partitions: I) -> Self {
+        Self(partitions.into_iter().collect())
+    }
+}
+
+/// Without a leader, the longest log is the best estimate of the end.
+fn retained(partition: &PartitionInfo) -> Range<u64> {
+    let replicas = || partition.replicas.iter();
+    let has_leader = replicas().any(|replica| replica.role == ReplicaRole::Leader);
+    let longest = replicas().map(|replica| replica.log_end_offset).max().filter(|_| !has_leader);
+    replicas().map(|replica| replica.log_start_offset).max().unwrap_or(0)..longest.unwrap_or(partition.high_watermark)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate::{NodeId, ReplicaId, ReplicaInfo};
+
+    use super::*;
+
+    #[test]
+    fn deleted_records_do_not_count_while_a_partition_has_no_leader() {
+        let partition = |role, high_watermark| PartitionInfo {
+            index: 0,
+            leader: None,
+            leader_epoch: 1,
+            high_watermark,
+            replicas: vec![ReplicaInfo {
+                id: ReplicaId(1),
+                node: NodeId(1),
+                role,
+                log_start_offset: 40,
+                log_end_offset: 100,
+                log_bytes: 0,
+                detail: None,
+            }],
+        };
+        assert_eq!(retained(&partition(ReplicaRole::Leader, 90)), 40..90);
+        assert_eq!(retained(&partition(ReplicaRole::Follower, 0)), 40..100);
+    }
+}
