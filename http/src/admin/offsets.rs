@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
-use quorate::{Client, PartitionIndex, TopicInfo};
+use quorate::{Client, PartitionIndex, TimeKind, TopicInfo};
 use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset};
 use serde::{Deserialize, Serialize};
 use utoipa::{
@@ -48,7 +48,7 @@ impl TextOrNumber {
         };
         let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         match text.parse().map_err(Problem::malformed)? {
-            Position::AtTime(ms) if u128::try_from(ms).is_ok_and(|ms| ms > now_ms) => {
+            Position::AtTime(ms, _) if u128::try_from(ms).is_ok_and(|ms| ms > now_ms) => {
                 Err(Problem::malformed(format!("{text} is in the future: use last for the end offset")))
             }
             position => Ok(position),
@@ -70,10 +70,13 @@ pub(super) struct Reset {
     topic: Option<String>,
     /// The partitions to reset. Default: all partitions.
     partitions: Option<Vec<PartitionIndex>>,
-    /// `first`, `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, or a cursor from
-    /// `Quorate-Next`.
+    /// `first`, `last`, an offset, `-20` for the last 20 records, a time such as `@-1h` or `2026-01-31T12:00`
+    /// (UTC unless it has an offset), or a cursor from `Quorate-Next`.
     #[schema(required, nullable = false)]
     to: Option<TextOrNumber>,
+    /// The time to which `to` refers: `arrival` (default), when the leader received a record, or `timestamp`, the
+    /// record's own.
+    by: Option<String>,
 }
 
 /// Reset the offsets of a consumer group
@@ -99,13 +102,13 @@ pub(super) async fn put(
 ) -> Result<Line<ResetView>, Problem> {
     Query::read(&uri, &[])?;
     let (group, client) = (group.name()?, &caller.client);
-    let Reset { topic, partitions, to } = given.parsed()?;
+    let Reset { topic, partitions, to, by } = given.parsed()?;
     let (Some(topic), Some(to)) = (topic, to) else {
         return Err(Problem::malformed(
             "the fields topic and to are required, for example {\"topic\": \"orders\", \"to\": \"@-1h\"}",
         ));
     };
-    let (to, topic) = (to.position(SystemTime::now())?, client.topic(&query::topic(&topic)?).await?);
+    let (to, topic) = (to.position(SystemTime::now())?.by(by.as_deref())?, client.topic(&query::topic(&topic)?).await?);
     let partitions = partitions.unwrap_or_else(|| (0..topic.config.partitions).collect());
     let offsets = offsets(client, &topic, partitions, to).await?;
     let committed = committed_offsets(client, &group).await?;
@@ -126,12 +129,13 @@ async fn offsets(
         return Err(records::unknown_partition(topic, *unknown));
     }
     let everywhere = |position| partitions.iter().map(|&partition| (partition, position)).collect();
+    let by = if let Position::AtTime(_, by) = position { by } else { TimeKind::default() };
     let positions = match position {
         Position::First => everywhere(quorate::Position::First),
         Position::Last => everywhere(quorate::Position::Last),
         Position::Offset(offset) => everywhere(quorate::Position::Offset(offset)),
-        Position::AtTime(ms) => everywhere(quorate::Position::AtTime { ms }),
-        // These forms exist only over HTTP, and stand for a different offset in each partition.
+        Position::AtTime(ms, _) => everywhere(quorate::Position::AtTime { ms }),
+        // These forms stand for a different offset in each partition.
         Position::Newest(_) | Position::After(_) => {
             let is_in_range = matches!(position, Position::Newest(_));
             let cursor = records::resolve(client, topic, &partitions, position).await?;
@@ -142,7 +146,7 @@ async fn offsets(
             offsets.map(|(partition, offset)| (partition, quorate::Position::Offset(offset))).collect()
         }
     };
-    let planned = plan_reset(positions, |partition, query| client.offset(&topic.name, partition, query)).await;
+    let planned = plan_reset(positions, |partition, query| client.offset_by(&topic.name, partition, query, by)).await;
     planned.map_err(|error| match error {
         ResetError::Lookup(error) => error.into(),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
@@ -167,7 +171,7 @@ mod tests {
     fn a_time_to_come_is_a_mistake() {
         assert_eq!(TextOrNumber::Number(42).position(UNIX_EPOCH), Ok(Position::Offset(42)));
         assert_eq!((read("42"), read("last")), (Ok(Position::Offset(42)), Ok(Position::Last)));
-        assert_eq!(read("@1700000000"), Ok(Position::AtTime(1_700_000_000_000)));
+        assert_eq!(read("@1700000000"), Ok(Position::AtTime(1_700_000_000_000, TimeKind::Arrival)));
         let why = |text| read(text).unwrap_err().detail;
         assert!(why("newest").contains("first, last, an offset") && why("@soon").contains("@-1h"));
         assert!(why("@2100-01-01T00:00:00Z").contains("is in the future"));

@@ -25,10 +25,13 @@ use crate::{
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Trim {
-    /// The first record to keep: an offset, `-1000` for the last 1,000 records, or a time such as `@-7d` to delete all
-    /// earlier batches.
+    /// The first record to keep: an offset, `-1000` for the last 1,000 records, or a time such as `@-7d` or
+    /// `2026-01-31` (UTC unless it has an offset).
     #[schema(required, nullable = false)]
     before: Option<TextOrNumber>,
+    /// The time to which `before` refers: `arrival` (default), when the leader received a record, or `timestamp`, the
+    /// record's own.
+    by: Option<String>,
 }
 
 /// Delete the oldest records of a partition
@@ -58,7 +61,8 @@ pub(super) async fn trim(
             "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \"@-7d\"}",
         )
     };
-    let position = given.parsed::<Trim>()?.before.ok_or_else(missing)?.position(SystemTime::now())?;
+    let Trim { before, by } = given.parsed()?;
+    let position = before.ok_or_else(missing)?.position(SystemTime::now())?.by(by.as_deref())?;
     let info = client.topic(&topic).await?;
     if partition >= info.config.partitions {
         return Err(records::unknown_partition(&info, partition));

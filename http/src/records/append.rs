@@ -16,6 +16,7 @@ use quorate::{
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
 use quorate_cluster_config::{Encoding, decode_text};
+use quorate_views::Misread;
 use serde::Serialize;
 
 use super::{
@@ -42,6 +43,9 @@ const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1_024;
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Answer {
     appended: Vec<Part>,
+    /// Present if `?split=lines` was applied to a body that appears to have another format, such as a JSON array.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
 }
 
 /// Append records
@@ -55,7 +59,7 @@ pub(super) struct Answer {
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic, such as `orders`, or `shop:orders` to include its stream"),
-        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by each record's key"),
+        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by the murmur2 hash of each record's key, as in Kafka's Java client"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
         ("If-Match" = Option<String>, Header, description = "Append only if this is the end offset of the partition, for example `\"42\"`"),
@@ -101,7 +105,7 @@ pub(super) async fn append(
     if form == Form::One {
         let record = Record { key, value: Some(bytes), headers: Vec::new(), timestamp_ms: now_ms() };
         let appended = append_to(&caller.client, &topic, &options, options.partition, vec![record]).await?;
-        return json(&Answer { appended: vec![appended] });
+        return json(&Answer { appended: vec![appended], warning: None });
     }
     let bytes = text(bytes)?;
     let count = bytes.iter().filter(|byte| **byte == b'\n').count() + usize::from(!bytes.ends_with(b"\n"));
@@ -118,6 +122,7 @@ pub(super) async fn append(
     if records.is_empty() {
         return Err(Problem::malformed("the body contains no records: send at least one"));
     }
+    let warning = if form == Form::Lines { misread(&bytes) } else { None };
     let parts_help = do_parts_help(&records);
     let appended =
         distribute(&caller.client, (&topic, partition_count), &options, records).await.map_err(|mut problem| {
@@ -127,7 +132,7 @@ pub(super) async fn append(
             }
             problem
         })?;
-    json(&Answer { appended })
+    json(&Answer { appended, warning })
 }
 
 /// Rejects a file upload as `curl -F` sends it, whose boundaries and part headers would end up in the records.
@@ -193,6 +198,13 @@ fn text(body: Bytes) -> Result<Bytes, Problem> {
             .map(Bytes::from)
             .map_err(|error| Problem::malformed(format!("the body cannot be read line by line: {error}"))),
     }
+}
+
+/// Returns the warning that `quorate produce` gives for the same text.
+fn misread(text: &[u8]) -> Option<String> {
+    let mut lines = text.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+    let misread = Misread::of(lines.next()?, lines.next().is_none())?;
+    Some(misread.warning("Content-Type: application/x-ndjson without ?split=lines"))
 }
 
 /// Splits text into one record per line, without line terminators. A trailing newline does not start another line.

@@ -46,7 +46,7 @@ struct ReadOptions {
 
 impl ReadOptions {
     fn read(uri: &Uri, headers: &HeaderMap) -> Result<Self, Problem> {
-        let query = Query::read(uri, &["partition", "from", "limit", "wait", "follow"])?;
+        let query = Query::read(uri, &["partition", "from", "by", "limit", "wait", "follow"])?;
         // A reconnecting browser sends its position in this header. Its URL still has the original position.
         let last_event = headers.get("last-event-id").and_then(|id| id.to_str().ok()).filter(|id| !id.is_empty());
         let from = match last_event {
@@ -56,6 +56,7 @@ impl ReadOptions {
                 .map_err(|()| Problem::malformed("Last-Event-ID is not a valid cursor: omit it to start over"))?,
             None => query.text("from")?.map_or(Ok(Position::First), str::parse).map_err(Problem::malformed)?,
         };
+        let from = from.by(query.text("by")?)?;
         let limit = query.parsed("limit", format_args!("a number between 1 and {}", page::RECORDS_MAX))?;
         if limit.is_some_and(|limit| !(1..=page::RECORDS_MAX).contains(&limit)) {
             return Err(Problem::malformed(format!("limit must be between 1 and {}", page::RECORDS_MAX)));
@@ -86,7 +87,8 @@ impl ReadOptions {
     params(
         ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a stream"),
         ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
-        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 records, a time such as `@-1h` or `@2026-01-31T12:00:00Z`, or the `Quorate-Next` cursor of an earlier response"),
+        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, `2026-01-31` or `2026-01-31T12:00` (UTC unless it has an offset), or the `Quorate-Next` cursor of an earlier response"),
+        ("by" = Option<String>, Query, description = "The time to which `from` refers: `arrival` (default), when the leader received a record, or `timestamp`, the record's own"),
         ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),

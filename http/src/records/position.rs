@@ -3,7 +3,7 @@
 use std::{str::FromStr, time::SystemTime};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, PartitionIndex, TopicInfo, TopicName};
+use quorate::{Client, OffsetQuery, PartitionIndex, TimeKind, TopicInfo, TopicName};
 use quorate_cluster_config::{moment, visible};
 
 use super::{
@@ -22,7 +22,7 @@ pub(crate) enum Position {
     Last,
     Offset(u64),
     /// Milliseconds since 1970.
-    AtTime(i64),
+    AtTime(i64, TimeKind),
     /// This many records before the end.
     Newest(u64),
     /// The cursor of an earlier response.
@@ -33,9 +33,14 @@ impl FromStr for Position {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if let Some(time) = text.strip_prefix('@') {
-            // A `+` in a query parameter is decoded as a space.
-            return moment::parse(&time.replace(' ', "+"), SystemTime::now()).map(Self::AtTime);
+        let now = SystemTime::now();
+        if let Some(time) = moment::position(text, now) {
+            // The `+` of an offset from UTC is decoded as a space if it was not escaped in a query parameter.
+            let with_plus = || {
+                let (local, offset) = text.rsplit_once(' ')?;
+                moment::position(&format!("{local}+{offset}"), now)?.ok()
+            };
+            return time.or_else(|why| with_plus().ok_or(why)).map(|ms| Self::AtTime(ms, TimeKind::default()));
         }
         let number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten();
         let read = match (text, text.strip_prefix('-')) {
@@ -51,6 +56,22 @@ impl FromStr for Position {
                 moment::EXAMPLES
             )
         })
+    }
+}
+
+impl Position {
+    /// Applies the parameter or field `by`, which selects the kind of time.
+    pub(crate) fn by(self, by: Option<&str>) -> Result<Self, Problem> {
+        let Some(by) = by else { return Ok(self) };
+        let invalid = |error| Problem::malformed(format!("by={} is invalid: {error}", visible(by, "")));
+        match (self, by.parse().map_err(invalid)?) {
+            (Self::AtTime(ms, _), kind) => Ok(Self::AtTime(ms, kind)),
+            // The request for the next page repeats the parameters of the first.
+            (cursor @ Self::After(_), _) => Ok(cursor),
+            _ => Err(Problem::malformed(
+                "by applies only to a position that is a time, such as @-1h: specify one, or omit by",
+            )),
+        }
     }
 }
 
@@ -90,7 +111,7 @@ pub(crate) async fn resolve(
         Position::Newest(count) => newest::find(client, topic, partitions, count).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
         Position::Last => offsets(client, topic, partitions, OffsetQuery::Last).await?,
-        Position::AtTime(ms) => offsets(client, topic, partitions, OffsetQuery::AtTime { ms }).await?,
+        Position::AtTime(ms, by) => offsets_by(client, topic, partitions, OffsetQuery::AtTime { ms }, by).await?,
     };
     cursor.topic = Some(topic.id);
     Ok(cursor)
@@ -109,8 +130,18 @@ pub(super) async fn offsets(
     partitions: &[PartitionIndex],
     query: OffsetQuery,
 ) -> Result<Cursor, Problem> {
+    offsets_by(client, topic, partitions, query, TimeKind::default()).await
+}
+
+async fn offsets_by(
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: &[PartitionIndex],
+    query: OffsetQuery,
+    by: TimeKind,
+) -> Result<Cursor, Problem> {
     let asked = partitions.iter().copied().map(|partition| async move {
-        Ok::<_, Problem>((partition, client.offset(&topic.name, partition, query).await?))
+        Ok::<_, Problem>((partition, client.offset_by(&topic.name, partition, query, by).await?))
     });
     let found: Vec<_> = stream::iter(asked).buffered(ASKED_AT_ONCE).try_collect().await?;
     Ok(found.into_iter().collect())
@@ -151,8 +182,11 @@ mod tests {
         assert_eq!(read("first"), Ok(Position::First));
         assert_eq!(read("last"), Ok(Position::Last));
         assert_eq!(read("42"), Ok(Position::Offset(42)));
-        assert_eq!(read("@1700000000"), Ok(Position::AtTime(1_700_000_000_000)));
-        assert_eq!(read("@2023-11-14T23:13:20 01:00"), Ok(Position::AtTime(1_700_000_000_000)));
+        for time in
+            ["@1700000000", "@2023-11-14T23:13:20 01:00", "2023-11-14 22:13:20.000 UTC", "2023-11-14 23:13:20  01"]
+        {
+            assert_eq!(read(time), Ok(Position::AtTime(1_700_000_000_000, TimeKind::Arrival)), "{time}");
+        }
         assert_eq!(read("-20"), Ok(Position::Newest(20)));
         assert_eq!(read("0.42-1.17"), Ok(Position::After([(0, 42), (1, 17)].into_iter().collect())));
         for text in ["", "-", "newest", "-1h", "0x1", "+1", "@", "18446744073709551616"] {

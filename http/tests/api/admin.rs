@@ -231,3 +231,26 @@ async fn what_is_not_understood_is_refused_by_name() {
     assert_refused(&wrong, 405, "does not support this method");
     assert_eq!(wrong.header("allow"), "GET,HEAD");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn imported_records_are_found_by_either_time_and_are_not_years_of_lag() {
+    let api = crate::records::start(1, 1).await;
+    let records = "/v1/topics/orders/records";
+    let dump =
+        [1_704_067_200_000_i64, 1_717_200_000_000].map(|time| json!({"value": "", "timestamp_ms": time}).to_string());
+    assert_eq!(api.post(records, &[crate::records::NDJSON], dump.join("\n")).await.status, 200);
+    for (query, count) in
+        [("2024-06-01", 2), ("2024-06-01&by=timestamp", 1), ("2024-06-01+00:00:00.001+UTC&by=timestamp", 0)]
+    {
+        assert_eq!(api.get(&format!("{records}?from={query}")).await.text().lines().count(), count, "{query}");
+    }
+    assert_refused(&api.get(&format!("{records}?from=2024-06-01&by=time")).await, 400, "expected arrival");
+    assert_refused(&api.get(&format!("{records}?by=timestamp")).await, 400, "omit by");
+
+    let to = r#"{"topic": "orders", "to": "2024-06-01", "by": "timestamp"}"#;
+    assert_eq!(api.call("PUT", "/v1/groups/billing/offsets", &[], to).await.json()["partitions"][0]["now"], 1);
+    let lag = api.get("/v1/groups/billing").await.json()["partitions"][0].clone();
+    assert!(lag["lag"] == 1 && lag["lag_ms"].as_u64().unwrap() < 86_400_000, "{lag}");
+    let before = r#"{"before": "2024-06-01", "by": "timestamp"}"#;
+    assert_eq!(api.post("/v1/topics/orders/partitions/0/trim", &[], before).await.json()["log_start_offset"], 1);
+}

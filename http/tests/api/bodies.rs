@@ -168,3 +168,19 @@ async fn values_hold_their_memory_until_they_are_taken_and_pages_get_shorter_mea
     drop((untaken, page));
     assert_eq!(values(&api.get(RECORDS).await).len(), 6);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_body_in_another_format_is_named() {
+    let api = start(1, 1).await;
+    for (body, format) in
+        [("a\rb\r", r"\r alone"), ("[{\"value\":\"a\"}]", "a JSON array"), ("{\n}", "spans several lines")]
+    {
+        let (as_lines, as_json) =
+            (api.post(LINES, &[], body).await.json(), api.post(RECORDS, &[NDJSON], body).await.json());
+        assert!(as_lines["warning"].as_str().unwrap().contains(format), "{as_lines}");
+        assert!(as_json["detail"].as_str().unwrap().contains(format), "{as_json}");
+    }
+    assert!(api.post(LINES, &[], "a\r\n\nb").await.json().get("warning").is_none());
+    let dump = api.get(RECORDS).await.body;
+    assert!(api.post(LINES, &[], dump).await.text().contains("a JSON dump"));
+}

@@ -287,3 +287,14 @@ async fn a_browser_logs_in_and_returns_to_its_page() {
     assert_eq!(elsewhere.header("location"), "/console");
     assert!(post(&api, "/console/logout", "").await.header("set-cookie").contains("Max-Age=0"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_by_time_uses_the_time_that_is_shown() {
+    let (january, june) = (1_704_067_200_000, 1_717_200_000_000);
+    let api = with(1, [january, june, january, june + 1].map(|time| Record::new("imported", time))).await;
+    let search = format!("{ORDERS}?q=2024-06-01+00:00:00.000+UTC");
+    let page = api.get(&search).await;
+    assert_eq!(shown(&page), [(0, 1), (0, 3)]);
+    assert_eq!(shown(&api.get(&link(&page, "Older").unwrap()).await), [(0, 0)]);
+    assert_eq!(shown(&api.get(&format!("{search}&by=arrival")).await).len(), 4);
+}

@@ -57,7 +57,7 @@ async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name,
     let rows = rows(&group, &lags);
     let part = Part::of(fields, rows.len());
     let behind: u64 = lags.values().map(|lag| lag.records).sum();
-    let is_unknown = |row: &&Row<'_>| row.committed.is_some() && row.lag.is_none() && names.contains_key(&row.id.topic);
+    let is_unknown = |row: &&Row<'_>| row.committed.is_some() && row.lag.is_none();
     let unknown = rows.iter().filter(is_unknown).count();
     let may_manage = rights.on_group(GroupRight::Manage, &name);
     let content = html! {
@@ -172,7 +172,7 @@ fn partition(row: &Row<'_>, topic: Option<&TopicName>) -> Markup {
             th scope="row" {
                 @match topic {
                     Some(topic) => a href=(topics::address(topic)) { (text(&topic.to_string())) },
-                    None => span.muted { "deleted topic " (id) },
+                    None => span.muted { "topic " (id) " (deleted or not visible to you)" },
                 }
                 " " (index)
             }

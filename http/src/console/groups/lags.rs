@@ -13,17 +13,15 @@ use std::{
 use futures::{StreamExt, stream};
 use lru::LruCache;
 use parking_lot::Mutex;
-use quorate::{GroupInfo, GroupSummary, Lag, LoginName, Name, PartitionId, TopicId};
+use quorate::{GroupInfo, GroupSummary, LoginName, Name, TopicId};
+use quorate_views::RetainedOffsets;
 use tokio::time::timeout;
 
 use super::trend::{Trend, trend};
 use crate::{
     Shared,
     caller::Caller,
-    console::{
-        permissions::Rights,
-        snapshot::{end, see},
-    },
+    console::{permissions::Rights, snapshot::see},
     problem::Problem,
 };
 
@@ -127,39 +125,28 @@ impl Last {
 async fn look(shared: &Shared, caller: &Caller) -> Result<Vec<Group>, Problem> {
     let client = &caller.client;
     let (seen, groups) = tokio::try_join!(see(shared, caller), async { Ok(client.groups().await?) })?;
-    let partitions =
-        seen.topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
-    let bounds: HashMap<PartitionId, (u64, u64)> = partitions
-        .map(|(topic, partition)| {
-            // Deleted records do not count as lag.
-            let start = partition.replicas.iter().map(|replica| replica.log_start_offset).max().unwrap_or(0);
-            (PartitionId { topic, index: partition.index }, (start, end(partition)))
-        })
-        .collect();
-    let bounds = &bounds;
+    let retained = &RetainedOffsets::of(seen.topics.iter());
     let groups = stream::iter(groups.into_iter().enumerate()).map(|(number, summary)| async move {
         let group = if number < GROUPS_MAX { client.group(&summary.name).await.ok() } else { None };
-        Group { behind: group.map(|group| behind(&group, bounds)), summary }
+        Group { behind: group.and_then(|group| behind(&group, retained)), summary }
     });
     Ok(groups.buffered(AT_ONCE).collect().await)
 }
 
-/// Computes a group's lag from its committed offsets and the start and end offsets of the partitions.
-fn behind(group: &GroupInfo, bounds: &HashMap<PartitionId, (u64, u64)>) -> Behind {
+/// Computes a group's lag. It is unknown if all of the group's topics are deleted or hidden from the user.
+fn behind(group: &GroupInfo, retained: &RetainedOffsets) -> Option<Behind> {
     let mut behind = Behind::default();
-    for (partition, committed) in &group.committed {
-        let Some((start, end)) = bounds.get(partition) else { continue };
-        let records = Lag::records_after(committed.offset, *start..*end);
+    for (partition, records) in retained.lags(group) {
         behind.records += records;
         *behind.topics.entry(partition.topic).or_default() += records;
     }
-    behind
+    (group.committed.is_empty() || !behind.topics.is_empty()).then_some(behind)
 }
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use quorate::{CommittedOffset, GroupState};
+    use quorate::{CommittedOffset, GroupState, PartitionId};
 
     use super::*;
 
@@ -177,8 +164,9 @@ mod tests {
             members: Vec::new(),
             committed: committed.map(|(id, offset)| (id, CommittedOffset { offset, committed_at_ms: 0 })).to_vec(),
         };
-        let bounds = [(partition(1, 0), (0, 42)), (partition(1, 1), (10, 20)), (partition(2, 0), (0, 7))];
-        let behind = behind(&group, &bounds.into_iter().collect());
+        let bounds = [(partition(1, 0), 0..42), (partition(1, 1), 10..20), (partition(2, 0), 0..7)];
+        assert!(behind(&group, &RetainedOffsets::default()).is_none(), "hidden topics are not up to date");
+        let behind = behind(&group, &bounds.into_iter().collect()).unwrap();
         assert_eq!((behind.records, behind.topics), (12, BTreeMap::from([(TopicId(1), 12), (TopicId(2), 0)])));
     }
 

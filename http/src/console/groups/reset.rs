@@ -14,7 +14,7 @@ use crate::{
         display::{now_ms, number},
         fields::Fields,
         layout::{self, Section},
-        records::{Cursor, Search, in_time, parse_search},
+        records::{Cursor, Search, offset_in_time, parse_search, time_kind, time_kind_select},
         text::text,
     },
     problem::Problem,
@@ -95,9 +95,10 @@ async fn offsets_wanted(caller: &Caller, topic: &str, fields: &Fields) -> Result
         }
     };
     let to = read(fields.get("to"), now_ms()).map_err(Problem::malformed)?;
+    let by = time_kind(fields).map_err(Problem::malformed)?;
     let positions = partitions.into_iter().map(|partition| (partition, to)).collect();
     let planned =
-        plan_reset(positions, |partition, query| in_time(caller.client.offset(&topic.name, partition, query)));
+        plan_reset(positions, |partition, query| offset_in_time(&caller.client, &topic, partition, query, by));
     let offsets = planned.await.map_err(|error| match error {
         ResetError::Lookup(why) => Problem::not_ready(why),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
@@ -180,6 +181,11 @@ fn form(group: &GroupInfo, topics: &[TopicInfo], fields: &Fields, problem: Optio
                 input name="to" value=(fields.get("to")) required list="positions" autocomplete="off" spellcheck="false";
                 datalist #positions { option value="first"; option value="last"; option value="@-1h"; }
                 small { "first, last, an offset, or a time in UTC: @-1h, 2026-01-31 12:00" }
+            }
+            label {
+                span { "Times refer to" }
+                (time_kind_select(fields))
+                small { "The console shows record timestamps. The arrival time is when the leader received a record." }
             }
             label {
                 span { "Partition" }

@@ -9,6 +9,8 @@ use quorate::Record;
 pub(super) enum Filter {
     /// All of them.
     All,
+    /// Those with this timestamp or a later one.
+    Since(i64),
     /// Those with this key, exactly.
     Key(Vec<u8>),
     /// Those with this text in their key, value or headers, ignoring ASCII case.
@@ -30,6 +32,7 @@ impl Filter {
     pub(super) fn find(&self, record: &Record) -> Option<Hit> {
         match self {
             Self::All => Some(Hit::Whole),
+            Self::Since(ms) => (record.timestamp_ms >= *ms).then_some(Hit::Whole),
             Self::Key(key) => (record.key.as_deref() == Some(key.as_slice())).then_some(Hit::Whole),
             Self::Text(text) => {
                 let within = |bytes: Option<&[u8]>| bytes.and_then(|bytes| find(bytes, text));

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{PartitionIndex, TopicInfo, TopicRight};
+use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicRight};
 
 use super::{
     cursor::Cursor,
@@ -24,7 +24,7 @@ use crate::{
     caller::Caller,
     console::{
         assets,
-        display::{count, now_ms, number},
+        display::{count, now_ms, number, when},
         fields::Fields,
         layout::{self, Section},
         permissions::Rights,
@@ -71,6 +71,7 @@ pub(super) async fn show(
 async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
     let line = fields.get("q");
     let search = search::parse(line, now_ms()).map_err(Problem::malformed)?;
+    let by = search::time_kind(fields).map_err(Problem::malformed)?;
     let in_all = fields.raw("all").is_some();
     let is_search = matches!(search, Search::Key(_) | Search::Text(_));
     let _turn = match is_search {
@@ -82,13 +83,14 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let _memory = shared.read_bytes.claim(MEMORY_BYTES).await?;
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
-    let plan = Plan::new(&caller.client, topic, &search, in_all, begin).await?;
+    let plan = Plan::new(&caller.client, topic, &search, in_all, by, begin).await?;
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
     let scan = Scan { client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
     let found = scan.page(lanes, &before).await;
     let address = |name: &str, cursor: &Cursor| {
-        paths::search(&topic.name, line, &format!("{}&{name}={cursor}", if in_all { "&all" } else { "" }))
+        let (all, by) = (if in_all { "&all" } else { "" }, if by == TimeKind::Arrival { "&by=arrival" } else { "" });
+        paths::search(&topic.name, line, &format!("{all}{by}&{name}={cursor}"))
     };
     let is_one_place = matches!(search, Search::Offset { partition: None, .. }) && topic.config.partitions > 1;
     let is_last = found.until.places.is_empty() || is_one_place && walk == Walk::Forward;
@@ -99,7 +101,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
         (troubles(&found.troubles))
         section #found {
-            p #progress role="status" { (said(&search, walk, &found, is_first_page)) }
+            p #progress role="status" { (said(&search, by, walk, &found, is_first_page)) }
             (row::table(&topic.name, &found.rows, "Records"))
             nav.row aria-label="More records" {
                 @if walk == Walk::Back {
@@ -132,7 +134,7 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
 }
 
 /// Describes the results and the progress of the search.
-fn said(search: &Search, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
+fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
     let Cursor { looked, found: found_until_now, .. } = found.until;
     html! {
         @match (search, walk) {
@@ -149,7 +151,11 @@ fn said(search: &Search, walk: Walk, found: &Found, is_first_page: bool) -> Mark
             },
             _ if found.rows.is_empty() && !found.troubles.is_empty() => {},
             (Search::Newest, _) if found.rows.is_empty() => "No records yet.",
-            (Search::Time { .. }, _) if found.rows.is_empty() => "No records at or after this time.",
+            (Search::Time { ms }, Walk::Forward) => {
+                @if !found.rows.is_empty() { "Records" } @else if found.left > 0 { "So far, no records" } @else { "No records" }
+                @if by == TimeKind::Arrival { " that arrived" } @else { " with a timestamp" }
+                " at or after " (when(*ms)) "."
+            },
             _ if found.rows.is_empty() => "No matching record.",
             (Search::Newest, Walk::Back) if is_first_page => "The newest records.",
             (_, Walk::Back) => "Older records, newest first.",
@@ -164,9 +170,9 @@ fn of_key(topic: &TopicInfo, line: &str, key: &str, in_all: bool) -> Markup {
     html! {
         @if topic.config.partitions > 1 && !in_all {
             p.note {
-                "Producers send this key to partition " (partition) ", so only that one is searched. "
+                "Quorate's producers and the Java client send this key to partition " (partition) ", so only that one is searched. "
                 a href=(paths::search(&topic.name, line, "&all")) { "Search all " (number(topic.config.partitions.into())) }
-                " if partitions were added to the topic, or if a producer uses a different partitioner."
+                " if partitions were added to the topic, or if a producer uses another partitioner, as librdkafka and Sarama do by default."
             }
         }
     }
@@ -195,6 +201,7 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
         form.row method="get" action=(address(&topic.name)) role="search" {
             input type="search" name="q" value=(fields.get("q")) aria-label="Find records" aria-describedby="search-help"
                 placeholder="42, 3@42, @-10m, key:order-17 or text" autocomplete="off" spellcheck="false";
+            (search::time_kind_select(fields))
             button.quiet { "Find" }
             @if topic.partitions.len() <= crate::records::PARTITIONS_MAX {
                 button.quiet #follow type="button" hidden data-follow=(format!("{}/records", paths::api(&topic.name))) { "Follow" }
@@ -206,8 +213,10 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
             dl.facts {
                 dt { code { "42" } } dd { "the record at this offset, and the following records" }
                 dt { code { "3@42" } } dd { "the same in partition 3" }
-                dt { code { "@-10m" } } dd { "records written in the last ten minutes, oldest first" }
-                dt { code { "2026-01-31 12:00" } } dd { "records written at or after this time (UTC)" }
+                dt { code { "@-10m" } } dd { "records from the last ten minutes, oldest first" }
+                dt { code { "2026-01-31 12:00" } } dd { "records at or after this time, in UTC unless an offset such as +01:00 follows" }
+                dt { "Record timestamp" } dd { "times refer to the timestamp that the producer set, which the table shows (default)" }
+                dt { "Arrival time" } dd { "times refer to when the leader received the record, which is the default of the CLI and the HTTP API" }
                 dt { code { "key:order-17" } } dd { "records with this key, newest first" }
                 dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest first" }
                 dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }

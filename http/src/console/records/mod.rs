@@ -29,8 +29,8 @@ use crate::Shared;
 pub(crate) use throttle::Throttle;
 pub(super) use {
     cursor::Cursor,
-    plan::{in_time, offsets},
-    search::{Search, parse as parse_search},
+    plan::{offset_in_time, offsets},
+    search::{Search, parse as parse_search, time_kind, time_kind_select},
     write::FORM_BYTES_MAX,
 };
 

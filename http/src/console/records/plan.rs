@@ -3,7 +3,7 @@
 use std::{ops::Range, time::Duration};
 
 use futures::{StreamExt, stream};
-use quorate::{Client, Error, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TopicInfo, partition_of_key};
+use quorate::{Client, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo, partition_of_key};
 
 use super::{
     cursor::Cursor,
@@ -44,6 +44,7 @@ impl Plan {
         topic: &TopicInfo,
         search: &Search,
         in_all: bool,
+        by: TimeKind,
         begin: Begin,
     ) -> Result<Self, Problem> {
         let partitions: Vec<PartitionIndex> = match search {
@@ -54,6 +55,8 @@ impl Plan {
         let wanted = match search {
             Search::Key(key) => Filter::Key(key.clone().into_bytes()),
             Search::Text(text) => Filter::Text(text.clone().into_bytes()),
+            // Timestamps may be out of order, so earlier records can follow the first match.
+            Search::Time { ms } if by == TimeKind::Timestamp && !matches!(begin, Begin::Older(_)) => Filter::Since(*ms),
             Search::Newest | Search::Offset { .. } | Search::Time { .. } => Filter::All,
         };
         let ends = |partitions| offsets(client, topic, partitions, OffsetQuery::Last);
@@ -88,7 +91,7 @@ impl Plan {
                 (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
             (Begin::Search, Search::Time { ms }) => {
-                let at_time = offsets(client, topic, partitions.clone(), OffsetQuery::AtTime { ms: *ms });
+                let at_time = offsets_by(client, topic, partitions.clone(), OffsetQuery::AtTime { ms: *ms }, by);
                 let (starts, ends) = tokio::join!(at_time, ends(partitions));
                 (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
@@ -182,9 +185,19 @@ pub(in crate::console) async fn offsets(
     partitions: Vec<PartitionIndex>,
     query: OffsetQuery,
 ) -> Offsets {
+    offsets_by(client, topic, partitions, query, TimeKind::Arrival).await
+}
+
+async fn offsets_by(
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: Vec<PartitionIndex>,
+    query: OffsetQuery,
+    by: TimeKind,
+) -> Offsets {
     stream::iter(partitions)
         .map(|partition| async move {
-            let answer = in_time(client.offset(&topic.name, partition, query)).await;
+            let answer = offset_in_time(client, topic, partition, query, by).await;
             (partition, answer)
         })
         .buffered(ASKED_AT_ONCE)
@@ -192,10 +205,19 @@ pub(in crate::console) async fn offsets(
         .await
 }
 
-/// Applies the timeout to a request and converts errors to messages.
-pub(in crate::console) async fn in_time<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    match tokio::time::timeout(ANSWER_TIME, answer).await {
+/// Looks up an offset with a timeout, and converts errors to messages.
+pub(in crate::console) async fn offset_in_time(
+    client: &Client,
+    topic: &TopicInfo,
+    partition: PartitionIndex,
+    query: OffsetQuery,
+    by: TimeKind,
+) -> Result<u64, String> {
+    match tokio::time::timeout(ANSWER_TIME, client.offset_by(&topic.name, partition, query, by)).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
+        Err(_) if matches!((query, by), (OffsetQuery::AtTime { .. }, TimeKind::Timestamp)) => Err(format!(
+            "no leader finished the lookup by timestamp within {ANSWER_TIME:?}: reload the page to continue it, or select the arrival time"
+        )),
         Err(_) => Err(format!("no leader responded within {ANSWER_TIME:?}")),
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn table(topic: &TopicName, rows: &[Row], caption: &str) -> Markup {
                 thead {
                     tr {
                         th scope="col" { "Record" }
-                        th scope="col" { "Time" }
+                        th scope="col" { "Timestamp" }
                         th scope="col" { "Key" }
                         th scope="col" { "Value" }
                         th.n scope="col" { "Size" }

@@ -2,7 +2,11 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use maud::{Markup, html};
+use quorate::TimeKind;
 use quorate_cluster_config::moment;
+
+use crate::console::fields::Fields;
 
 /// The maximum length of a search term in bytes.
 const NEEDLE_BYTES_MAX: usize = 1_024;
@@ -32,8 +36,11 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
     if line.is_empty() {
         return Ok(Search::Newest);
     }
-    if let Some(time) = line.strip_prefix('@') {
-        return Ok(Search::Time { ms: time_at(time, now_ms)? });
+    match moment::position(line, UNIX_EPOCH + Duration::from_millis(now_ms.max(0).unsigned_abs())) {
+        Some(Ok(ms)) => return Ok(Search::Time { ms }),
+        Some(Err(why)) if line.starts_with('@') => return Err(why),
+        // Text may begin like a date.
+        Some(Err(_)) | None => {}
     }
     if let Some(key) = line.strip_prefix("key:") {
         return needle(key).map(Search::Key);
@@ -47,10 +54,7 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
         let partition = u32::try_from(partition).map_err(|_| format!("partition {partition} does not exist"))?;
         return Ok(Search::Offset { partition: Some(partition), offset });
     }
-    match utc(line, now_ms) {
-        Some(ms) => Ok(Search::Time { ms }),
-        None => needle(line).map(Search::Text),
-    }
+    needle(line).map(Search::Text)
 }
 
 /// Only digits: `+1` is a text.
@@ -69,33 +73,22 @@ fn needle(text: &str) -> Result<String, String> {
     }
 }
 
-fn time_at(time: &str, now_ms: i64) -> Result<i64, String> {
-    if let Some(ms) = utc(time, now_ms) {
-        return Ok(ms);
+/// Returns the time that a form selects. The default is the one that pages show.
+pub(in crate::console) fn time_kind(fields: &Fields) -> Result<TimeKind, String> {
+    match fields.get("by") {
+        "" => Ok(TimeKind::Timestamp),
+        by => by.parse().map_err(|error| format!("the by parameter is invalid: {error}")),
     }
-    let now = UNIX_EPOCH + Duration::from_millis(now_ms.max(0).unsigned_abs());
-    moment::parse(time, now)
 }
 
-/// Parses a time in the console's format, `2026-01-31 12:00:05.123 UTC`, or a prefix of it.
-fn utc(text: &str, now_ms: i64) -> Option<i64> {
-    const ZERO: &str = "0000-01-01T00:00:00";
-    let text = text.trim_end_matches("UTC").trim_end_matches(['Z', ' ']);
-    let is_date = text.len() >= 10
-        && text.bytes().take(10).enumerate().all(|(at, byte)| match at {
-            4 | 7 => byte == b'-',
-            _ => byte.is_ascii_digit(),
-        });
-    let is_whole =
-        matches!(text.len(), 10 | 13 | 16 | 19..) && matches!(text.as_bytes().get(10), None | Some(b' ' | b'T'));
-    if !is_date || !is_whole || !text.is_ascii() {
-        return None;
+/// The form control for [`time_kind`].
+pub(in crate::console) fn time_kind_select(fields: &Fields) -> Markup {
+    html! {
+        select name="by" aria-label="Times refer to" {
+            option value="timestamp" { "Record timestamp" }
+            option value="arrival" selected[time_kind(fields) == Ok(TimeKind::Arrival)] { "Arrival time" }
+        }
     }
-    let missing = ZERO.get(text.len()..).unwrap_or_default();
-    let whole = format!("{}{missing}Z", text.replacen(' ', "T", 1));
-    let now = UNIX_EPOCH + Duration::from_millis(now_ms.max(0).unsigned_abs());
-    // A time with a UTC offset is already complete.
-    moment::parse(&whole, now).or_else(|_| moment::parse(text, now)).ok()
 }
 
 #[cfg(test)]
