@@ -128,7 +128,7 @@ impl Contexts {
             } else {
                 format!("saved contexts are {}", known.join(", "))
             };
-            Failure::message(format!("context {name} does not exist, {known}, see `quorate context add`"))
+            Failure::message(format!("context {name} does not exist, {known}, see `quorate context add --help`"))
         })
     }
 }
@@ -222,7 +222,10 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!format!("{contexts:?}").contains("hush"));
         let unknown = contexts.get(&named("test")).unwrap_err().to_string();
-        assert_eq!(unknown, "context test does not exist, saved contexts are prod, staging, see `quorate context add`");
+        assert_eq!(
+            unknown,
+            "context test does not exist, saved contexts are prod, staging, see `quorate context add --help`"
+        );
     }
 
     #[test]

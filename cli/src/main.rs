@@ -21,6 +21,8 @@ mod moment;
 mod output;
 mod progress;
 #[cfg(test)]
+mod recommendations;
+#[cfg(test)]
 mod reference;
 mod saved_login;
 mod secret;

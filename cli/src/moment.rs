@@ -1,12 +1,44 @@
-//! Timestamp arguments of the form `@TIMESTAMP`.
+//! Arguments that are times.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) use quorate_cluster_config::moment::{EXAMPLES, parse};
+use clap::Args;
+use quorate::TimeKind;
+pub(crate) use quorate_cluster_config::moment::{EXAMPLES, position};
 
+use crate::error::Failure;
 use crate::output;
 
-/// Writes a time so that [`parse`] can read it.
+/// The paragraph on times in the help of each command that takes one.
+pub(crate) const HELP: &str = "\
+TIME is a date (2026-01-31), a date and time (2026-01-31T12:00, or '2026-01-31 12:00:05.123 UTC' as in the console), a \
+relative time (@-1h) or a Unix time in seconds, milliseconds, microseconds or nanoseconds (@1700000000; 10, 13, 16 or \
+19 digits). Dates and times are in UTC unless an offset such as +01:00 follows, and may also start with @.
+
+In each partition, TIME stands for the offset of the first record at or after it. By default (--by arrival), a \
+record's time is when the leader received its batch. With --by timestamp, it is the record's own timestamp, as for \
+Kafka clients and in the console. Timestamps may be out of order, so earlier ones can follow that offset.";
+
+/// The flag that selects the kind of time.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct ByArg {
+    /// The time to which TIME refers: a record's arrival at the leader, or its own timestamp [default: arrival]
+    #[arg(long, value_name = "arrival|timestamp")]
+    by: Option<TimeKind>,
+}
+
+impl ByArg {
+    /// Returns the kind of time. `has_time` is true if one of the command's positions is a time.
+    pub(crate) fn kind(self, has_time: bool) -> Result<TimeKind, Failure> {
+        if self.by.is_some() && !has_time {
+            let message = "--by applies only to a position that is a time, specify one such as @-1h, or omit --by";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        Ok(self.by.unwrap_or_default())
+    }
+}
+
+/// Writes a time so that [`position`] can read it after an `@`.
 pub(crate) fn write(time: SystemTime) -> String {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().to_string()
 }

@@ -129,7 +129,7 @@ impl Target {
             ))),
             Server::WithSecret => {
                 let message = "specify a server as HOST:PORT, without credentials, which other users could see: set \
-                    QUORATE_TOKEN, or save the cluster with `quorate context add`";
+                    QUORATE_TOKEN, or save the cluster with `quorate context add NAME HOST:PORT --login USER`";
                 Err(Failure::Usage(message.to_owned()))
             }
         };

@@ -122,3 +122,18 @@ fn what_belongs_to_the_cluster_itself_is_shown_only_on_request() {
     assert_eq!(names(&["topic", "list"]), ["orders"]);
     assert_eq!(names(&["topic", "list", "--all"]), ["_quorate/consumer-groups", "orders"]);
 }
+
+#[test]
+fn a_group_reads_up_to_a_position_and_from_the_last_records() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders"], b"");
+    local.ok(&["produce", "orders"], b"0\n1\n2\n3\n4\n");
+    let consume = |more: &[&str]| text(&local, &[&["consume", "orders", "--group", "billing"], more].concat());
+    assert_eq!(consume(&["--until", "2"]), "0\n1\n");
+    assert_eq!(consume(&["--until", "1"]), "");
+    assert_eq!(consume(&["--until", "3", "--follow"]), "2\n");
+    let refused = local.run(&["consume", "orders", "--group", "billing", "--from", "-4"], b"");
+    let refused = String::from_utf8(refused.stderr).unwrap();
+    local.paste(&format!("{} --yes", support::recommended(&refused, "group reset")), b"");
+    assert_eq!(consume(&["--until", "99", "--count", "9"]), "1\n2\n3\n4\n");
+}

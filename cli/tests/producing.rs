@@ -216,3 +216,33 @@ fn a_json_dump_is_restored_with_keys_headers_timestamps_and_partitions() {
     let as_values = text(local.run(&["produce", "small"], dump.as_bytes()).stderr);
     assert!(as_values.contains("use --format json"), "{as_values}");
 }
+
+#[test]
+fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders"], b"");
+    let lines = "{\"value\":\"a\"}\n{\"value\":\"b\"}\n";
+    let utf16: Vec<u8> = lines.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let files: [&[u8]; 5] = [
+        br#"[{"value":"a"},{"value":"b"}]"#,
+        b"[\r\n  {\"value\": \"a\"},\r\n  {\"value\": \"b\"}\r\n]\r\n",
+        b"{\n  \"value\": \"a\"\n}\n{\n  \"value\": \"b\"\n}\n",
+        b"{\"value\":\"a\"}\r{\"value\":\"b\"}\r",
+        &utf16,
+    ];
+    for file in files {
+        let warned = text(local.run(&["produce", "orders"], file).stderr);
+        let refused = local.refused(&["produce", "orders", "--format", "json"], file);
+        for message in [warned, refused] {
+            assert_eq!(text(local.paste(support::recommended(&message, " "), file)), lines, "{message}");
+        }
+        let explicit = text(local.run(&["produce", "orders", "--format", "lines"], file).stderr);
+        assert!(!explicit.contains("looks like"), "{explicit}");
+    }
+
+    local.ok(&["topic", "create", "unpacked"], b"");
+    let gzip = local.paste("gzip", lines.as_bytes());
+    let refused = local.refused(&["produce", "unpacked"], &gzip);
+    local.paste(&support::recommended(&refused, "gunzip").replacen('…', "cat", 1).replace('…', "unpacked"), &gzip);
+    assert_eq!(text(local.ok(&["consume", "unpacked"], b"")), lines);
+}

@@ -144,3 +144,40 @@ fn a_replica_that_catches_up_is_seen() {
     assert_eq!((&behind["lag_records"], &behind["log_end_offset"]), (&json!(37), &json!(63)));
     assert!(behind["log_bytes"].as_u64().is_some_and(|bytes| bytes > 0), "{behind}");
 }
+
+#[test]
+fn consume_starts_at_the_last_records_and_ends_at_a_position() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders", "--partitions", "2"], b"");
+    let record = |(partition, time)| {
+        format!("{}\n", json!({ "partition": partition, "timestamp_ms": time, "value": format!("{time}") }))
+    };
+    let dump = [(0, 1), (0, 2), (0, 9), (1, 3), (1, 4), (1, 5)].map(record).concat();
+    local.ok(&["produce", "orders", "--format", "json"], dump.as_bytes());
+    let read = |flags: &str| {
+        let printed = text(&local, &[vec!["consume", "orders"], flags.split(' ').collect()].concat());
+        let mut values: Vec<&str> = printed.lines().collect();
+        values.sort_unstable();
+        values.concat()
+    };
+    let soon = format!("--follow --until @{}", now_ms() + 1_000);
+    for (flags, values) in [
+        (&*soon, "123459"),
+        ("--from -3", "459"),
+        ("--from=-2 --partition 0", "29"),
+        ("--from -99", "123459"),
+        ("--from -0", ""),
+        ("--until 1", "13"),
+        ("--until 2 --follow", "1234"),
+        ("--until 99 --count 99", "123459"),
+        ("--until 2 --count 1 --partition 1", "3"),
+        ("--from -3 --until -1", "45"),
+        ("--from 2020-01-01 --until 2999-01-01", "123459"),
+        ("--until 2020-01-01", ""),
+    ] {
+        assert_eq!(read(flags), values, "{flags}");
+    }
+    for mistake in [["--from", "2", "--until", "1"], ["--from", "2", "--by", "timestamp"]] {
+        assert_eq!(local.run(&[&["consume", "orders"], &mistake[..]].concat(), b"").status.code(), Some(2));
+    }
+}

@@ -58,9 +58,10 @@ fn the_context_in_use_gets_the_new_fingerprint_and_no_other_one_does() {
     home.ok(&format!("context add other 127.0.0.1:{port} --ca {former}"));
     home.ok(&format!("context use {context}"));
 
-    home.ok("tls rotate-ca");
+    let begun = String::from_utf8(home.ok("tls rotate-ca").stdout).unwrap();
+    let finish = support::recommended(&begun, "--finish").trim_start_matches("quorate ");
     assert_eq!(home.trusted(&context), former);
-    let finished = home.ok("tls rotate-ca --finish --output json");
+    let finished = home.ok(&format!("{finish} --output json"));
     let view: serde_json::Value = serde_json::from_slice(&finished.stdout).unwrap();
     let present = view["fingerprint"].as_str().unwrap();
     assert_ne!(present, former);

@@ -159,12 +159,15 @@ fn a_local_node_is_killed_restarted_and_stopped() {
         serde_json::from_slice::<serde_json::Value>(&status).unwrap()["nodes"][0]["state"].clone()
     };
     assert_eq!(state(), "up");
-    assert!(local.refused(&["local", "start", "--detach", "--dir"], b"").contains("is already running"));
+    let running = local.refused(&["local", "start", "--detach", "--dir"], b"");
+    assert!(running.contains("is already running"), "{running}");
     local.ok(&["local", "kill", "1", "--dir"], b"");
     assert_eq!(state(), "stopped");
-    local.ok(&["local", "restart", "1", "--dir"], b"");
+    let killed = local.refused(&["local", "kill", "1", "--dir"], b"");
+    // Without --dir, the commands would reach the default cluster.
+    local.paste(support::recommended(&killed, "local restart 1 --dir"), b"");
     assert_eq!(state(), "up");
-    local.ok(&["local", "stop", "--dir"], b"");
+    local.paste(support::recommended(&running, "local stop --dir"), b"");
     assert_eq!(state(), "stopped");
 }
 

@@ -76,8 +76,8 @@ fn what_would_keep_a_cluster_open_is_found_before_it_starts() {
     let name = format!("local-{}", home.port);
     assert!(home.run(&["context", "add", &name, "10.0.0.1:7101"]).status.success());
     let refused = home.refused(&[]);
-    assert!(refused.contains(&format!("`quorate context remove {name}`")), "{refused}");
-    assert!(home.run(&["context", "remove", &name]).status.success());
+    let remove: Vec<&str> = support::recommended(&refused, "context remove").split(' ').skip(1).collect();
+    assert!(remove.contains(&&*name) && home.run(&remove).status.success(), "{refused}");
 
     let saved = home.path().join(".config/quorate/contexts.toml");
     fs::write(&saved, "nonsense").unwrap();

@@ -39,6 +39,17 @@ pub struct Ran {
     pub took: Duration,
 }
 
+/// Returns the arguments of the command in backticks that a message recommends and that begins with `quorate {start}`.
+///
+/// # Panics
+/// If there is none.
+#[must_use]
+pub fn recommended<'a>(message: &'a str, start: &str) -> Vec<&'a str> {
+    let mut commands = message.split('`').filter_map(|quoted| quoted.strip_prefix("quorate "));
+    let command = commands.find(|command| command.starts_with(start));
+    command.unwrap_or_else(|| panic!("`quorate {start}` is not recommended: {message}")).split(' ').collect()
+}
+
 impl Cli {
     /// `quorate`, with these servers in its environment.
     #[must_use]

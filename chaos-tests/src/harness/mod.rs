@@ -16,7 +16,7 @@ mod writers;
 
 pub use binaries::{binary, find_binary};
 pub use check::{Acknowledged, Consumed, Summary, check};
-pub use cli::{Cli, Ran};
+pub use cli::{Cli, Ran, recommended};
 pub use cluster::{Cluster, all_up, connect, create_topic, replicas_agree, servers, try_connect};
 pub use consume::consume_all;
 pub use node::{Memory, Node, NodeKind, WayIn};

@@ -9,7 +9,7 @@ use std::{
 
 use quorate::{Client, ClusterInfo, Name, NodeId, NodeState, ProducerRecord, Record, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{
-    Cluster, Journal, Node, NodeKind, Reader, WayIn, Writers, alone, consume_all, until,
+    Cluster, Journal, Node, NodeKind, Reader, WayIn, Writers, alone, consume_all, recommended, until,
 };
 
 use crate::{assert_exactly_once, show};
@@ -83,11 +83,11 @@ async fn add(cluster: &mut Cluster) {
     let index = cluster.start_another(WayIn::Standby);
     let address = cluster.nodes[index].peer_address();
     let waits = async || match cluster.nodes[index].log() {
-        log if log.contains("waiting to be added") => Ok(()),
+        log if log.contains("waiting to be added") => Ok(log),
         log => Err(log),
     };
-    until("the node waits to be added", WITHIN, waits).await;
-    let said = run(cluster, &["node", "add", &address]).await;
+    let (log, _) = until("the node waits to be added", WITHIN, waits).await;
+    let said = run(cluster, &recommended(&log, "node add")).await;
     let expected = format!("node {} at {address} is part of the cluster and has ", index + 1);
     assert!(said.starts_with(&expected), "{said}");
 }
@@ -187,8 +187,7 @@ async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
     // The user's topic needs three nodes. The message names only this topic.
     let refused = cluster.cli().refused(1, &["node", "remove", "3"], b"").await;
     assert!(refused.contains("replication factor of orders;"), "{refused}");
-    assert!(refused.contains("`quorate topic alter orders --replication-factor 2`"), "{refused}");
-    run(&cluster, &["topic", "alter", "orders", "--replication-factor", "2"]).await;
+    run(&cluster, &recommended(&refused, "topic alter")).await;
     remove(&mut cluster, 3).await;
     let client = cluster.client().await;
     has_replicas(&client, 2).await.unwrap();
@@ -268,7 +267,7 @@ async fn a_node_given_up_with_the_only_replica_of_a_partition_may_come_back() {
     assert!(message.contains("partitions of orders") && message.contains("remove 4 --cancel"), "{message}");
     assert_eq!(ids(&info(&cluster).await), [1, 2, 3, 4]);
 
-    run(&cluster, &["node", "remove", "4", "--cancel"]).await;
+    run(&cluster, &recommended(&message, "node remove")).await;
     cluster.nodes[3].start();
     cluster.wait_until_up().await;
     assert_eq!(consume_all(&cluster.client().await, &topic).await.len(), 4);

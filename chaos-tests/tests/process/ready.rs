@@ -11,7 +11,7 @@ use std::{
 };
 
 use quorate_chaos_tests::{
-    harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, servers, until},
+    harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, recommended, servers, until},
     node_faults::NodeFaults,
 };
 use tempfile::TempDir;
@@ -52,13 +52,13 @@ async fn until_ready(node: &Node, arguments: &[&str]) {
 }
 
 /// Waits until the node says that it is not ready for this reason.
-async fn until_not_ready(node: &Node, arguments: &[&str], reason: &str) {
+async fn until_not_ready(node: &Node, arguments: &[&str], reason: &str) -> String {
     let asked = async || {
         let answer = ready(node, arguments);
         let said = String::from_utf8_lossy(&answer.stderr).into_owned();
-        if answer.status.code() == Some(1) && said.contains(reason) { Ok(()) } else { Err(format!("{answer:?}")) }
+        if answer.status.code() == Some(1) && said.contains(reason) { Ok(said) } else { Err(format!("{answer:?}")) }
     };
-    until(reason, WITHIN, asked).await;
+    until(reason, WITHIN, asked).await.0
 }
 
 async fn start_all(nodes: &mut [Node]) {
@@ -210,11 +210,11 @@ async fn a_node_that_has_lost_its_disk_has_caught_up_once_the_old_replicas_are_r
     fs::remove_dir_all(&nodes[2].data_dir).unwrap();
     nodes[2].start();
     until_ready(&nodes[2], &[]).await;
-    until_not_ready(&nodes[2], &["--caught-up"], "run `quorate node remove 3 --dead`").await;
+    let advice = until_not_ready(&nodes[2], &["--caught-up"], "run `quorate node remove 3 --dead`").await;
 
     // The command is refused until the old node counts as down.
     until("the old node is removed", WITHIN, async || {
-        let removal = cli.run(&["node", "remove", "3", "--dead"], b"").await;
+        let removal = cli.run(&recommended(&advice, "node remove"), b"").await;
         if removal.code == Some(0) { Ok(()) } else { Err(removal.stderr) }
     })
     .await;

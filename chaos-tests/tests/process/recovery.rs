@@ -8,7 +8,9 @@ use std::{
 };
 
 use quorate::{Client, NodeState, PartitionInfo, TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cli, Cluster, Journal, NodeKind, Ran, WayIn, Writers, alone, binary, until};
+use quorate_chaos_tests::harness::{
+    Cli, Cluster, Journal, NodeKind, Ran, WayIn, Writers, alone, binary, recommended, until,
+};
 
 use crate::{assert_exactly_once, show};
 
@@ -60,9 +62,9 @@ async fn wait_until_whole(cluster: &Cluster) {
 }
 
 /// Recovers the topic. Retries while the remaining nodes are still opening their replicas.
-async fn recover(cluster: &Cluster) -> String {
+async fn recover(cluster: &Cluster, command: &[&str]) -> String {
     let recovered = async || {
-        let ran = cluster.cli().run(&["topic", "recover", "orders", "--accept-data-loss"], b"").await;
+        let ran = cluster.cli().run(&[command, &["--accept-data-loss"]].concat(), b"").await;
         if ran.stderr.contains("wait and try again") { Err(ran.stderr) } else { Ok(ok(ran)) }
     };
     until("the topic is recovered", WITHIN, recovered).await.0
@@ -149,7 +151,7 @@ async fn lost_replicas_that_come_back_together_elect_nobody() {
         cluster.nodes[node as usize - 1].kill_9();
     }
     wait_until_down(&cluster, &pair).await;
-    let done = recover(&cluster).await;
+    let done = recover(&cluster, &["topic", "recover", "orders"]).await;
     assert_eq!(done.matches(": recovered from replica").count(), hit(&pair), "{done}");
     // The two nodes were a majority of those partitions. They return at the same moment, while producers write.
     let writers = Writers::start(&cluster, &topic, 10, 3, PARTITIONS).await;
@@ -216,7 +218,7 @@ async fn the_metadata_go_on_from_one_node_when_their_majority_is_gone() {
     let (info, took) = until("two new nodes are there", WITHIN, joined).await;
     show("the metadata go on, and two nodes have joined", took);
     assert!(info.metadata_recoveries.len() == 1 && info.metadata_recoveries[0].lost.len() == 2, "{info:?}");
-    let done = recover(&cluster).await;
+    let done = recover(&cluster, &recommended(&done.replace("TOPIC", "orders"), "topic recover")).await;
     assert_eq!(done.matches(": recovered from replica").count(), PARTITIONS as usize, "{done}");
     write(&cluster, &topic, 10, &mut journal).await;
     wait_until_whole(&cluster).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, until};
+use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, recommended, until};
 use serde_json::Value;
 
 const WITHIN: Duration = Duration::from_secs(20);
@@ -23,7 +23,8 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     let status = String::from_utf8(anonymous.ok(&["security", "status"], b"").await).unwrap();
     assert!(status.contains("read, write and delete all") && status.contains("user create"), "{status}");
     // A new cluster begins at an older level of the metadata.
-    let create = ["user", "create", "anna", "--admin", "--output", "json"];
+    let status = status.replace("NAME", "anna");
+    let create = [recommended(&status, "user create"), vec!["--output", "json"]].concat();
     let created = until("there can be users", WITHIN, async || {
         let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
@@ -92,7 +93,16 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     reader.refused(1, &["topic", "list"], b"").await;
     anna.ok(&["grant", "revoke", "bob", "write", "shop/orders"], b"").await;
     let refused = bob.refused(1, &["topic", "describe", "shop/orders"], b"").await;
-    assert!(refused.contains("does not exist"), "{refused}");
+    assert!(refused.contains("does not exist or is not visible to you"), "{refused}");
+    anna.ok(&recommended(&refused, "grant"), b"").await;
+    let exists = anna.refused(1, &["user", "create", "bob", "--password-stdin"], b"a new password\n").await;
+    anna.ok(&[recommended(&exists, "user password"), vec!["--password-stdin"]].concat(), b"a new password\n").await;
+    let bob = anonymous.with_login("bob:a new password");
+    until("bob reads with the new password and permission", WITHIN, async || {
+        let ran = bob.run(&["consume", "shop/orders"], b"").await;
+        if ran.stdout == b"one cup\n" { Ok(()) } else { Err(ran.stderr) }
+    })
+    .await;
     let refused = anna.refused(1, &["user", "delete", "anna", "--yes"], b"").await;
     assert!(refused.contains("would no longer be an administrator"), "{refused}");
     anna.ok(&["user", "delete", "bob", "--yes"], b"").await;

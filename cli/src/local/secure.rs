@@ -267,8 +267,8 @@ pub(crate) fn note_stopped(dir: &LocalDir, cluster: &LocalCluster) {
     if let Some(name) = current.filter(|name| cluster.context.as_ref() == Some(name)) {
         note(&format!(
             "the context {name} is still current: restart its cluster with `quorate local start --dir {}`, or switch \
-             with `quorate context use`",
-            dir.path().display()
+             with `quorate context use NAME`",
+            crate::output::shell_quoted(&dir.path().to_string_lossy())
         ));
     }
 }

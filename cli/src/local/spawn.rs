@@ -71,10 +71,7 @@ pub(crate) fn supports_cluster_secret(program: &Path, cluster: &LocalCluster) ->
 pub(crate) fn exited(dir: &LocalDir, number: u16, log_offset: u64) -> Failure {
     let log_path = dir.log_path(number);
     if log_file::says_removed_since(&log_path, log_offset) {
-        return Failure::message(format!(
-            "node {number} was removed from the cluster and cannot be restarted, add a new node with `quorate local \
-             add`"
-        ));
+        return dir.removed(number);
     }
     match log_file::last_line_since(&log_path, log_offset) {
         Some(line) => Failure::message(format!("node {number} exited: {line}")),

@@ -23,6 +23,7 @@ use super::membership::Membership;
 use super::ports::{self, NodePorts};
 use super::process::ProcessIdentity;
 use crate::error::Failure;
+use crate::output::shell_quoted;
 
 /// The admin socket in a node's data directory.
 const ADMIN_SOCKET: &str = "admin.sock";
@@ -112,13 +113,10 @@ impl LocalCluster {
     }
 
     /// The node with this number, unless it was removed and has stopped.
-    pub(crate) fn member(&self, number: u16) -> Result<&LocalNode, Failure> {
+    pub(crate) fn member(&self, dir: &LocalDir, number: u16) -> Result<&LocalNode, Failure> {
         let node = self.node(number)?;
         if node.standing.removed && node.running().is_none() {
-            return Err(Failure::message(format!(
-                "node {number} was removed from the cluster and cannot be restarted, add a new node with `quorate \
-                 local add`"
-            )));
+            return Err(dir.removed(number));
         }
         Ok(node)
     }
@@ -207,6 +205,23 @@ impl LocalDir {
         &self.path
     }
 
+    /// Returns the flag that a recommended command needs to reach this cluster: nothing, or ` --dir DIR`.
+    pub(crate) fn flag(&self) -> String {
+        match user_dir().as_ref() == Some(&self.path) {
+            true => String::new(),
+            false => format!(" --dir {}", shell_quoted(&self.path.to_string_lossy())),
+        }
+    }
+
+    /// Returns the error for a node that was removed from the cluster.
+    pub(crate) fn removed(&self, number: u16) -> Failure {
+        Failure::message(format!(
+            "node {number} was removed from the cluster and cannot be restarted, add a new node with `quorate local \
+             add{dir_flag}`",
+            dir_flag = self.flag()
+        ))
+    }
+
     pub(crate) fn node_dir(&self, number: u16) -> PathBuf {
         self.path.join(format!("node-{number}"))
     }
@@ -272,8 +287,9 @@ impl LocalDir {
     pub(crate) fn load_existing(&self) -> Result<LocalCluster, Failure> {
         self.load()?.ok_or_else(|| {
             Failure::message(format!(
-                "no local cluster in {}, start one with `quorate local start`",
-                self.path.display()
+                "no local cluster in {}, start one with `quorate local start{dir_flag}`",
+                self.path.display(),
+                dir_flag = self.flag()
             ))
         })
     }
@@ -300,7 +316,7 @@ impl LocalDir {
                 Err(TryLockError::Error(error)) => return Err(failed("lock", &path, &error)),
                 Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
                     return Err(Failure::message(format!(
-                        "another `quorate local` command is changing the cluster in {}, wait for it to finish",
+                        "another command is changing the cluster in {}, wait for it to finish",
                         self.path.display()
                     )));
                 }
@@ -374,7 +390,9 @@ mod tests {
         assert_eq!(bootstrap_args(&cluster, 2), ("--join", vec![7204]), "alone it would form another cluster");
         cluster.note_removed(2);
         assert_eq!(bootstrap_args(&cluster, 4), ("--join", vec![7201, 7202, 7203]), "the last one starts all the same");
-        assert!(cluster.member(1).unwrap_err().to_string().contains("was removed"));
+        assert!(
+            cluster.member(&LocalDir { path: "/local".into() }, 1).unwrap_err().to_string().contains("was removed")
+        );
         assert_eq!(cluster.add(&dir, None).unwrap(), 5, "ports and directories are not used again");
     }
 
@@ -401,7 +419,7 @@ mod tests {
         let dir = LocalDir::resolve(Some(temporary.path())).unwrap();
         let held = dir.lock(Instant::now()).await.unwrap();
         let refused = dir.lock(Instant::now() + 3 * LOCK_POLL).await.unwrap_err().to_string();
-        assert!(refused.starts_with("another `quorate local` command"), "{refused}");
+        assert!(refused.starts_with("another command"), "{refused}");
         drop(held);
         assert!(dir.lock(Instant::now()).await.is_ok());
     }

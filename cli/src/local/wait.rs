@@ -102,8 +102,10 @@ pub(crate) async fn until_formed(
         agreed = 0;
         sleep(CLUSTER_POLL).await;
     }
-    let first = cluster.members().next().map_or(1, |node| node.number);
-    Err(Failure::message(format!("the cluster did not form in time, {missing}, see `quorate local logs {first}`")))
+    let (first, dir_flag) = (cluster.members().next().map_or(1, |node| node.number), dir.flag());
+    Err(Failure::message(format!(
+        "the cluster did not form in time, {missing}, see `quorate local logs {first}{dir_flag}`"
+    )))
 }
 
 /// Waits until every node is up and every partition has a leader and all of its replicas. All running nodes must report
@@ -165,9 +167,9 @@ pub(crate) async fn until_answering(
         sleep(CLUSTER_POLL).await;
     }
     ensure_running(dir, started)?;
-    let number = node.number;
+    let (number, dir_flag) = (node.number, dir.flag());
     Err(Failure::message(format!(
-        "node {number} is running but did not respond in time, {why}, see `quorate local logs {number}`"
+        "node {number} is running but did not respond in time, {why}, see `quorate local logs {number}{dir_flag}`"
     )))
 }
 

@@ -29,6 +29,12 @@ pub(crate) fn free_port() -> u16 {
     ports::reserve_ports(210).expect("free ports")
 }
 
+/// Returns the command in backticks that a message recommends and that contains `part`.
+pub(crate) fn recommended<'a>(message: &'a str, part: &str) -> &'a str {
+    let mut quoted = message.split('`').skip(1).step_by(2);
+    quoted.find(|command| command.contains(part)).unwrap_or_else(|| panic!("{part} is not recommended: {message}"))
+}
+
 impl Local {
     pub(crate) fn start() -> Self {
         Self::start_with(&[])
@@ -50,6 +56,20 @@ impl Local {
         if arguments.last() == Some(&"--dir") {
             command.arg(self.dir.path().join("cluster"));
         }
+        self.output(command, input)
+    }
+
+    /// Runs a command line in a shell, as a user would paste it. It must succeed.
+    pub(crate) fn paste(&self, line: &str, input: &[u8]) -> Vec<u8> {
+        let mut command = Command::new("sh");
+        let path = format!("{}:{}", program().parent().unwrap().display(), std::env::var("PATH").unwrap());
+        command.args(["-c", line]).env("PATH", path);
+        let output = self.output(command, input);
+        assert!(output.status.success(), "{line}: {output:?}");
+        output.stdout
+    }
+
+    fn output(&self, mut command: Command, input: &[u8]) -> Output {
         self.prepare(&mut command);
         let mut child = command.spawn().unwrap();
         // The write fails if the command ends early and closes its stdin.

@@ -57,7 +57,7 @@ pub(crate) async fn run(context: &Context, args: HealthArgs) -> Result<(), Failu
 
 fn unhealthy(reasons: &[String]) -> Failure {
     Failure::message(format!(
-        "the cluster is unhealthy, {}, check `quorate node list` and `quorate topic describe`",
+        "the cluster is unhealthy, {}, check `quorate node list` and `quorate topic describe TOPIC`",
         reasons.join(", ")
     ))
 }

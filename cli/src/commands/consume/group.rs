@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::{Client, CommitMode, ErrorCode, GroupConsumer, Name, PartitionId, ServeFrom, TopicInfo};
+use quorate::{Client, CommitMode, ErrorCode, GroupConsumer, Name, PartitionId, ServeFrom, TimeKind, TopicInfo};
 
-use super::range::{From, Range};
+use super::ends::Ends;
+use super::range::From;
 use super::writer::RecordWriter;
 use crate::closed_pipe;
 use crate::context::Context;
@@ -19,24 +20,27 @@ pub(super) struct GroupRead<'a> {
     pub(super) group: &'a Name,
     pub(super) topic: &'a TopicInfo,
     pub(super) from: From,
+    pub(super) by: TimeKind,
     pub(super) serve_from: ServeFrom,
     /// Wait for more records at the end.
     pub(super) follow: bool,
-    /// The offsets that each partition held when the command began.
-    pub(super) ranges: Vec<Range>,
+    /// True if `ends` do not apply.
+    pub(super) is_endless: bool,
+    pub(super) ends: Ends<'a>,
 }
 
 impl GroupRead<'_> {
     /// Prints the records that this member receives. Returns after `--count` records, or once the group has read all
-    /// records that existed when the command started. With `follow` it runs indefinitely.
+    /// records before the ends.
     pub(super) async fn run(
-        self,
+        mut self,
         context: &Context,
         client: &Client,
         writer: &mut RecordWriter,
     ) -> Result<(), Failure> {
         let builder = client.group_consumer(self.group, [self.topic.name.clone()]);
-        let builder = builder.from(self.from.into()).serve_from(self.serve_from).commit_mode(CommitMode::Manual);
+        let builder =
+            builder.from(self.from.into()).seek_by(self.by).serve_from(self.serve_from).commit_mode(CommitMode::Manual);
         let mut member = context.within("joining the group", builder.build()).await?;
         let read = tokio::select! {
             biased;
@@ -52,26 +56,27 @@ impl GroupRead<'_> {
     }
 
     async fn read(
-        &self,
+        &mut self,
         context: &Context,
         client: &Client,
         member: &mut GroupConsumer,
         writer: &mut RecordWriter,
     ) -> Result<(), Failure> {
-        let counts = writer.is_limited();
-        let is_endless = counts || self.follow;
+        let is_endless = self.is_endless;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
             let records = member.poll(POLL_INTERVAL).await?;
+            self.ends.update(context, &records).await?;
             let mut written = None;
             for record in &records {
-                if !writer.is_full() && (is_endless || record.offset < self.end(record.partition)) {
+                if !writer.is_full() && (is_endless || record.offset < self.ends.of(record.partition)) {
                     writer.write(record)?;
                     written = Some((record.id(), record.offset + 1));
                 }
             }
             // Later records are left to the next member. Otherwise the command would never exit while producers write.
-            if let Some(last) = records.last().filter(|last| !is_endless && last.offset + 1 >= self.end(last.partition))
+            if let Some(last) =
+                records.last().filter(|last| !is_endless && last.offset + 1 >= self.ends.of(last.partition))
             {
                 member.pause(last.id())?;
             }
@@ -82,11 +87,11 @@ impl GroupRead<'_> {
                 idle = Duration::ZERO;
                 continue;
             }
+            if !is_endless && self.is_read(client, member).await? {
+                return Ok(());
+            }
             if self.follow {
                 continue;
-            }
-            if !counts && self.is_read(client, member).await? {
-                return Ok(());
             }
             // Counts polling time, not wall-clock time, so that time spent suspended is excluded. A poll that returned
             // only records past the end did not wait.
@@ -94,7 +99,7 @@ impl GroupRead<'_> {
                 idle += POLL_INTERVAL;
             }
             if idle >= context.timeout() {
-                let why = if counts {
+                let why = if is_endless {
                     "the topic has fewer records than --count requests"
                 } else {
                     "other members may be slow"
@@ -109,20 +114,15 @@ impl GroupRead<'_> {
         Ok(())
     }
 
-    /// The end of the partition when the command began.
-    fn end(&self, partition: u32) -> u64 {
-        self.ranges.iter().find(|range| range.partition == partition).map_or(0, |range| range.end)
-    }
-
-    /// Returns true if the group has read all records that existed when the command started.
+    /// Returns true if the group has read all records before the ends.
     async fn is_read(&self, client: &Client, member: &GroupConsumer) -> Result<bool, Failure> {
         let info = client.group(self.group).await?;
         let committed: BTreeMap<PartitionId, u64> =
             info.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
-        Ok(self.ranges.iter().all(|range| {
+        Ok(self.ends.ranges.iter().all(|range| {
             let id = PartitionId { topic: self.topic.id, index: range.partition };
             let position = member.position(id).max(committed.get(&id).copied());
-            range.start == range.end || position.is_some_and(|position| position >= range.end)
+            range.start >= range.end || position.is_some_and(|position| position >= range.end)
         }))
     }
 }

@@ -1,5 +1,6 @@
 //! `quorate consume`
 
+mod ends;
 mod group;
 mod range;
 mod writer;
@@ -7,10 +8,10 @@ mod writer;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use quorate::{ConsumedRecord, Consumer, Name, ServeFrom};
+use quorate::{ConsumedRecord, Consumer, Name, ServeFrom, TimeKind};
 
+use self::ends::Ends;
 use self::group::GroupRead;
-use self::range::Range;
 pub(crate) use self::range::{From, partitions};
 use self::writer::RecordWriter;
 use crate::args::TopicArg;
@@ -18,18 +19,21 @@ use crate::closed_pipe;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
-use crate::moment;
+use crate::moment::{self, ByArg};
 use crate::output::Format;
 
 /// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
---from @TIMESTAMP starts at the first batch that the partition's leader received at or after that time. TIMESTAMP is a \
-Unix time in seconds, milliseconds, microseconds or nanoseconds (@1700000000; the unit follows from the length: 10, \
-13, 16 or 19 digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time (@-1h). Batches are always printed \
-in full.
+#[command(after_help = format!("\
+--from -20 starts at the last 20 records of the selected partitions together, compared by timestamp. An OFFSET applies \
+to each partition.
+
+{times}
+
+--until takes the same positions as --from, and stops before the record at that position. If it lies beyond the \
+existing records, consume stops after them or, with --follow, waits until it is reached.
 
 Without --count or --follow, consume stops at the high watermarks it saw at startup. --count stops after that many \
 records, and waits if there are fewer. --follow waits for new records until Ctrl-C, and includes partitions added \
@@ -51,9 +55,11 @@ an exact copy, use `json`.
 Examples:
   quorate consume orders
   quorate consume orders --partition 0 --from 42 --count 10
+  quorate consume orders --from -20 --follow
+  quorate consume orders --from 2026-01-30 --until 2026-01-31 --by timestamp
   quorate consume orders --from @-1h --any-replica
   quorate consume orders --group billing --follow
-  quorate consume orders --from last --follow --format '%p %o %k %v\\n'")]
+  quorate consume orders --from last --follow --format '%p %o %k %v\\n'", times = moment::HELP))]
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicArg,
@@ -63,9 +69,14 @@ pub(crate) struct ConsumeArgs {
     /// Read as a member of this consumer group, and commit the records that were printed
     #[arg(long, value_name = "GROUP")]
     group: Option<Name>,
-    /// Start position: first, last, an offset or a time
-    #[arg(long, value_name = "first|last|OFFSET|@TIMESTAMP", default_value = "first")]
+    /// Start position: first, last, an offset, the last N records or a time
+    #[arg(long, value_name = "first|last|OFFSET|-N|TIME", default_value = "first", allow_hyphen_values = true)]
     from: range::From,
+    /// Stop before this position, and exit
+    #[arg(long, value_name = "last|OFFSET|-N|TIME", allow_hyphen_values = true)]
+    until: Option<range::From>,
+    #[command(flatten)]
+    by: ByArg,
     /// Read from followers rather than leaders; they may lag slightly
     #[arg(long)]
     any_replica: bool,
@@ -81,6 +92,8 @@ pub(crate) struct ConsumeArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Failure> {
+    let by = args.by.kind(args.from.is_time() || args.until.is_some_and(From::is_time))?;
+    check_positions(&args)?;
     let format = record_format(context.format, args.format)?;
     let client = context.connect().await?;
     let topic = &args.topic.topic;
@@ -89,31 +102,49 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     let ranges = range::ranges(&client, topic, &partitions);
     let ranges = context.within("fetching the offsets", ranges).await?;
     range::check(topic, &ranges, args.from)?;
-    if let From::AtTime(ms) = args.from
+    if let (From::AtTime(ms), TimeKind::Arrival) = (args.from, by)
         && let Some(ahead) = moment::ahead(ms, SystemTime::now())
     {
         warn(&format!("{ahead}: no existing records will be read"));
     }
+    let mut ends = Ends::new(&client, &info, by, ranges);
+    if let Some(until) = args.until {
+        context.within("fetching the offsets", ends.move_to(until, args.follow)).await?;
+    }
+    let waits = args.until.is_none() && (args.follow || args.count.is_some());
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
     let mut writer = RecordWriter::new(topic.to_string(), format, args.count)?;
     if let Some(group) = &args.group {
-        let read = GroupRead { group, topic: &info, from: args.from, serve_from, follow: args.follow, ranges };
+        let read = GroupRead {
+            group,
+            topic: &info,
+            from: args.from,
+            by,
+            serve_from,
+            follow: args.follow,
+            is_endless: waits,
+            ends,
+        };
         return read.run(context, &client, &mut writer).await;
     }
-    let waits = args.follow || args.count.is_some();
-    let mut builder = client.consumer(topic).from(args.from.into()).serve_from(serve_from);
+    let mut builder = client.consumer(topic).from(args.from.into()).seek_by(by).serve_from(serve_from);
     // With --count or --follow, also read partitions that are added later, unless --partition selects some.
     if !waits || !args.partition.is_empty() {
-        builder = builder.partitions(partitions);
+        builder = builder.partitions(partitions.clone());
     }
     let mut consumer = context.within("setting up the consumer", builder.build()).await?;
+    if let From::Newest(_) = args.from {
+        let starts = context.within("finding the last records", args.from.positions(&client, &info, &partitions));
+        for (partition, start) in starts.await? {
+            consumer.seek(partition, start).await?;
+        }
+    }
 
     let read = async {
         if waits {
             return follow(context, &mut consumer, &mut writer, args.follow).await;
         }
-        let unread = range::unread(ranges, |partition| consumer.position(partition));
-        read_until_end(context, &mut consumer, &mut writer, unread).await
+        read_until_end(context, &mut consumer, &mut writer, ends, args.follow).await
     };
     let written = tokio::select! {
         biased;
@@ -123,6 +154,27 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     // Print the records that were read before a failure.
     writer.flush()?;
     written
+}
+
+/// Rejects combinations of positions that can only be mistakes.
+fn check_positions(args: &ConsumeArgs) -> Result<(), Failure> {
+    if let (From::Newest(count), Some(group)) = (args.from, &args.group) {
+        return Err(Failure::Usage(format!(
+            "--from -{count} cannot be combined with --group, omit one, or move the group there first with `quorate \
+             group reset {group} --topic {topic} --to -{count}`",
+            topic = args.topic.topic
+        )));
+    }
+    let is_reversed = match (args.from, args.until) {
+        (From::Offset(from), Some(From::Offset(until))) => until < from,
+        (From::AtTime(from), Some(From::AtTime(until))) => until < from,
+        (From::Newest(from), Some(From::Newest(until))) => until > from,
+        _ => false,
+    };
+    if is_reversed {
+        return Err(Failure::Usage("--until is before --from, so there is nothing to read, swap them".to_owned()));
+    }
+    Ok(())
 }
 
 fn record_format(output: Format, asked: Option<RecordFormat>) -> Result<RecordFormat, Failure> {
@@ -165,36 +217,38 @@ async fn follow(
     Ok(())
 }
 
-/// Prints the records below the ends of the ranges. Fails if no record arrives within `--timeout`.
+/// Prints the records below the ends, up to `--count`. Unless `patient` is set, fails if no record arrives within
+/// `--timeout`.
 async fn read_until_end(
     context: &Context,
     consumer: &mut Consumer,
     writer: &mut RecordWriter,
-    mut unread: Vec<Range>,
+    mut ends: Ends<'_>,
+    patient: bool,
 ) -> Result<(), Failure> {
     let mut idle = Duration::ZERO;
-    while let Some(waiting_for) = unread.first() {
+    while !writer.is_full() {
+        // Stops fetching these partitions: later records are not printed.
+        for range in range::take_read(&mut ends.ranges, |partition| consumer.position(partition)) {
+            consumer.pause(range.partition)?;
+        }
+        let Some(&waiting_for) = ends.ranges.first() else { break };
         let records = poll(consumer, writer).await?;
         idle = idle_after(idle, &records);
-        if idle >= context.timeout() {
+        if !patient && idle >= context.timeout() {
             return Err(Failure::message(format!(
-                "no records received from partition {} for {} although its high watermark is {}, check `quorate topic \
-                 describe`",
+                "no records received from partition {} for {} although it has records up to offset {}, check `quorate \
+                 cluster health`",
                 waiting_for.partition,
                 humantime::format_duration(context.timeout()),
                 waiting_for.end
             )));
         }
+        ends.update(context, &records).await?;
         for record in records {
-            let range = unread.iter().find(|range| range.partition == record.partition);
-            if range.is_some_and(|range| record.offset < range.end) {
+            if !writer.is_full() && record.offset < ends.of(record.partition) {
                 writer.write(&record)?;
             }
-        }
-        let done = |range: &mut Range| consumer.position(range.partition).is_some_and(|position| position >= range.end);
-        // Stops fetching the partition: later records are not printed.
-        for range in unread.extract_if(.., done).collect::<Vec<_>>() {
-            consumer.pause(range.partition)?;
         }
     }
     Ok(())

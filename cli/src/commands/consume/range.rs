@@ -6,15 +6,21 @@ use std::time::SystemTime;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{Client, OffsetQuery, Position, TopicInfo};
 use quorate_cluster_config::TopicName;
+use quorate_views::{NewestError, ResetOffsets, newest_offsets};
 
 use crate::error::Failure;
 use crate::moment;
 use crate::output::count;
 
 /// The maximum number of concurrent offset requests.
-const PARTITIONS_ASKED_MAX: usize = 64;
+pub(super) const PARTITIONS_ASKED_MAX: usize = 64;
 
-/// The start position.
+/// The maximum N in `-N` if records of several partitions must be compared. It bounds the memory for their timestamps.
+const COMPARED_MAX: u64 = 1_000_000;
+/// The size of each read for that comparison.
+const READ_BYTES: usize = 1 << 20;
+
+/// A position in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum From {
     First,
@@ -22,35 +28,82 @@ pub(crate) enum From {
     Offset(u64),
     /// Milliseconds since 1970.
     AtTime(i64),
+    /// This many records before the end, in all selected partitions together.
+    Newest(u64),
 }
 
 impl FromStr for From {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "first" => Ok(Self::First),
-            "last" => Ok(Self::Last),
-            other => match other.strip_prefix('@') {
-                Some(time) => moment::parse(time, SystemTime::now()).map(Self::AtTime),
-                None => other
-                    .parse()
-                    .map(Self::Offset)
-                    .map_err(|_| format!("expected first, last, an offset, or {}", moment::EXAMPLES)),
-            },
+        if let Some(time) = moment::position(text, SystemTime::now()) {
+            return time.map(Self::AtTime);
         }
+        let read = match (text, text.strip_prefix('-')) {
+            ("first", _) => Some(Self::First),
+            ("last", _) => Some(Self::Last),
+            (_, Some(count)) if !count.starts_with('+') => count.parse().ok().map(Self::Newest),
+            _ => text.parse().ok().map(Self::Offset),
+        };
+        read.ok_or_else(|| {
+            format!("expected first, last, an offset, -20 for the last 20 records, or {}", moment::EXAMPLES)
+        })
     }
 }
 
+impl From {
+    pub(crate) fn is_time(self) -> bool {
+        matches!(self, Self::AtTime(_))
+    }
+
+    /// Returns the SDK's position for each partition. Only `-N` differs between partitions, and needs requests.
+    pub(crate) async fn positions(
+        self,
+        client: &Client,
+        topic: &TopicInfo,
+        partitions: &[u32],
+    ) -> Result<Vec<(u32, Position)>, Failure> {
+        let Self::Newest(count) = self else {
+            return Ok(partitions.iter().map(|&partition| (partition, self.into())).collect());
+        };
+        let offsets = newest(client, topic, partitions, count).await?;
+        Ok(offsets.into_iter().map(|(partition, offset)| (partition, Position::Offset(offset))).collect())
+    }
+}
+
+/// `-N` becomes the end, from which the caller moves back to [`From::positions`].
 impl std::convert::From<From> for Position {
     fn from(from: From) -> Self {
         match from {
             From::First => Self::First,
-            From::Last => Self::Last,
+            From::Last | From::Newest(_) => Self::Last,
             From::Offset(offset) => Self::Offset(offset),
             From::AtTime(ms) => Self::AtTime { ms },
         }
     }
+}
+
+/// Returns the offsets at which the last `count` records of the partitions start.
+async fn newest(client: &Client, topic: &TopicInfo, partitions: &[u32], count: u64) -> Result<ResetOffsets, Failure> {
+    let ranges = ranges(client, &topic.name, partitions).await?;
+    let retained = ranges.iter().map(|range| (range.partition, range.start..range.end)).collect();
+    let read_times = async |partition, mut left: std::ops::Range<u64>| {
+        let mut times = Vec::new();
+        while !left.is_empty() {
+            let read = client.read(topic, partition, left.start, READ_BYTES).await?;
+            let wanted = read.records.iter().filter(|consumed| consumed.offset < left.end);
+            times.extend(wanted.map(|consumed| consumed.record.timestamp_ms));
+            left.start = if read.records.is_empty() { left.end } else { read.next_offset };
+        }
+        Ok::<_, Failure>(times)
+    };
+    newest_offsets(retained, count, COMPARED_MAX, read_times).await.map_err(|error| match error {
+        NewestError::Read(failure) => failure,
+        NewestError::TooMany => Failure::message(format!(
+            "cannot select the last {count} records across several partitions, request at most {COMPARED_MAX} or \
+             select one with --partition"
+        )),
+    })
 }
 
 /// The offsets that a partition held when the command began.
@@ -110,9 +163,9 @@ pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(
     )))
 }
 
-/// The ranges with records left to read after the consumer's position.
-pub(super) fn unread(ranges: Vec<Range>, position: impl Fn(u32) -> Option<u64>) -> Vec<Range> {
-    ranges.into_iter().filter(|range| position(range.partition).is_some_and(|position| position < range.end)).collect()
+/// Removes and returns the ranges that have no records left after the consumer's position.
+pub(super) fn take_read(ranges: &mut Vec<Range>, position: impl Fn(u32) -> Option<u64>) -> Vec<Range> {
+    ranges.extract_if(.., |range| position(range.partition).is_none_or(|position| position >= range.end)).collect()
 }
 
 #[cfg(test)]
@@ -131,7 +184,9 @@ mod tests {
     fn first_last_offsets_and_times_are_read() {
         let parsed = ["first", "last", "42", "@42"].map(|text| text.parse::<From>());
         assert_eq!(parsed, [Ok(From::First), Ok(From::Last), Ok(From::Offset(42)), Ok(From::AtTime(42))]);
-        for text in ["-1", "newest", "@", "@newest", "42@", ""] {
+        assert_eq!("-20".parse(), Ok(From::Newest(20)));
+        assert_eq!("1970-01-02".parse(), Ok(From::AtTime(86_400_000)));
+        for text in ["-1h", "--1", "-+1", "newest", "@", "@newest", "42@", ""] {
             assert!(text.parse::<From>().is_err_and(|error| error.contains("@-1h")), "{text:?}");
         }
     }
@@ -153,7 +208,9 @@ mod tests {
     fn only_what_lies_before_the_end_is_waited_for() {
         let unread = |positions: [u64; 2]| {
             let position = |partition| positions.get(partition as usize).copied();
-            unread(RANGES.to_vec(), position).iter().map(|range| range.partition).collect::<Vec<_>>()
+            let mut ranges = RANGES.to_vec();
+            take_read(&mut ranges, position);
+            ranges.iter().map(|range| range.partition).collect::<Vec<_>>()
         };
         assert_eq!(unread([10, 0]), [0, 1]);
         assert_eq!(unread([15, 15]), [0]);

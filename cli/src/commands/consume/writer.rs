@@ -37,11 +37,6 @@ impl RecordWriter {
         self.wanted == Some(0)
     }
 
-    /// Whether the number of records is limited.
-    pub(super) fn is_limited(&self) -> bool {
-        self.wanted.is_some()
-    }
-
     pub(super) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
         let ConsumedRecord { partition, offset, ref record, .. } = *consumed;
         let view = RecordView { topic: &self.topic, partition, offset, record };

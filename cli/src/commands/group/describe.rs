@@ -18,7 +18,8 @@ const LAG_SHARE: f64 = 0.8;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The lag of a partition is the number of records between the group's committed offset and the end of the partition; \
-BEHIND is the age of the oldest of these records. A * marks a member that has not yet released a revoked partition.
+BEHIND is the time since the first of these records arrived, regardless of its timestamp. Deleted records do not \
+count. A * marks a member that has not yet released a revoked partition.
 
 Examples:
   quorate group describe billing
@@ -61,7 +62,10 @@ impl View for GroupView {
         for partition in &self.partitions {
             let mark = if partition.revoking { "*" } else { "" };
             partitions.row([
-                partition.topic.clone().unwrap_or_else(|| format!("(deleted, id {})", partition.topic_id)),
+                partition
+                    .topic
+                    .clone()
+                    .unwrap_or_else(|| format!("(id {}, deleted or not visible to you)", partition.topic_id)),
                 partition.partition.to_string(),
                 or_dash(partition.committed),
                 or_dash(partition.lag),

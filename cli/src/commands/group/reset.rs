@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use clap::Args;
-use quorate::{ErrorCode, Position, TopicName};
+use quorate::{ErrorCode, TimeKind, TopicName};
 use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset};
 use serde::Serialize;
 
@@ -15,16 +15,17 @@ use crate::output::{Columns, View, time};
 use crate::{confirm, moment};
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-The group must have no active members. @TIMESTAMP is a Unix timestamp in seconds, milliseconds, microseconds or \
-nanoseconds (@1700000000; 10, 13, 16 or 19 digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time \
-(@-1h). The group resumes at the first batch that the partition's leader received at or after that time. Offsets that \
-are out of range and times in the future are rejected.
+#[command(after_help = format!("\
+The group must have no active members. Offsets that are out of range and times in the future are rejected. With \
+--to -20, the group reads the last 20 records of the selected partitions together.
+
+{times}
 
 Examples:
   quorate group reset billing --topic orders --to @-1h
+  quorate group reset billing --topic orders --to 2026-01-31 --by timestamp
   quorate group reset billing --topic orders --to first --dry-run
-  quorate group reset billing --topic orders --partition 2 --to 1500 --yes")]
+  quorate group reset billing --topic orders --partition 2 --to 1500 --yes", times = moment::HELP))]
 pub(crate) struct ResetArgs {
     #[command(flatten)]
     group: GroupArg,
@@ -34,9 +35,11 @@ pub(crate) struct ResetArgs {
     /// Reset this partition only; may be repeated [default: all]
     #[arg(long, value_name = "N")]
     partition: Vec<u32>,
-    /// The new position of the group: first, last, an offset or a time
-    #[arg(long, value_name = "first|last|OFFSET|@TIMESTAMP")]
+    /// The new position of the group: first, last, an offset, the last N records or a time
+    #[arg(long, value_name = "first|last|OFFSET|-N|TIME", allow_hyphen_values = true)]
     to: From,
+    #[command(flatten)]
+    by: moment::ByArg,
     /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
@@ -54,7 +57,8 @@ struct DryRunView {
 }
 
 pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failure> {
-    let ResetArgs { group: GroupArg { group }, topic, partition, to, yes, dry_run } = args;
+    let ResetArgs { group: GroupArg { group }, topic, partition, to, by, yes, dry_run } = args;
+    let by = by.kind(to.is_time())?;
     let not_done = format!("group {group} was not reset");
     if !yes && !dry_run {
         confirm::require_somebody(&not_done)?;
@@ -69,9 +73,9 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     let client = context.connect().await?;
     let info = context.within("fetching the topic", client.topic(&topic)).await?;
     let partitions = crate::commands::consume::partitions(&info, &partition)?;
-    let plan = async |position: Position| {
-        let positions = partitions.iter().map(|&partition| (partition, position)).collect();
-        let planned = plan_reset(positions, |partition, query| client.offset(&topic, partition, query)).await;
+    let plan = async |position: From| {
+        let positions = position.positions(&client, &info, &partitions).await?;
+        let planned = plan_reset(positions, |partition, query| client.offset_by(&topic, partition, query, by)).await;
         planned.map_err(|error| match error {
             ResetError::Lookup(error) => error.into(),
             ResetError::OutOfRange { partition, offset, first, end } => Failure::message(format!(
@@ -81,13 +85,14 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     };
     // Needed only to detect a time that precedes all retained records.
     let first_offsets = match to {
-        From::AtTime(_) => context.within("fetching the offsets", plan(Position::First)).await?,
-        From::First | From::Last | From::Offset(_) => Vec::new(),
+        From::AtTime(_) => context.within("fetching the offsets", plan(From::First)).await?,
+        From::First | From::Last | From::Offset(_) | From::Newest(_) => Vec::new(),
     };
-    let offsets = context.within("fetching the offsets", plan(to.into())).await?;
+    let offsets = context.within("fetching the offsets", plan(to)).await?;
     let committed = context.within("fetching the group", committed_offsets(&client, &group)).await?;
     let view = ResetView::new(&group, &info, &committed, &offsets);
-    if let From::AtTime(ms) = to
+    // With timestamps, earlier records may still follow the first one.
+    if let (From::AtTime(ms), TimeKind::Arrival) = (to, by)
         && offsets.iter().zip(&first_offsets).all(|((_, offset), (_, first))| offset <= first)
     {
         let (before, will) = (time(ms), if dry_run { "would" } else { "will" });

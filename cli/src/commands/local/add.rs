@@ -43,7 +43,10 @@ pub(crate) async fn run(context: &Context, args: AddArgs) -> Result<(), Failure>
     let _lock = dir.lock(context.deadline()).await?;
     let mut cluster = dir.load_existing()?;
     if cluster.running().is_empty() {
-        return Err(Failure::message("the local cluster is not running, start it with `quorate local start`"));
+        let dir_flag = dir.flag();
+        return Err(Failure::message(format!(
+            "the local cluster is not running, start it with `quorate local start{dir_flag}`"
+        )));
     }
     wait::learn(&mut cluster).await;
     let number = cluster.add(&dir, args.rack)?;

@@ -36,8 +36,11 @@ pub(crate) async fn run(context: &Context, args: KillArgs) -> Result<(), Failure
     let _lock = dir.lock(context.deadline()).await?;
     let mut cluster = dir.load_existing()?;
     wait::learn(&mut cluster).await;
-    let process = cluster.member(number)?.running().cloned().ok_or_else(|| {
-        Failure::message(format!("node {number} is not running, start it with `quorate local restart {number}`"))
+    let dir_flag = dir.flag();
+    let process = cluster.member(&dir, number)?.running().cloned().ok_or_else(|| {
+        Failure::message(format!(
+            "node {number} is not running, start it with `quorate local restart {number}{dir_flag}`"
+        ))
     })?;
     let pid = process.pid;
     wait::kill(&[process]).await?;

@@ -65,7 +65,7 @@ pub(crate) async fn run(context: &Context, args: RestartArgs) -> Result<(), Fail
     let _lock = dir.lock(context.deadline()).await?;
     let mut cluster = dir.load_existing()?;
     wait::learn(&mut cluster).await;
-    let numbers = numbers(&cluster, args.which.unwrap_or(Which::All))?;
+    let numbers = numbers(&dir, &cluster, args.which.unwrap_or(Which::All))?;
     if args.rolling {
         for &number in &numbers {
             let context = context.renewed();
@@ -102,10 +102,10 @@ async fn restart(
     numbers.iter().map(|number| spawn::start(program, dir, cluster, *number)).collect()
 }
 
-fn numbers(cluster: &LocalCluster, which: Which) -> Result<Vec<u16>, Failure> {
+fn numbers(dir: &LocalDir, cluster: &LocalCluster, which: Which) -> Result<Vec<u16>, Failure> {
     match which {
         Which::All => Ok(cluster.members().map(|node| node.number).collect()),
-        Which::One(number) => Ok(vec![cluster.member(number)?.number]),
+        Which::One(number) => Ok(vec![cluster.member(dir, number)?.number]),
     }
 }
 

@@ -150,9 +150,10 @@ fn cluster(dir: &LocalDir, args: &StartArgs) -> Result<LocalCluster, Failure> {
     let (running, members) = (cluster.running().len(), cluster.members().count());
     if running > 0 {
         return Err(Failure::message(format!(
-            "the local cluster in {place} is already running ({running} of {}), use `quorate local status`, `restart \
-             N` or `stop`",
-            count(members as u64, "node")
+            "the local cluster in {place} is already running ({running} of {}), see `quorate local \
+             status{dir_flag}`, or stop it with `quorate local stop{dir_flag}`",
+            count(members as u64, "node"),
+            dir_flag = dir.flag()
         )));
     }
     let nodes_differ = args.nodes.is_some_and(|nodes| usize::from(nodes) != members);
@@ -239,7 +240,7 @@ impl View for StartedView {
     fn text(&self) -> String {
         let nodes = count(self.nodes.len() as u64, "node");
         let stop = match self.detached {
-            true => format!("stop it with `quorate local stop --dir {}`", self.dir),
+            true => format!("stop it with `quorate local stop --dir {}`", crate::output::shell_quoted(&self.dir)),
             false => format!("its files are in {}; press Ctrl-C to stop it", self.dir),
         };
         let console = self.console.as_ref().map_or_else(String::new, |url| format!("the console is at {url}\n"));

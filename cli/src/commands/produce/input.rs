@@ -10,6 +10,7 @@ use quorate_cluster_config::{Encoding, Foreign, Utf16Decoder};
 use tokio::sync::mpsc;
 
 use crate::error::Failure;
+use crate::output::shell_quoted;
 
 const CHUNK_BYTES: usize = 64 * 1024;
 /// Chunks read ahead.
@@ -132,17 +133,12 @@ impl Reader {
 
     fn foreign(&self, Foreign { is, filter }: Foreign) -> Failure {
         let name = &self.name;
-        let source = if self.is_file { format!("{filter} < {}", quoted(name)) } else { format!("… | {filter}") };
+        let source =
+            if self.is_file { format!("{filter} < {}", shell_quoted(name)) } else { format!("… | {filter}") };
         Failure::message(format!(
             "{name} is {is}, not text, use `{source} | quorate produce …`, or --raw to send the bytes unchanged"
         ))
     }
-}
-
-/// The name, quoted for a shell if necessary.
-fn quoted(name: &str) -> String {
-    let is_plain = |character: char| character.is_alphanumeric() || "/._-+,:@%".contains(character);
-    if name.chars().all(is_plain) { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]
@@ -189,8 +185,8 @@ mod tests {
         let refused = read(gzip, false).await.unwrap_err();
         assert!(refused.contains("is compressed with gzip, not text, use `gunzip -c < '/"), "{refused}");
         assert_eq!(read(gzip, true).await, Ok(gzip.to_vec()));
-        assert_eq!(quoted("a/b.gz"), "a/b.gz");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
+        assert_eq!(shell_quoted("a/b.gz"), "a/b.gz");
+        assert_eq!(shell_quoted("it's"), r"'it'\''s'");
     }
 
     #[tokio::test]

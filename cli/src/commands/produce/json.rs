@@ -19,26 +19,17 @@ pub(super) fn record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String
     })
 }
 
-/// Returns true if `consume --format json` appears to have written the line.
-pub(super) fn is_dump(line: &Bytes) -> bool {
-    line.starts_with(br#"{"topic":"#) && record(line, 0).is_ok_and(|record| record.partition.is_some())
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_dump_is_told_from_other_json() {
-        assert!(is_dump(&r#"{"topic":"orders","partition":3,"offset":9,"value":"hello"}"#.into()));
-        assert!(!is_dump(&r#"{"topic":"news","value":"hello"}"#.into()));
-    }
-
-    #[test]
     fn an_invalid_line_is_rejected_with_the_reason() {
         for (line, why) in [
             ("hello", "expected one JSON object per line"),
+            (r#"[{"value":"a"}]"#, "looks like a JSON array: convert it with `jq -c '.[]'`"),
+            ("{", "`jq -c .`"),
             (r#"{"vaule":""}"#, "did you mean value?"),
             (r#"{"key":"a"}"#, "the record has no value"),
         ] {

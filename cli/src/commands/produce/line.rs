@@ -4,6 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use quorate::{Header, Record};
+use quorate_views::Misread;
 
 /// The settings and state for converting lines into records.
 #[derive(Debug)]
@@ -12,6 +13,8 @@ pub(super) struct LineParser {
     pub(super) separator: Option<Vec<u8>>,
     /// Whether to drop a `\r` at the end of a line.
     pub(super) crlf: bool,
+    /// True if the user has specified that the lines are values, whatever they look like.
+    pub(super) is_explicit: bool,
     pub(super) headers: Vec<Header>,
     pub(super) seen: Seen,
 }
@@ -24,18 +27,19 @@ pub(super) struct Seen {
     keyed: u64,
     /// Lines that end in `\r`.
     returns: u64,
-    /// Whether the first line has `\r` within.
-    returns_within: bool,
-    /// Whether the first line looks like the output of `consume --format json`.
-    is_dump: bool,
+    /// The first line that is not blank, and whether another one follows.
+    first: Option<Bytes>,
+    has_second: bool,
 }
 
 impl LineParser {
     pub(super) fn record(&mut self, mut line: Bytes) -> Record {
-        let Seen { lines, keyed, returns, returns_within, is_dump } = &mut self.seen;
-        *is_dump |= *lines == 0 && super::json::is_dump(&line);
+        let Seen { lines, keyed, returns, first, has_second } = &mut self.seen;
+        if !*has_second && !line.trim_ascii().is_empty() {
+            *has_second = first.is_some();
+            first.get_or_insert_with(|| line.clone());
+        }
         let text = line.strip_suffix(b"\r").unwrap_or(&line).len();
-        *returns_within |= *lines == 0 && line[..text].contains(&b'\r');
         *lines += 1;
         *returns += u64::from(text < line.len());
         if self.crlf {
@@ -48,12 +52,9 @@ impl LineParser {
 
     /// Warnings about lines that were accepted but look like a mistake.
     pub(super) fn remarks(&self) -> Vec<String> {
-        let Seen { lines, keyed, returns, returns_within, is_dump } = self.seen;
-        let mut remarks = Vec::new();
-        if is_dump {
-            let advice = "use --format json to restore keys, headers and timestamps";
-            remarks.push(format!("the input looks like a JSON dump, but each line was stored as a value, {advice}"));
-        }
+        let Seen { lines, keyed, returns, ref first, has_second } = self.seen;
+        let misread = first.as_ref().filter(|_| !self.is_explicit).and_then(|first| Misread::of(first, !has_second));
+        let mut remarks = Vec::from_iter(misread.map(|misread| misread.warning("--format json")));
         if let Some(separator) = self.separator.as_deref().filter(|_| keyed < lines) {
             let separator = separator.escape_ascii();
             remarks.push(match keyed {
@@ -61,13 +62,13 @@ impl LineParser {
                 _ => format!("{} of {lines} lines lack the separator \"{separator}\" and have no key", lines - keyed),
             });
         }
-        // The last line of a file often lacks its \r\n.
-        let crlf = returns > 0 && returns + 1 >= lines;
-        if lines == 1 && returns_within {
-            let advice = r"if its lines end in \r, pipe it through `tr '\r' '\n'`";
-            remarks.push(format!(r"the input has no \n and became one record, {advice}"));
-        } else if crlf && !self.crlf {
-            remarks.push(r"the lines end in \r\n, and \r is part of the values, use --crlf to strip it".to_owned());
+        if returns > 0 && !self.crlf && misread != Some(Misread::CarriageReturns) {
+            // The last line of a file often lacks its \r\n.
+            let is_all = returns == lines || returns > 1 && returns + 1 == lines;
+            let which = if is_all { "the".to_owned() } else { format!("{returns} of {lines}") };
+            remarks.push(format!(
+                r"{which} lines end in \r\n, and \r is part of the values, use --crlf to strip it as the HTTP API does"
+            ));
         }
         remarks
     }
@@ -99,7 +100,7 @@ mod tests {
 
     fn shape(separator: Option<&str>) -> LineParser {
         let separator = separator.map(|separator| separator.as_bytes().to_vec());
-        LineParser { separator, crlf: false, headers: Vec::new(), seen: Seen::default() }
+        LineParser { separator, crlf: false, is_explicit: false, headers: Vec::new(), seen: Seen::default() }
     }
 
     fn split(line: &'static [u8], separator: Option<&str>) -> (Option<Vec<u8>>, Vec<u8>) {
@@ -141,7 +142,8 @@ mod tests {
         assert_eq!(remarks(Some("\t"), &["a\tb"]), "");
         assert_eq!(remarks(Some("\t"), &[]), "");
         assert!(remarks(None, &["a\r", "b\r", "c"]).contains("--crlf"));
-        assert_eq!(remarks(None, &["a\r", "b", "c"]), "");
+        assert!(remarks(None, &["a\r", "b", "c"]).starts_with(r"1 of 3 lines end in \r\n"));
+        assert!(remarks(None, &["", "{", "}"]).contains("`jq -c .`"));
         assert_eq!(remarks(None, &["a"]), "");
         assert!(remarks(None, &["a\rb\r"]).contains("became one record"));
     }

@@ -37,7 +37,9 @@ const SIGNALS_APART: Duration = Duration::from_secs(1);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Each line becomes one record, without its trailing \\n. Nothing else is changed, so an empty line is an empty value. \
-With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is given.
+With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is given; the HTTP API always strips it. \
+Input that looks like a JSON dump, a JSON array or JSON that spans lines is stored line by line, too, with a warning \
+that --format lines turns off.
 
 With --format json, each line is an object as printed by `quorate consume --format json`. Its key, value, headers, \
 timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
@@ -67,9 +69,9 @@ pub(crate) struct ProduceArgs {
     /// Append to this partition only [default: by key; without a key, spread evenly]
     #[arg(long, value_name = "N")]
     partition: Option<u32>,
-    /// Input format: one value or one JSON record per line
-    #[arg(long, value_name = "lines|json", default_value = "lines", hide_possible_values = true)]
-    format: InputFormat,
+    /// Input format: one value or one JSON record per line [default: lines]
+    #[arg(long, value_name = "lines|json", hide_possible_values = true)]
+    format: Option<InputFormat>,
     /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
     #[arg(long, value_name = "C", value_parser = separator())]
     key_separator: Option<Separator>,
@@ -134,7 +136,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
             humantime::format_duration(context.timeout())
         )));
     }
-    if args.format == InputFormat::Json && args.key_separator.is_some() {
+    if args.format == Some(InputFormat::Json) && args.key_separator.is_some() {
         let message = "--format json reads keys from the records and cannot be combined with --key-separator, omit one";
         return Err(Failure::Usage(message.to_owned()));
     }
@@ -144,8 +146,11 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
     let ProduceArgs { topic: TopicArg { topic }, key_separator: separator, crlf, header: headers, .. } = args;
-    let mut shape = match args.format {
-        InputFormat::Lines => Parser::Lines(LineParser { separator, crlf, headers, seen: Seen::default() }),
+    let is_explicit = args.format.is_some() || args.raw;
+    let mut shape = match args.format.unwrap_or(InputFormat::Lines) {
+        InputFormat::Lines => {
+            Parser::Lines(LineParser { separator, crlf, is_explicit, headers, seen: Seen::default() })
+        }
         InputFormat::Json => Parser::Json { partition: args.partition, headers },
     };
     let meter = Meter::start(context.format, acknowledged.progress());

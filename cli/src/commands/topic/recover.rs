@@ -186,7 +186,7 @@ impl View for RecoverView {
             }
         }
         text.push_str(match (self.recovered, recoverable) {
-            (true, _) => "`quorate topic describe` shows the recoveries",
+            (true, _) => "`quorate topic describe TOPIC` shows the recoveries",
             (false, 0) => "nothing to recover",
             (false, _) => "nothing was changed; if the missing nodes are permanently lost, add --accept-data-loss",
         });

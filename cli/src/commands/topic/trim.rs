@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use clap::Args;
-use quorate::OffsetQuery;
+use quorate::{OffsetQuery, TimeKind};
 use quorate_views::TrimmedView;
 
 use crate::args::TopicArg;
@@ -14,18 +14,17 @@ use crate::output::{View, count, time};
 use crate::{confirm, moment};
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
+#[command(after_help = format!("\
 Once the command returns, the records are permanently invisible to all consumers. Their disk space is reclaimed in the \
 background, one segment at a time.
 
-@TIMESTAMP deletes all batches that the partition's leader received before that time. TIMESTAMP is a Unix time in \
-seconds, milliseconds, microseconds or nanoseconds (@1700000000; the unit follows from the length: 10, 13, 16 or 19 \
-digits), an RFC 3339 time (@2026-01-31T12:00:00Z) or a relative time (@-7d). A time in the future is rejected, because \
-it would delete all records.
+{times}
+
+A time in the future is rejected, because it would delete all records.
 
 Examples:
   quorate topic trim orders --partition 0 --before 5000
-  quorate topic trim orders --partition 0 --before @-7d --yes")]
+  quorate topic trim orders --partition 0 --before @-7d --yes", times = moment::HELP))]
 pub(crate) struct TrimArgs {
     #[command(flatten)]
     topic: TopicArg,
@@ -33,14 +32,16 @@ pub(crate) struct TrimArgs {
     #[arg(long, value_name = "N")]
     partition: u32,
     /// The offset of the first record to keep, or a time
-    #[arg(long, value_name = "OFFSET|@TIMESTAMP")]
+    #[arg(long, value_name = "OFFSET|TIME")]
     before: Before,
+    #[command(flatten)]
+    by: moment::ByArg,
     /// Do not ask for confirmation; required if stdin is not a terminal
     #[arg(long)]
     yes: bool,
 }
 
-/// The first offset to keep, or a time before which all batches are deleted.
+/// The first offset to keep, or its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Before {
     Offset(u64),
@@ -51,15 +52,16 @@ impl FromStr for Before {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.strip_prefix('@') {
-            Some(time) => moment::parse(time, SystemTime::now()).map(Self::AtTime),
+        match moment::position(text, SystemTime::now()) {
+            Some(time) => time.map(Self::AtTime),
             None => text.parse().map(Self::Offset).map_err(|_| format!("expected an offset, or {}", moment::EXAMPLES)),
         }
     }
 }
 
 pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure> {
-    let TrimArgs { topic: TopicArg { topic }, partition, before, yes } = args;
+    let TrimArgs { topic: TopicArg { topic }, partition, before, by, yes } = args;
+    let by = by.kind(matches!(before, Before::AtTime(_)))?;
     let not_done = format!("partition {partition} of topic {topic} was not trimmed");
     if !yes {
         confirm::require_somebody(&not_done)?;
@@ -73,14 +75,15 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
         )));
     }
     let client = context.connect().await?;
-    let offset = |query| context.within("fetching the offsets", client.offset(&topic, partition, query));
+    let offset = |query| context.within("fetching the offsets", client.offset_by(&topic, partition, query, by));
     let (at, before) = match before {
         Before::Offset(offset) => (None, offset),
         Before::AtTime(ms) => (Some(ms), offset(OffsetQuery::AtTime { ms }).await?),
     };
     let (first, end) = (offset(OffsetQuery::First).await?, offset(OffsetQuery::Last).await?);
     if let Some(ms) = at.filter(|_| before <= first) {
-        note(&format!("nothing to delete: partition {partition} has no records before {}", time(ms)));
+        let has = if by == TimeKind::Arrival { "has no records" } else { "does not start with a timestamp" };
+        note(&format!("nothing to delete: partition {partition} {has} before {}", time(ms)));
     }
     if before > end {
         return Err(Failure::message(format!(
