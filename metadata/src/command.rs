@@ -8,7 +8,7 @@ use crate::{
     placement::Change,
     state::{
         AuditRecord, Authority, ChangeUsers, Invitation, InvitedNode, Leaving, Levels, NodePlace, PeerSecurity,
-        RecoverMetadata, RecoverPartition, TopicAlteration,
+        RecoverMetadata, RecoverPartition, Targets, TopicAlteration,
     },
 };
 
@@ -178,6 +178,17 @@ pub enum MetadataCommand {
         /// The number of lost records that the audit log has reported.
         lost: u64,
     },
+    /// Assigns partitions of a topic to named nodes and pins them there, or cancels their reassignments.
+    Reassign {
+        /// The id of the topic.
+        topic: TopicId,
+        /// Its name.
+        name: TopicName,
+        /// The new nodes of the partitions.
+        targets: Targets,
+    },
+    /// Lets the planner place the pinned partitions again, except those that are still being reassigned.
+    ReleasePins,
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested

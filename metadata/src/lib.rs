@@ -21,6 +21,6 @@ pub use state::{
     Assignment, AuditOutcome, AuditRecord, AuditedRow, Authority, AuthorityRow, ChangeUsers, ClientKeyRow, Credential,
     DecodeMetadataError, FormerAuthority, Invitation, InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels,
     LostRecords, MetadataRecoveryRow, MetadataState, NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow,
-    QuotaRow, RecoverMetadata, RecoverPartition, RecoveryRow, Row, Tombstone, TopicAlteration, TopicRow, UserChange,
-    UserRow,
+    PinRow, QuotaRow, Reassignment, RecoverMetadata, RecoverPartition, RecoveryRow, Row, Targets, Tombstone,
+    TopicAlteration, TopicRow, UserChange, UserRow,
 };

@@ -59,6 +59,8 @@ pub struct Placed {
     pub replication_factor: u32,
     /// The size of a replica in bytes, as last reported.
     pub bytes: u64,
+    /// The nodes to which an administrator has assigned it, the preferred leader first. They override balance and spread.
+    pub pinned: Option<Vec<NodeId>>,
 }
 
 /// Places `partitions` × `replication_factor` replicas of a new topic. Every inner list contains distinct nodes, the

@@ -26,6 +26,7 @@ pub use invitations::{Invitation, InvitedNode};
 pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches};
 pub use nodes::{Leaving, NodePlace, NodeRow};
 pub use peers::{PeerSecurity, PeersRow};
+pub use pins::{PinRow, Reassignment, Targets};
 pub use recoveries::{MetadataRecoveryRow, RecoverMetadata, RecoverPartition, RecoveryRow};
 use replica_counts::ReplicaCounts;
 pub use topics::TopicAlteration;
@@ -127,6 +128,10 @@ pub enum Row {
         /// Its options. If there are none, the row is deleted.
         options: TopicOptions,
     },
+    /// The nodes to which an administrator has assigned a partition.
+    Pin(PinRow),
+    /// A removed pin.
+    PinGone(PartitionId),
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -182,6 +187,7 @@ pub struct MetadataState {
     carried: ReplicaCounts,
     tombstones: Map<ReplicaId, Tombstone>,
     moves: Map<PartitionId, MoveRow>,
+    pins: Map<PartitionId, PinRow>,
     evening: bool,
     /// By new replica.
     recoveries: Map<ReplicaId, RecoveryRow>,
@@ -251,6 +257,8 @@ impl MetadataState {
             MetadataCommand::AdvanceMove { done } => self.advance_move(done),
             MetadataCommand::CancelMove { partition } => self.cancel_move(*partition),
             MetadataCommand::ResumeMove { row } => self.resume_move(row),
+            MetadataCommand::Reassign { topic, name, targets } => self.reassign(*topic, name, targets),
+            MetadataCommand::ReleasePins => Ok(self.release_pins()),
             MetadataCommand::CreateTopic { name, config, live } => self.create_topic(name, config, live, index),
             MetadataCommand::AlterTopic { topic, name, alteration, live } => {
                 self.alter_topic(*topic, name, alteration, live)
@@ -304,6 +312,7 @@ impl MetadataState {
                 nodes: replicas.iter().map(|assignment| assignment.node).collect(),
                 replication_factor,
                 bytes: 0,
+                pinned: self.pins.get(&PartitionId { topic: id, index }).map(|pin| pin.nodes.clone()),
             };
             (0..).zip(&topic.partitions).map(placed).collect::<Vec<_>>()
         };
@@ -320,6 +329,7 @@ impl MetadataState {
         let rows = rows.chain(retired.iter().copied().map(Row::NodeRetired));
         let rows = rows.chain(streams.iter().cloned().map(Row::Stream));
         let rows = rows.chain(topics.values().cloned().map(Row::Topic));
+        let rows = rows.chain(self.pins.values().cloned().map(Row::Pin));
         let rows = rows.chain(tombstones.values().copied().map(Row::Tombstone));
         let rows = rows.chain(recoveries.values().cloned().map(Row::Recovery));
         let rows = rows.chain(metadata_recoveries.values().cloned().map(Row::MetadataRecovery));
@@ -376,6 +386,8 @@ impl MetadataState {
                 Row::TombstoneGone(replica) => _ = self.tombstones.remove_mut(&replica),
                 Row::Move(row) => self.load_move(row.partition, Some(row)),
                 Row::MoveGone(partition) => self.load_move(partition, None),
+                Row::Pin(row) => self.pins.insert_mut(row.partition, row),
+                Row::PinGone(partition) => _ = self.pins.remove_mut(&partition),
                 Row::Evening(evening) => self.evening = evening,
                 Row::Recovery(row) => self.recoveries.insert_mut(row.to.replica, row),
                 Row::RecoveryGone(replica) => _ = self.recoveries.remove_mut(&replica),
@@ -407,6 +419,7 @@ pub(crate) mod levels;
 mod moves;
 mod nodes;
 mod peers;
+mod pins;
 mod recoveries;
 mod replica_counts;
 #[cfg(test)]

@@ -84,7 +84,7 @@ fn collect_storage(samples: &mut Samples, member: &Member) {
     let (environment, status) = (member.replicas.environment(), member.versioned_status(None).status);
     let engine = environment.engine.stats();
     let log_bytes = status.iter().flat_map(|status| status.replicas.iter()).map(|replica| replica.log_bytes).sum();
-    let disk_size = rustix::fs::statvfs(&environment.directory).map_or(0, |disk| disk.f_blocks * disk.f_frsize);
+    let disk_size = member.disk_size_bytes().unwrap_or(0);
     for (metric, value) in [
         (&catalog::LOG_BYTES, log_bytes),
         (&catalog::DISK_AVAILABLE_BYTES, member.space.available()),

@@ -53,7 +53,9 @@ pub use partition::{
     Outcome, PartitionReplica, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
 };
 pub use repair::RepairOutcome;
-pub use replacement::{GroupMembers, Replacement, ReplacementStep, StepError, StepProgress};
+pub use replacement::{
+    GroupMembers, GroupProgress, MemberProgress, Replacement, ReplacementStep, StepError, StepProgress,
+};
 pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica, RaftStatus, Role};
 pub use retention::Retention;
 pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};

@@ -156,6 +156,30 @@ impl GroupMembers {
     }
 }
 
+/// The replication of a Raft group, in its leader's view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupProgress {
+    /// The leader's term.
+    pub term: u64,
+    /// One past the last committed log index.
+    pub committed_end: u64,
+    /// All members, including the leader.
+    pub members: Vec<MemberProgress>,
+}
+
+/// The progress of one member of a Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberProgress {
+    /// Its node.
+    pub node: NodeId,
+    /// False for a learner.
+    pub is_voter: bool,
+    /// One past the last log index that it is known to have; `None` if it has not responded in this term.
+    pub end: Option<u64>,
+    /// The age of the last request that it has responded to.
+    pub responded_ago: Option<Duration>,
+}
+
 /// A snapshot of the leader's state.
 struct View {
     members: GroupMembers,
@@ -189,6 +213,24 @@ impl RaftReplica {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         GroupMembers::of(&metrics.membership_config, metrics.local_committed)
+    }
+
+    /// Returns the progress of all members, or `None` if this replica is not the leader.
+    #[must_use]
+    pub fn progress(&self) -> Option<GroupProgress> {
+        let view = self.view().ok()?;
+        let member = |(replica, node): (&ReplicaId, &NodeId)| {
+            let (end, responded_ago) = match *replica == self.id() {
+                true => (Some(view.end), Some(Duration::ZERO)),
+                false => (
+                    view.matched.get(replica).copied().flatten().map(|id| id.index + 1),
+                    view.answered.get(replica).map(|sent| sent.elapsed()),
+                ),
+            };
+            MemberProgress { node: *node, is_voter: view.members.voters.contains_key(replica), end, responded_ago }
+        };
+        let members = view.members.voters.iter().chain(&view.members.learners).map(member).collect();
+        Some(GroupProgress { term: view.term, committed_end: view.committed_end, members })
     }
 
     /// Takes a step, as the leader; waits five seconds at most.

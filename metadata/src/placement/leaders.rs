@@ -7,7 +7,8 @@ use quorate_cluster_config::NodeId;
 use super::{NodeLoad, Placed};
 
 /// Returns the preferred leader of each partition, or `None` if none of its nodes may lead. Leaders are balanced as
-/// evenly as possible, with as few changes as that allows. A drained or unresponsive node leads nothing.
+/// evenly as possible, with as few changes as that allows. A drained or unresponsive node leads nothing. A pinned
+/// partition stays with the first of its pinned nodes, if that may lead.
 ///
 /// Leaders shift along shortest paths, from a node that leads most to one that leads at least two fewer. Each step of a
 /// path gives one partition to another of its replicas' nodes. Once no such path is left, the result is optimal, as in
@@ -19,7 +20,7 @@ pub fn prefer_leaders(partitions: &[Placed], nodes: &[NodeLoad]) -> Vec<Option<N
     let mut leaders: Vec<Option<NodeId>> = Vec::with_capacity(partitions.len());
     for placed in partitions {
         // The current leader stays if it may lead. Otherwise choose the node that leads the fewest partitions so far.
-        let first = placed.nodes.first().filter(|node| leads.contains_key(node));
+        let first = pinned_leader(placed).into_iter().chain(placed.nodes.first()).find(|node| leads.contains_key(node));
         let able = || placed.nodes.iter().filter_map(|node| Some((*leads.get(node)?, *node))).min();
         let leader = first.copied().or_else(|| able().map(|(_, node)| node));
         if let Some(count) = leader.and_then(|node| leads.get_mut(&node)) {
@@ -39,6 +40,11 @@ pub fn prefer_leaders(partitions: &[Placed], nodes: &[NodeLoad]) -> Vec<Option<N
     leaders
 }
 
+/// The first pinned node of a partition, once it has its replica.
+fn pinned_leader(placed: &Placed) -> Option<&NodeId> {
+    placed.pinned.as_ref()?.first().filter(|node| placed.nodes.contains(node))
+}
+
 /// A path of shifts (partition, its new leader) that ends at a node with at least two leaders fewer than the first.
 fn shorter(
     partitions: &[Placed],
@@ -47,7 +53,7 @@ fn shorter(
 ) -> Option<Vec<(usize, NodeId)>> {
     let mut led_by: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
     for (at, leader) in leaders.iter().enumerate() {
-        if let Some(leader) = leader {
+        if let Some(leader) = leader.as_ref().filter(|leader| pinned_leader(&partitions[at]) != Some(*leader)) {
             led_by.entry(*leader).or_default().push(at);
         }
     }

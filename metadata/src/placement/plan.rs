@@ -22,7 +22,7 @@ pub struct Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
     /// Only necessary changes: replicas leave nodes that may not host any, and partitions reach their replication
-    /// factor.
+    /// factor or their pinned nodes.
     Required,
     /// Also spread partitions over more failure domains, and give all live nodes the same number of replicas and about
     /// the same bytes. Nothing is moved to an unresponsive node for this purpose.
@@ -59,21 +59,22 @@ const SWAPS_LOOKED_AT: usize = 256;
 
 struct Planner<'a> {
     nodes: BTreeMap<NodeId, &'a NodeLoad>,
-    partitions: Vec<Partition>,
+    partitions: Vec<Partition<'a>>,
     /// By node: the replicas it will host, and their bytes.
     carried: BTreeMap<NodeId, (u32, u64)>,
     changes: Vec<Change>,
 }
 
-struct Partition {
+struct Partition<'a> {
     id: PartitionId,
     nodes: BTreeSet<NodeId>,
     replication_factor: usize,
     bytes: u64,
+    pinned: Option<&'a [NodeId]>,
 }
 
 impl<'a> Planner<'a> {
-    fn new(partitions: &[Placed], nodes: &'a [NodeLoad]) -> Self {
+    fn new(partitions: &'a [Placed], nodes: &'a [NodeLoad]) -> Self {
         let nodes: BTreeMap<NodeId, &NodeLoad> = nodes.iter().map(|load| (load.node, load)).collect();
         let mut carried: BTreeMap<NodeId, (u32, u64)> = nodes.keys().map(|node| (*node, (0, 0))).collect();
         for placed in partitions {
@@ -83,13 +84,14 @@ impl<'a> Planner<'a> {
                 *bytes = bytes.saturating_add(placed.bytes);
             }
         }
-        let mut partitions: Vec<Partition> = partitions
+        let mut partitions: Vec<Partition<'a>> = partitions
             .iter()
             .map(|placed| Partition {
                 id: placed.partition,
                 nodes: placed.nodes.iter().copied().collect(),
                 replication_factor: placed.replication_factor as usize,
                 bytes: placed.bytes,
+                pinned: placed.pinned.as_deref(),
             })
             .collect();
         partitions.sort_by_key(|partition| partition.id);
@@ -166,6 +168,10 @@ impl<'a> Planner<'a> {
     /// Brings every partition to its replication factor, on nodes that may host replicas.
     fn require(&mut self) {
         for at in 0..self.partitions.len() {
+            if let Some(pinned) = self.partitions[at].pinned {
+                self.follow_pin(at, pinned);
+                continue;
+            }
             while self.partitions[at].nodes.len() > self.partitions[at].replication_factor.max(1) {
                 let drop = self.superfluous(at);
                 self.change(at, drop, None);
@@ -183,10 +189,29 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Brings a partition to its pinned nodes. It never has fewer replicas than both before and afterward.
+    fn follow_pin(&mut self, at: usize, pinned: &[NodeId]) {
+        let nodes = &self.partitions[at].nodes;
+        let mut adds: Vec<_> = pinned.iter().copied().filter(|node| !nodes.contains(node)).collect();
+        let mut drops: Vec<_> = nodes.iter().copied().filter(|node| !pinned.contains(node)).collect();
+        adds.retain(|node| self.takes_more(*node));
+        // Live nodes get their replicas first, and lose them last.
+        adds.sort_by_key(|node| !self.answers(*node));
+        drops.sort_by_key(|node| self.answers(*node));
+        let mut drops = drops.into_iter();
+        for add in adds {
+            let drop = if self.partitions[at].nodes.len() < pinned.len() { None } else { drops.next() };
+            self.change(at, drop, Some(add));
+        }
+        for drop in drops.take(self.partitions[at].nodes.len().saturating_sub(pinned.len())) {
+            self.change(at, Some(drop), None);
+        }
+    }
+
     /// Spreads each partition over as many domains as possible.
     fn spread(&mut self) {
         for at in 0..self.partitions.len() {
-            loop {
+            while self.partitions[at].pinned.is_none() {
                 let now = self.domains(at, None, None);
                 let nodes = self.partitions[at].nodes.iter().copied();
                 let target = |drop| self.target(at, Some(drop)).filter(|add| self.answers(*add));
@@ -286,7 +311,8 @@ impl<'a> Planner<'a> {
         let fits = |at: &usize| {
             let nodes = &self.partitions[*at].nodes;
             let is_between = nodes.contains(&from) && !nodes.contains(&to);
-            is_between && self.domains(*at, Some(from), Some(to)) >= self.domains(*at, None, None)
+            let is_free = self.partitions[*at].pinned.is_none();
+            is_between && is_free && self.domains(*at, Some(from), Some(to)) >= self.domains(*at, None, None)
         };
         (0..self.partitions.len()).filter(fits).collect()
     }

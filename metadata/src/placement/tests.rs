@@ -31,7 +31,7 @@ fn in_racks(racks: &[&str]) -> Vec<NodeLoad> {
 fn placed(index: u32, nodes: &[u64], replication_factor: u32) -> Placed {
     let nodes = nodes.iter().map(|id| NodeId(*id)).collect();
     let partition = PartitionId { topic: TopicId(1), index };
-    Placed { partition, nodes, replication_factor, bytes: 100 + u64::from(index) }
+    Placed { partition, nodes, replication_factor, bytes: 100 + u64::from(index), pinned: None }
 }
 
 /// The partitions after the changes.
@@ -243,6 +243,7 @@ fn anyhow(nodes: u64) -> impl Strategy<Value = Vec<Placed>> {
     let one = (1..=nodes.min(4) as usize).prop_flat_map(move |factor| (subsequence(ids.clone(), factor), 0u64..1_000));
     proptest::collection::vec(one, 1..40).prop_map(|all| {
         let placed = |(index, (nodes, bytes)): (u32, (Vec<u64>, u64))| Placed {
+            pinned: None,
             bytes,
             ..placed(index, &nodes, nodes.len() as u32)
         };

@@ -33,6 +33,7 @@ pub struct Levels {
 /// | 5 | self-service password changes; passwords for a single SCRAM mechanism |
 /// | 6 | client certificates and their revocation; batches with idempotency keys (see [`KeyedBatches`]) |
 /// | 6 | disabling authentication keeps the other permissions of `anonymous` |
+/// | 7 | partitions that are pinned to named nodes |
 pub const LEVELS: Levels = Levels { min: 1, max: 7 };
 
 /// The level that introduces batches from Kafka clients.

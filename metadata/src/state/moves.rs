@@ -68,7 +68,7 @@ impl MetadataState {
         placed
     }
 
-    fn replicas(&self, partition: PartitionId) -> Option<&[Assignment]> {
+    pub(super) fn replicas(&self, partition: PartitionId) -> Option<&[Assignment]> {
         self.topics.get(&partition.topic)?.partitions.get(partition.index as usize).map(Vec::as_slice)
     }
 
@@ -153,6 +153,7 @@ impl MetadataState {
             }
         }
         self.load(rows.clone());
+        rows.extend(self.order_replicas(partition.topic, [partition].into_iter()));
         Ok((MetadataReply::MoveAdvanced { step: next }, rows))
     }
 
@@ -180,11 +181,11 @@ impl MetadataState {
         (MetadataReply::MoveAdvanced { step: Some(row.step) }, rows)
     }
 
-    /// Removes the reassignments of a deleted topic.
+    /// Removes the reassignments and pins of a deleted topic.
     pub(super) fn end_moves(&self, topic: &TopicRow) -> Vec<Row> {
         let moves = self.moves.values().filter(|row| row.partition.topic == topic.id);
         let ended = |row: &MoveRow| row.add.map(tombstone).into_iter().chain([Row::MoveGone(row.partition)]);
-        moves.flat_map(ended).collect()
+        moves.flat_map(ended).chain(self.unpin_topic(topic.id)).collect()
     }
 }
 

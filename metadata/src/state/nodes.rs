@@ -212,7 +212,10 @@ impl MetadataState {
                 return Err(MetadataRefusal::TooFewNodesLeft { node: id, left, topics });
             }
         }
-        self.change_node(id, |node| NodeRow { leaving, ..node })
+        let (reply, rows) = self.change_node(id, |node| NodeRow { leaving, ..node })?;
+        let unpinned = self.unpin(|pin| leaving.is_some() && pin.nodes.contains(&id));
+        self.load(unpinned.clone());
+        Ok((reply, [rows, unpinned].concat()))
     }
 
     /// Removes a node that has no replicas left.

@@ -98,6 +98,7 @@ impl MetadataState {
         topic.moved.insert(partition.index);
         let mut rows = vec![Row::Counters(counters), Row::Topic(topic)];
         rows.extend(moving.map(|_| Row::MoveGone(partition)));
+        rows.extend(self.unpin(|pin| pin.partition == partition));
         let tombstone = |gone: &Assignment| Tombstone { replica: gone.replica, node: gone.node, keep_files: true };
         rows.extend(lost.iter().map(|gone| Row::Tombstone(tombstone(gone))));
         rows.push(Row::Recovery(RecoveryRow { decided: recovery.clone(), index, to, lost }));
@@ -144,6 +145,7 @@ impl MetadataState {
         // initialized again.
         let begun = |topic: &TopicRow| TopicRow { moved: (0..topic.config.partitions).collect(), ..topic.clone() };
         rows.extend(self.topics.values().map(|topic| Row::Topic(begun(topic))));
+        rows.extend(self.unpin(|pin| pin.nodes.iter().any(|node| recovery.lost.contains(node))));
         rows.extend(self.peers_after_loss());
         rows.push(Row::MetadataRecovery(MetadataRecoveryRow { decided: recovery.clone(), index }));
         self.load(rows.clone());

@@ -2,6 +2,7 @@
 mod moves;
 mod nodes;
 mod peers;
+mod pins;
 
 use quorate_cluster_config::{Address, limits};
 

@@ -39,7 +39,7 @@ impl TopicAlteration {
 }
 
 impl MetadataState {
-    fn known_topic(&self, id: TopicId, name: &TopicName) -> Result<&TopicRow, MetadataRefusal> {
+    pub(super) fn known_topic(&self, id: TopicId, name: &TopicName) -> Result<&TopicRow, MetadataRefusal> {
         let topic = self.topic_named(name).filter(|topic| topic.id == id);
         topic.ok_or_else(|| MetadataRefusal::UnknownTopic(name.clone()))
     }
@@ -131,8 +131,9 @@ impl MetadataState {
         }
         let mut counters = self.counters;
         topic.partitions.extend(self.place_new_partitions(added, factor, live, &mut counters)?);
+        let mut rows = if factor == topic.config.replication_factor { Vec::new() } else { self.unpin_topic(id) };
         topic.config = config;
-        let rows = vec![Row::Counters(counters), Row::Topic(topic)];
+        rows.extend([Row::Counters(counters), Row::Topic(topic)]);
         self.load(rows.clone());
         Ok((MetadataReply::TopicAltered { topic: id }, rows))
     }

@@ -73,7 +73,7 @@ pub use bootstrap::{
 };
 pub use build::Build;
 pub use cluster::Cluster;
-pub use leadership::transfer::transfer_all_leadership;
+pub use leadership::{on_request::Election, transfer::transfer_all_leadership};
 pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
 pub use peer_server::{ClientServices, PeerServer};

@@ -109,18 +109,25 @@ apis! {
     31 DeleteAcls               1..=3  [2]  DeleteAclsRequest             DeleteAclsResponse;
     32 DescribeConfigs          1..=4  [4]  DescribeConfigsRequest        DescribeConfigsResponse;
     33 AlterConfigs             0..=2  [2]  AlterConfigsRequest           AlterConfigsResponse;
+    34 AlterReplicaLogDirs      1..=2  [2]  AlterReplicaLogDirsRequest    AlterReplicaLogDirsResponse;
+    35 DescribeLogDirs          1..=4  [2]  DescribeLogDirsRequest        DescribeLogDirsResponse;
     36 SaslAuthenticate         0..=2  [2]  SaslAuthenticateRequest       SaslAuthenticateResponse;
     37 CreatePartitions         0..=3  [2]  CreatePartitionsRequest       CreatePartitionsResponse;
     42 DeleteGroups             0..=2  [2]  DeleteGroupsRequest           DeleteGroupsResponse;
+    43 ElectLeaders             0..=2  [2]  ElectLeadersRequest           ElectLeadersResponse;
     44 IncrementalAlterConfigs  0..=1  [1]  IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
+    45 AlterPartitionReassignments 0..=1 [0] AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse;
+    46 ListPartitionReassignments 0..=0 [0] ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
     47 OffsetDelete             0..=0  []   OffsetDeleteRequest           OffsetDeleteResponse;
     48 DescribeClientQuotas     0..=1  [1]  DescribeClientQuotasRequest   DescribeClientQuotasResponse;
     49 AlterClientQuotas        0..=1  [1]  AlterClientQuotasRequest      AlterClientQuotasResponse;
     50 DescribeUserScramCredentials 0..=0 [0] DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse;
     51 AlterUserScramCredentials    0..=0 [0] AlterUserScramCredentialsRequest    AlterUserScramCredentialsResponse;
+    55 DescribeQuorum           0..=2  [0]  DescribeQuorumRequest         DescribeQuorumResponse;
     60 DescribeCluster          0..=2  [0]  DescribeClusterRequest        DescribeClusterResponse;
     68 ConsumerGroupHeartbeat   0..=1  [0]  ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
     69 ConsumerGroupDescribe    0..=1  [0]  ConsumerGroupDescribeRequest  ConsumerGroupDescribeResponse;
+    74 ListConfigResources      0..=1  [0]  ListConfigResourcesRequest    ListConfigResourcesResponse;
 }
 
 impl ApiKey {

@@ -29,18 +29,25 @@ macro_rules! each_api {
             delete_acls DeleteAclsRequest DeleteAclsResponse;
             describe_configs DescribeConfigsRequest DescribeConfigsResponse;
             alter_configs AlterConfigsRequest AlterConfigsResponse;
+            alter_replica_log_dirs AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse;
+            describe_log_dirs DescribeLogDirsRequest DescribeLogDirsResponse;
             sasl_authenticate SaslAuthenticateRequest SaslAuthenticateResponse;
             create_partitions CreatePartitionsRequest CreatePartitionsResponse;
             delete_groups DeleteGroupsRequest DeleteGroupsResponse;
+            elect_leaders ElectLeadersRequest ElectLeadersResponse;
             incremental_alter_configs IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
+            alter_partition_reassignments AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse;
+            list_partition_reassignments ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
             offset_delete OffsetDeleteRequest OffsetDeleteResponse;
             describe_client_quotas DescribeClientQuotasRequest DescribeClientQuotasResponse;
             alter_client_quotas AlterClientQuotasRequest AlterClientQuotasResponse;
             describe_user_scram_credentials DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse;
             alter_user_scram_credentials AlterUserScramCredentialsRequest AlterUserScramCredentialsResponse;
+            describe_quorum DescribeQuorumRequest DescribeQuorumResponse;
             describe_cluster DescribeClusterRequest DescribeClusterResponse;
             consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
             consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
+            list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse;
         }
     };
 }

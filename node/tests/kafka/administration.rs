@@ -3,7 +3,7 @@
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode, Request,
     messages::{
-        AlterClientQuotasRequest, AlterConfigsRequest, AlterConfigsRequestConfig, AlterConfigsRequestResource,
+        self, AlterClientQuotasRequest, AlterConfigsRequest, AlterConfigsRequestConfig, AlterConfigsRequestResource,
         AlterUserScramCredentialsRequest, ApiVersionsRequest, ConsumerGroupDescribeRequest,
         ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest, CreatePartitionsRequestTopic,
         CreateTopicsRequest, CreateTopicsRequestConfig, CreateTopicsRequestTopic, DeleteAclsRequest,
@@ -53,6 +53,17 @@ async fn everything_advertised_is_answered_in_every_version() {
             ApiKey::CreatePartitions => call_all(client, CreatePartitionsRequest::default()).await,
             ApiKey::IncrementalAlterConfigs => call_all(client, IncrementalAlterConfigsRequest::default()).await,
             ApiKey::DescribeCluster => call_all(client, DescribeClusterRequest::default()).await,
+            ApiKey::AlterReplicaLogDirs => call_all(client, messages::AlterReplicaLogDirsRequest::default()).await,
+            ApiKey::DescribeLogDirs => call_all(client, messages::DescribeLogDirsRequest::default()).await,
+            ApiKey::ElectLeaders => call_all(client, messages::ElectLeadersRequest::default()).await,
+            ApiKey::AlterPartitionReassignments => {
+                call_all(client, messages::AlterPartitionReassignmentsRequest::default()).await
+            }
+            ApiKey::ListPartitionReassignments => {
+                call_all(client, messages::ListPartitionReassignmentsRequest::default()).await
+            }
+            ApiKey::DescribeQuorum => call_all(client, messages::DescribeQuorumRequest::default()).await,
+            ApiKey::ListConfigResources => call_all(client, messages::ListConfigResourcesRequest::default()).await,
             ApiKey::OffsetCommit => call_all(client, OffsetCommitRequest::default()).await,
             ApiKey::OffsetFetch => {
                 call_all(client, OffsetFetchRequest { topics: Some(Vec::new()), ..Default::default() }).await;
@@ -298,7 +309,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
     assert_eq!(described(&mut client, 2, "configured").await, Ok(vec![limit]));
     assert_eq!(described(&mut client, 2, "unknown").await, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let own = client.call(12, &MetadataRequest::default()).await.controller_id;
-    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(4));
+    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(9));
     assert_eq!(described(&mut client, 4, "77").await, Err(ErrorCode::INVALID_REQUEST));
 
     let change = |name: &str, config_operation, value: Option<&str>| IncrementalAlterConfigsRequestConfig {

@@ -17,7 +17,7 @@ use crate::{
 
 const AUDIT: &str = "_quorate/audit";
 
-async fn create_user(server: &Server, user: &str, rights: &[&str]) -> Secret {
+pub(crate) async fn create_user(server: &Server, user: &str, rights: &[&str]) -> Secret {
     let grants: Vec<_> = rights.iter().map(|right| Grant::parse(right).unwrap()).collect();
     server.sdk().await.create_user(&Name::parse(user).unwrap(), &grants, None).await.unwrap()
 }

@@ -193,6 +193,10 @@ fn move_key(partition: PartitionId) -> Vec<u8> {
     [row_key(b'v', partition.topic.0).as_slice(), &partition.index.to_be_bytes()].concat()
 }
 
+fn pin_key(partition: PartitionId) -> Vec<u8> {
+    [row_key(b'w', partition.topic.0).as_slice(), &partition.index.to_be_bytes()].concat()
+}
+
 fn user_key(user: &Name) -> Vec<u8> {
     [&row_key(b'u', 0), user.as_str().as_bytes()].concat()
 }
@@ -242,6 +246,8 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::Peers(_) => row_key(b'p', 0),
         Row::Invitations(_) => row_key(b'i', 0),
         Row::Move(moving) => move_key(moving.partition),
+        Row::Pin(pin) => pin_key(pin.partition),
+        Row::PinGone(partition) => return Ok(batch.delete(pin_key(*partition))),
         Row::User(user) => user_key(&user.name),
         Row::UserGone(name) => return Ok(batch.delete(user_key(name))),
         Row::UsersChangedAt(_) => row_key(b'r', 0),

@@ -1,6 +1,6 @@
 //! Audit events for client operations other than metadata changes.
 
-use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, PartitionId, TopicId, TopicRight};
+use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, NodeId, PartitionId, TopicId, TopicRight};
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
 use quorate_node_cluster::peers::shortened;
@@ -35,6 +35,16 @@ impl Access {
             let detail = format!("partition={} before={before}", partition.index);
             let event = self.event("topic.trim", format!("topic:{}", name_of(state, partition.topic)), outcome);
             self.audit().record(Event { detail, ..event });
+        }
+    }
+
+    /// Records the new leaders of partitions, which are sorted by topic.
+    pub(crate) fn audit_elections(&self, state: &MetadataState, elected: &[(PartitionId, NodeId)]) {
+        for of_topic in elected.chunk_by(|one, other| one.0.topic == other.0.topic).filter(|_| self.audit().is_on()) {
+            let named = of_topic.iter().take(PARTITIONS_NAMED_MAX).map(|(at, node)| format!("{}={node}", at.index));
+            let detail = shortened(&named.collect::<Vec<_>>().join(" "), DETAIL_BYTES_MAX);
+            let resource = format!("topic:{}", name_of(state, of_topic[0].0.topic));
+            self.audit().record(Event { detail, ..self.event("topic.elect", resource, AuditOutcome::Done) });
         }
     }
 

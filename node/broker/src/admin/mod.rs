@@ -1,6 +1,7 @@
 //! Administrative operations on nodes, topics and producer ids.
 
 pub mod certificates;
+pub mod placement;
 pub mod recovery;
 pub mod security;
 mod system_topics;
@@ -92,8 +93,12 @@ pub async fn drain(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
-/// Starts to balance replicas across the nodes. Returns the metadata index of the change.
+/// Starts to balance replicas across the nodes, including those of pinned partitions. Returns the metadata index of
+/// the change.
 pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
+    if member.metadata.state().allows_pins().is_ok() {
+        execute(member, access, MetadataCommand::ReleasePins, deadline).await?;
+    }
     Ok(execute(member, access, MetadataCommand::SetEvening { evening: true }, deadline).await?.1)
 }
 
@@ -106,7 +111,8 @@ pub async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Insta
     // The replacement of a replica on the same node is required.
     let is_balancing =
         |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| stays(drop.node) && add.node != drop.node);
-    cancel(member, state.moves().filter(is_balancing), deadline).await
+    cancel(member, state.moves().filter(is_balancing).filter(|row| state.pin_of(row.partition).is_none()), deadline)
+        .await
 }
 
 /// Cancels reassignments, and returns the number of accepted cancellations. A reassignment continues anyway if its new

@@ -91,7 +91,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
 }
 
 /// Computes the preferred leader of each partition. This is slow with many partitions, so it runs on a blocking thread.
-async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
+pub(super) async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
     let member = member.clone();
     let prefer = move || {
         let state = member.metadata.state();
@@ -103,7 +103,7 @@ async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
 }
 
 /// Returns the replicas of `led` whose preferred leader is on another node and is ready, each with that successor.
-fn better_led_elsewhere(
+pub(super) fn better_led_elsewhere(
     member: &Member,
     led: impl Iterator<Item = Arc<PartitionReplica>>,
     preferred: &BTreeMap<PartitionId, NodeId>,

@@ -2,4 +2,5 @@
 
 pub(crate) mod balance;
 pub(crate) mod elections;
+pub(crate) mod on_request;
 pub(crate) mod transfer;

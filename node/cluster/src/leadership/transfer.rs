@@ -17,7 +17,7 @@ use quorate_raft::{PartitionReplica, RaftReplica, Role};
 use crate::Member;
 
 /// The number of concurrent leadership transfers.
-const AT_ONCE: usize = 16;
+pub(super) const AT_ONCE: usize = 16;
 /// A follower that lags by at most this many committed entries catches up quickly, so the leader waits for it.
 pub(crate) const LAG_MAX: u64 = 64;
 /// The time that a stopping node waits for its leadership transfers.

@@ -1,9 +1,9 @@
 //! Determines which metadata commands are audited, and builds their audit records.
 
-use quorate_cluster_config::{Grant, Name, QuotaKind, QuotaOf};
+use quorate_cluster_config::{Grant, Name, NodeId, QuotaKind, QuotaOf};
 use quorate_metadata::{
     AuditOutcome, AuditRecord, ChangeUsers, Identity, Leaving, MetadataCommand, MetadataState, PeerSecurity,
-    RecordedCommand, TopicAlteration, UserChange,
+    RecordedCommand, Targets, TopicAlteration, UserChange,
 };
 use quorate_raft::WallClock;
 
@@ -64,6 +64,10 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         MetadataCommand::AlterTopic { name, alteration, .. } => {
             Some(("topic.alter", format!("topic:{name}"), altered(alteration)))
         }
+        MetadataCommand::Reassign { name, targets, .. } => {
+            Some(("topic.reassign", format!("topic:{name}"), reassigned(targets)))
+        }
+        MetadataCommand::ReleasePins => plain("cluster.unpin", "cluster".to_owned()),
         MetadataCommand::DeleteTopic { name, .. } => plain("topic.delete", format!("topic:{name}")),
         MetadataCommand::RecoverPartition(recovery) => {
             let topic = state.topic(recovery.partition.topic);
@@ -109,6 +113,13 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
 
 fn cancelled(is_cancelled: bool) -> String {
     if is_cancelled { "cancelled".to_owned() } else { String::new() }
+}
+
+fn reassigned(targets: &Targets) -> String {
+    let list = |nodes: &Vec<NodeId>| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(",");
+    let described =
+        |(index, nodes): (_, &Option<_>)| format!("{index}={}", nodes.as_ref().map_or(cancelled(true), list));
+    targets.iter().map(described).collect::<Vec<_>>().join(" ")
 }
 
 fn altered(alteration: &TopicAlteration) -> String {

@@ -3,4 +3,5 @@
 pub mod audited_command;
 pub(crate) mod execute;
 pub(crate) mod leader_ticks;
+pub(crate) mod progress;
 pub(crate) mod sync;

@@ -18,11 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 impl Cluster {
     /// Returns the machine details of this node.
     pub(crate) fn machine(&self, member: &Member) -> Machine {
-        let available = member.space.available();
         Machine {
             version: version_text(env!("CARGO_PKG_VERSION"), self.commit()),
-            // Until the free space is first measured it counts as unlimited, so that nothing is rejected.
-            disk_available_bytes: (available < u64::MAX / 2).then_some(available),
+            disk_available_bytes: member.disk_available_bytes(),
         }
     }
 
@@ -36,6 +34,18 @@ impl Cluster {
 }
 
 impl Member {
+    /// Returns the free space on the disk that holds the logs, once it has been measured.
+    pub fn disk_available_bytes(&self) -> Option<u64> {
+        // Until then it counts as unlimited, so that nothing is rejected.
+        Some(self.space.available()).filter(|available| *available < u64::MAX / 2)
+    }
+
+    /// Returns the size of the file system that holds the logs.
+    pub fn disk_size_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(&self.replicas.environment().directory).ok()?;
+        Some(disk.f_blocks.saturating_mul(disk.f_frsize))
+    }
+
     /// Returns the additional listeners of this node, to report to the other nodes.
     pub(crate) fn own_listeners(&self) -> Listeners {
         let listeners = self.config.listeners.iter();

@@ -3,7 +3,7 @@
 mod accept;
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::{BTreeMap, HashMap, hash_map::Entry},
     fmt::Debug,
     io,
     sync::Arc,
@@ -15,7 +15,7 @@ use futures::{StreamExt, future::BoxFuture};
 use quorate_cluster_config::{Address, NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{AuditRecord, Join, MetadataCommand, MetadataReply, PeersRow};
 use quorate_protocol::{AnonymousClient, MessageTransport, admission::Proof};
-use quorate_raft::{Answers, LogTail, NotSent, Sender, StepProgress};
+use quorate_raft::{Answers, GroupProgress, LogTail, NotSent, Sender, StepProgress};
 use tarpc::{
     context::Context,
     server::{BaseChannel, Channel},
@@ -26,8 +26,9 @@ use crate::{
     Cluster, Member,
     budget::{Budget, Claim},
     identity::Formation,
+    leadership::on_request,
     log_limit,
-    metadata::{execute, sync},
+    metadata::{execute, progress, sync},
     net::{Listener, Stream},
     peer_keys::{discovery, tls_migration},
     peers::{
@@ -426,6 +427,14 @@ impl PeerApi for PeerServer {
     async fn record(self, _: Context, records: Vec<AuditRecord>) -> Result<(), PeerFailure> {
         let member = self.member()?;
         self.clients.append_audit(member, &records).await
+    }
+
+    async fn metadata_progress(self, _: Context) -> Result<GroupProgress, PeerFailure> {
+        progress::here(self.member()?).await
+    }
+
+    async fn hand_over(self, _: Context, to: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure> {
+        Ok(on_request::here(self.member()?, &to).await)
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId};
 use quorate_metadata::{AuditRecord, Join, Levels, MetadataCommand, MetadataReply, MoveRow, PeersRow};
 use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, ReplicaRole, admission::Proof};
-use quorate_raft::{LogTail, Members, StepProgress};
+use quorate_raft::{GroupProgress, LogTail, Members, StepProgress};
 use serde::{Deserialize, Serialize};
 
 use crate::identity::Formation;
@@ -292,6 +292,11 @@ pub(crate) trait PeerApi {
     async fn record(records: Vec<AuditRecord>) -> Result<(), PeerFailure>;
     /// Since version 12: like `report_with_listeners`, plus the node's version and free disk space.
     async fn report_with_machine() -> Result<(NodeReport, Listeners, Machine), PeerFailure>;
+    /// Since version 13: returns the progress of the metadata replicas. The node must be the metadata leader.
+    async fn metadata_progress() -> Result<GroupProgress, PeerFailure>;
+    /// Since version 13: transfers the leadership of these partitions to these nodes, where their replicas keep up.
+    /// Returns the partitions that the node has handed over.
+    async fn hand_over(successors: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {

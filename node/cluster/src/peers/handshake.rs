@@ -25,6 +25,7 @@ const CHECKSUM_AT: usize = 60;
 /// Each version added a feature: 2 a new log frame format, 3 snapshots and trims, 4 versioned statuses, 5 joining, 6
 /// metadata levels, 7 message checksums, 8 reports, 9 listeners in reports, 10 TLS, auditing and queries about clients,
 /// 11 forwarded clients, and 12 machine details in reports.
+/// Version 13 added leadership transfers on request, and the progress of the metadata replicas.
 pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 13 };
 /// The first version that accepts clients forwarded by another node.
 const CLIENTS_SINCE: u16 = 11;

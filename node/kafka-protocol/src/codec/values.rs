@@ -98,7 +98,7 @@ macro_rules! numbers {
 }
 
 // A UUID is a `u128`.
-numbers!(i8 i16 i32 i64 u128);
+numbers!(i8 i16 u16 i32 i64 u128);
 
 impl Value for bool {
     fn read(from: &mut Reader) -> Result<Self, Problem> {

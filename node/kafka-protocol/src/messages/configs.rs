@@ -77,6 +77,31 @@ schema! {
         source: i8;
     }
 
+    /// Requests the names of the resources that have configurations.
+    ListConfigResourcesRequest {
+        /// 2: topics, 4: brokers, 8: their loggers, 16: client metrics, 32: groups. Empty asks for all types; version 0
+        /// asks for client metrics.
+        resource_types: Vec<i8>, since 1;
+    }
+
+    /// The resources that have configurations.
+    ListConfigResourcesResponse {
+        /// The throttle time caused by a quota.
+        throttle_time_ms: i32;
+        /// The error code.
+        error_code: ErrorCode;
+        /// The resources.
+        config_resources: Vec<ListConfigResourcesResponseResource>;
+    }
+
+    /// A resource that has configurations.
+    ListConfigResourcesResponseResource {
+        /// Its name.
+        resource_name: String;
+        /// Its type.
+        resource_type: i8 = 16, since 1;
+    }
+
     /// Replaces all configurations of topics and brokers.
     AlterConfigsRequest {
         /// The topics and brokers.

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{
-    TopicConfig,
-    limits::{BATCH_BYTES_MAX, PARTITIONS_ON_FIRST_USE},
-};
+use quorate_cluster_config::TopicConfig;
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{
@@ -16,17 +13,15 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::{TopicAlteration, TopicRow};
-use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
+use quorate_node_cluster::Member;
 
 use super::{
     alter_topic::alter,
+    other_configs::{self, TOPIC},
     topic_configs::{self, SOURCE_DEFAULT, SOURCE_TOPIC, Setting},
 };
 use crate::{
-    session::{
-        Session,
-        names::{Names, broker},
-    },
+    session::{Session, names::Names},
     wire::{
         EncodedResponse,
         error::KafkaError,
@@ -34,13 +29,6 @@ use crate::{
         request_limits::{self, default_deadline, distinct},
     },
 };
-
-/// Resource types.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-
-/// The config source of a static broker config.
-const SOURCE_FILE: i8 = 4;
 
 /// IncrementalAlterConfigs operations.
 const SET: i8 = 0;
@@ -65,8 +53,7 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
     let results = request.resources.into_iter().map(|resource| {
         let described = match resource.resource_type {
             TOPIC => describe_topic(member, names, &resource.resource_name, synonyms, documentation),
-            BROKER => describe_broker(member, names, &resource.resource_name),
-            _ => Err(unsupported_resource_type()),
+            other => other_configs::describe(member, names, (other, &resource.resource_name), synonyms),
         };
         let DescribeConfigsRequestResource { resource_type, resource_name, configuration_keys } = resource;
         let response = DescribeConfigsResponseResource {
@@ -87,10 +74,6 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
         }
     });
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
-}
-
-fn unsupported_resource_type() -> KafkaError {
-    KafkaError::new(ErrorCode::INVALID_REQUEST, "only topic and broker configurations are supported")
 }
 
 fn describe_topic(
@@ -125,41 +108,6 @@ fn describe_topic(
     Ok(topic_configs::list(config).into_iter().zip(topic_configs::list_defaults(config)).map(described).collect())
 }
 
-/// Returns the broker configs that clients commonly request. They are read-only: their source is the node's
-/// configuration.
-fn describe_broker(
-    member: &Member,
-    names: &Names,
-    name: &str,
-) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
-    names.check_cluster(&member.metadata.state(), ApiKey::DescribeConfigs)?;
-    // The empty name selects the cluster-wide dynamic defaults, of which there are none.
-    if name.is_empty() {
-        return Ok(Vec::new());
-    }
-    let own = broker(member.identity.node).map(|number| number.to_string());
-    if own.as_deref() != Some(name) {
-        let message =
-            format!("this is node {}: request the configuration of a broker from that broker", member.identity.node);
-        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
-    }
-    let replicas = own_replication_factor(member.metadata.state().staying());
-    let settings = [
-        ("auto.create.topics.enable", member.config.kafka.create_topics.to_string()),
-        ("num.partitions", PARTITIONS_ON_FIRST_USE.to_string()),
-        ("default.replication.factor", replicas.to_string()),
-        ("message.max.bytes", BATCH_BYTES_MAX.to_string()),
-    ];
-    let described = settings.map(|(name, value)| DescribeConfigsResponseConfig {
-        name: name.to_owned(),
-        value: Some(value),
-        read_only: true,
-        config_source: SOURCE_FILE,
-        ..DescribeConfigsResponseConfig::default()
-    });
-    Ok(described.into())
-}
-
 /// Handles AlterConfigs, which replaces all configs: those that the request omits are reset to their defaults.
 pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
@@ -177,7 +125,8 @@ pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterC
             Ok(config)
         };
         let target = (resource.resource_type, resource.resource_name);
-        responses.push(change_resource(member, names, target, change, request.validate_only).await);
+        let first_set = resource.configs.iter().find(|setting| setting.value.is_some()).map(|setting| &*setting.name);
+        responses.push(change_resource(member, names, target, first_set, change, request.validate_only).await);
     }
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
@@ -196,7 +145,9 @@ pub(crate) async fn change(
             Ok(config)
         };
         let target = (resource.resource_type, resource.resource_name);
-        responses.push(change_resource(member, names, target, change, request.validate_only).await);
+        let first_set =
+            resource.configs.iter().find(|one| one.config_operation != DELETE).map(|setting| &*setting.name);
+        responses.push(change_resource(member, names, target, first_set, change, request.validate_only).await);
     }
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
@@ -220,10 +171,14 @@ async fn change_resource(
     member: &Arc<Member>,
     names: &Names,
     (resource_type, resource_name): (i8, String),
+    first_set: Option<&str>,
     change: impl FnOnce(&TopicRow) -> Result<TopicConfig, KafkaError>,
     validate_only: bool,
 ) -> AlterConfigsResponseResource {
-    let changed = change_topic(member, names, (resource_type, &resource_name), change, validate_only).await;
+    let changed = match resource_type {
+        TOPIC => change_topic(member, names, &resource_name, change, validate_only).await,
+        other => other_configs::alter(member, names, (other, &resource_name), first_set),
+    };
     let (error_code, error_message) = match changed {
         Ok(()) => (ErrorCode::NONE, None),
         Err(KafkaError { code, message }) => (code, message),
@@ -234,18 +189,10 @@ async fn change_resource(
 async fn change_topic(
     member: &Arc<Member>,
     names: &Names,
-    (resource_type, name): (i8, &str),
+    name: &str,
     change: impl FnOnce(&TopicRow) -> Result<TopicConfig, KafkaError>,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
-    match resource_type {
-        TOPIC => {}
-        BROKER => {
-            let message = "clients cannot alter broker configurations: change the node's configuration instead";
-            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
-        }
-        _ => return Err(unsupported_resource_type()),
-    }
     let state = member.metadata.state();
     let topic = names.find(&state, name, 0, ApiKey::AlterConfigs)?;
     let wanted = change(topic)?;

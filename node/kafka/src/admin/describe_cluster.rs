@@ -9,7 +9,7 @@ use quorate_metadata::MetadataState;
 use quorate_node_cluster::Member;
 use quorate_protocol::{NodeInfo, NodeState, ReplicaInfo, ReplicaRole, TopicInfo};
 
-use crate::session::{Session, names::broker};
+use crate::session::{Session, names::broker, operations};
 
 /// The endpoint type of brokers, as opposed to controllers.
 const BROKERS: i8 = 1;
@@ -29,17 +29,27 @@ pub(crate) async fn handle(
         return DescribeClusterResponse { error_code: ErrorCode::UNSUPPORTED_ENDPOINT_TYPE, error_message, ..response };
     }
     member.meet_others().await;
-    let (nodes, _) = cluster_view(session, member, &member.metadata.state(), |_| false);
+    let state = member.metadata.state();
+    let (nodes, _) = cluster_view(session, member, &state, |_| false);
+    // Nodes that are down correspond to fenced brokers.
+    let mut fenced =
+        if request.include_fenced_brokers { member.look_at_topics(&state, |_| false).0 } else { Vec::new() };
+    fenced.retain(|node| node.state != NodeState::Up && nodes.iter().all(|listed| listed.id != node.id));
+    let fenced = session.client.listener.reachable(member, fenced);
     let described = |(node, broker_id): (&NodeInfo, i32)| DescribeClusterResponseBroker {
         broker_id,
         host: node.client_address.host().to_owned(),
         port: node.client_address.port().into(),
         rack: node.rack.as_ref().map(ToString::to_string),
-        is_fenced: false,
+        is_fenced: request.include_fenced_brokers && node.state != NodeState::Up,
     };
     DescribeClusterResponse {
         controller_id: controller(member, &nodes),
-        brokers: brokers(&nodes).map(described).collect(),
+        brokers: brokers(&nodes).chain(brokers(&fenced)).map(described).collect(),
+        cluster_authorized_operations: match request.include_cluster_authorized_operations {
+            true => operations::on_cluster(&state, session.names.access()),
+            false => operations::NOT_REQUESTED,
+        },
         ..response
     }
 }
@@ -71,7 +81,7 @@ pub(crate) fn cluster_view(
     (session.client.listener.reachable(member, nodes), topics)
 }
 
-fn has_majority(replicas: &[ReplicaInfo]) -> bool {
+pub(super) fn has_majority(replicas: &[ReplicaInfo]) -> bool {
     let seen = replicas.iter().filter(|replica| matches!(replica.role, ReplicaRole::Leader | ReplicaRole::Follower));
     2 * seen.count() > replicas.len()
 }

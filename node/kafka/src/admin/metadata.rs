@@ -25,6 +25,7 @@ use crate::{
     session::{
         Session,
         names::{self, broker},
+        operations,
     },
     wire::{EncodedResponse, frames::Frame, request_limits::distinct},
 };
@@ -77,6 +78,11 @@ async fn handle(
     let claim = session.memory().extend(claim, bytes).await?;
     let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
+    let described = |topic: &TopicInfo, name: Option<String>, reachable: &Reachable| {
+        let row = state.topic(topic.id).filter(|_| request.include_topic_authorized_operations);
+        let allowed = row.map_or(operations::NOT_REQUESTED, |row| operations::on_topic(&state, names.access(), row));
+        MetadataResponseTopic { topic_authorized_operations: allowed, ..described(topic, name, reachable) }
+    };
     let topics = match (requested, found) {
         (Some(requested), Some(found)) => {
             let topics: BTreeMap<TopicId, TopicInfo> = topics.into_iter().map(|topic| (topic.id, topic)).collect();
@@ -113,6 +119,10 @@ async fn handle(
         cluster_id: Some(member.identity.cluster.to_string()),
         controller_id: controller(member, &nodes),
         topics,
+        cluster_authorized_operations: match request.include_cluster_authorized_operations {
+            true => operations::on_cluster(&state, names.access()),
+            false => operations::NOT_REQUESTED,
+        },
         ..MetadataResponse::default()
     };
     Ok((response, claim))

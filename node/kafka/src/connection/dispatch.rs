@@ -4,10 +4,13 @@
 use std::sync::Arc;
 
 use quorate_kafka_protocol::{ApiKey, Request};
-use quorate_node_cluster::budget::Claim;
+use quorate_node_cluster::{Member, budget::Claim};
 
 use crate::{
-    admin::{configs, create_partitions, create_topics, delete_topics, describe_cluster, metadata},
+    admin::{
+        configs, create_partitions, create_topics, delete_topics, describe_cluster, describe_quorum, elect_leaders,
+        log_dirs, metadata, other_configs, reassignments,
+    },
     groups::{
         consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, find_coordinator, heartbeat,
         join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
@@ -21,7 +24,7 @@ use crate::{
 pub(super) async fn handle(session: Arc<Session>, frame: Frame) -> EncodedResponse {
     let (api, version) = (frame.header.api, frame.header.version);
     if api == ApiKey::ApiVersions {
-        return api_versions::handle(frame);
+        return api_versions::handle(&session.client, frame);
     }
     let (session, member, names) = (&*session, session.allowed()?, &session.names);
     match api {
@@ -42,6 +45,26 @@ pub(super) async fn handle(session: Arc<Session>, frame: Frame) -> EncodedRespon
         ApiKey::AlterConfigs => respond(session, frame, |request| configs::replace(member, names, request)).await,
         ApiKey::IncrementalAlterConfigs => {
             respond(session, frame, |request| configs::change(member, names, request)).await
+        }
+        ApiKey::ListConfigResources => {
+            respond_about_all(session, member, frame, |request| other_configs::list(member, names, version, request))
+                .await
+        }
+        ApiKey::DescribeLogDirs => {
+            respond_about_all(session, member, frame, |request| log_dirs::describe(member, names, request)).await
+        }
+        ApiKey::AlterReplicaLogDirs => respond(session, frame, |request| log_dirs::alter(member, names, request)).await,
+        ApiKey::AlterPartitionReassignments => {
+            respond(session, frame, |request| reassignments::alter(member, names, request)).await
+        }
+        ApiKey::ListPartitionReassignments => {
+            respond_about_all(session, member, frame, |request| reassignments::list(member, names, request)).await
+        }
+        ApiKey::ElectLeaders => {
+            respond_about_all(session, member, frame, |request| elect_leaders::handle(member, names, request)).await
+        }
+        ApiKey::DescribeQuorum => {
+            respond(session, frame, |request| describe_quorum::handle(member, names, request)).await
         }
         ApiKey::DescribeAcls => respond(session, frame, |request| describe_acls::handle(member, names, request)).await,
         ApiKey::CreateAcls => respond(session, frame, |request| create_acls::handle(session, member, request)).await,
@@ -113,6 +136,23 @@ async fn respond<R: Request, F: Future<Output = R::Response>>(
     let response = handler(request).await;
     drop(claim);
     session.encode(&header, response, 0).await
+}
+
+/// Like [`respond`], for small requests whose responses can list all partitions. Claims that memory first.
+async fn respond_about_all<R: Request, F: Future<Output = R::Response>>(
+    session: &Session,
+    member: &Member,
+    frame: Frame,
+    handler: impl FnOnce(R) -> F,
+) -> EncodedResponse {
+    /// The estimated size of a topic or a partition in a response, in bytes.
+    const ENTRY_BYTES: usize = 32;
+    let header = frame.header.clone();
+    let (request, claim) = frame.decode::<R>()?;
+    let entries: usize = member.metadata.state().topics().map(|topic| 1 + topic.partitions.len()).sum();
+    let claim = session.memory().extend(claim, entries * ENTRY_BYTES).await?;
+    let response = handler(request).await;
+    session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
 /// Like [`respond`], for requests that wait for other clients. The handler owns the memory claim so that it can release

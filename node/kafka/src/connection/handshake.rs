@@ -91,7 +91,7 @@ async fn exchange(
                 user
             }
             _ => {
-                send(to, api_versions::handle(frame)?).await?;
+                send(to, api_versions::handle(client, frame)?).await?;
                 None
             }
         };

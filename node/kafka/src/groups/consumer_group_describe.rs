@@ -51,7 +51,15 @@ async fn handle(
             memory.take(size(&described)).await.map(|()| described)
         };
         let described = match described.await {
-            Ok(described) => described,
+            Ok(described) => ConsumerGroupDescribeGroup {
+                authorized_operations: groups::authorized_operations(
+                    member,
+                    &session.names,
+                    &group_id,
+                    request.include_authorized_operations,
+                ),
+                ..described
+            },
             Err(KafkaError { code: error_code, message: error_message }) => {
                 ConsumerGroupDescribeGroup { error_code, error_message, ..ConsumerGroupDescribeGroup::default() }
             }

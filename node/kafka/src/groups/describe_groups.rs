@@ -45,7 +45,15 @@ async fn handle(
             memory.take(size(&info)).await.map(|()| info)
         };
         let response = match info.await {
-            Ok(info) => described(&session.names, info),
+            Ok(info) => DescribeGroupsResponseGroup {
+                authorized_operations: groups::authorized_operations(
+                    member,
+                    &session.names,
+                    &group_id,
+                    request.include_authorized_operations,
+                ),
+                ..described(&session.names, info)
+            },
             Err(error) => {
                 // Before version 6, only the state indicates that the group does not exist.
                 let is_reported = version >= 6 || error.code != ErrorCode::GROUP_ID_NOT_FOUND;

@@ -32,7 +32,7 @@ use tokio::time::Instant;
 
 use crate::{
     log,
-    session::{Session, names::Names, permissions},
+    session::{Session, names::Names, operations, permissions},
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
@@ -47,6 +47,13 @@ pub(super) fn parse(member: &Member, names: &Names, api: ApiKey, name: &str) -> 
         return Err(KafkaError::new(ErrorCode::GROUP_AUTHORIZATION_FAILED, message));
     }
     Ok(group)
+}
+
+/// Returns the bit field of the operations that the client may perform on a group that it has described.
+fn authorized_operations(member: &Member, names: &Names, name: &str, is_requested: bool) -> i32 {
+    let group = is_requested.then(|| parse(member, names, ApiKey::DescribeGroups, name).ok()).flatten();
+    let access = group.map(|group| names.access().on_group(&member.metadata.state(), &group));
+    access.map_or(operations::NOT_REQUESTED, operations::on_group)
 }
 
 /// Sends a request to the coordinator of a group, which must be this node. Changes made from outside the group are

@@ -6,17 +6,9 @@
 use quorate_cluster_config::{ClusterRight, Grant, GroupRight, TopicRight};
 
 use super::acls::Resource;
-
-const ALL: i8 = 2;
-const READ: i8 = 3;
-const WRITE: i8 = 4;
-const CREATE: i8 = 5;
-const DELETE: i8 = 6;
-const ALTER: i8 = 7;
-const DESCRIBE: i8 = 8;
-const DESCRIBE_CONFIGS: i8 = 10;
-const ALTER_CONFIGS: i8 = 11;
-const IDEMPOTENT_WRITE: i8 = 12;
+use crate::session::operations::{
+    ALL, ALTER, ALTER_CONFIGS, CREATE, DELETE, DESCRIBE, DESCRIBE_CONFIGS, IDEMPOTENT_WRITE, READ, WRITE,
+};
 
 /// The names of the operations, indexed by their codes.
 const NAMES: [&str; 16] = [

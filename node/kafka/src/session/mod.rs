@@ -1,6 +1,7 @@
 //! The state of one Kafka connection.
 
 pub(crate) mod names;
+pub(crate) mod operations;
 pub(crate) mod permissions;
 pub(crate) mod reauthentication;
 

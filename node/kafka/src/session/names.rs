@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{DEFAULT_STREAM, Name, NodeId, PartitionIndex, TopicId, TopicName};
+use quorate_cluster_config::{DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
 use quorate_coordinator::expand_quotes;
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
@@ -31,6 +31,12 @@ pub(crate) fn broker(node: NodeId) -> Option<i32> {
 /// Converts a Kafka partition number to a partition index.
 pub(crate) fn partition(number: i32) -> Result<PartitionIndex, ErrorCode> {
     PartitionIndex::try_from(number).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+}
+
+/// Returns the partition of a topic with this Kafka partition number, if it exists.
+pub(crate) fn partition_of(topic: &TopicRow, number: i32) -> Result<PartitionId, ErrorCode> {
+    let index = partition(number).ok().filter(|index| (*index as usize) < topic.partitions.len());
+    index.map(|index| PartitionId { topic: topic.id, index }).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 /// The topics that are visible to a client, and their names on its listener. A listener that is bound to a stream shows
@@ -118,6 +124,12 @@ impl Names {
             None => Some(topic.to_string()),
             Some(stream) => (topic.stream == *stream).then(|| topic.topic.to_string()),
         }
+    }
+
+    /// Returns the topics that the client can see on this listener, with their names.
+    pub(crate) fn visible_topics<'a>(&self, state: &'a MetadataState) -> impl Iterator<Item = (String, &'a TopicRow)> {
+        let visible = state.topics().filter(move |topic| self.is_visible(state, topic));
+        visible.filter_map(|topic| Some((self.visible_name(&topic.name)?, topic)))
     }
 
     /// Finds a topic by name or, if the name is empty, by UUID. The request version determines which of them is set.

@@ -24,9 +24,19 @@ pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
         | ApiKey::DescribeUserScramCredentials
         | ApiKey::AlterUserScramCredentials
         | ApiKey::DescribeClientQuotas
-        | ApiKey::AlterClientQuotas => ClusterRight::Admin,
-        // Of these, only DescribeConfigs checks a cluster permission, for broker configs.
+        | ApiKey::AlterClientQuotas
+        | ApiKey::AlterPartitionReassignments
+        | ApiKey::AlterReplicaLogDirs
+        | ApiKey::ElectLeaders
+        // For the configs of brokers.
+        | ApiKey::AlterConfigs
+        | ApiKey::IncrementalAlterConfigs => ClusterRight::Admin,
         ApiKey::DescribeConfigs
+        | ApiKey::DescribeLogDirs
+        | ApiKey::DescribeQuorum
+        | ApiKey::ListConfigResources
+        // The others do not check a cluster permission.
+        | ApiKey::ListPartitionReassignments
         | ApiKey::Produce
         | ApiKey::Fetch
         | ApiKey::Metadata
@@ -41,8 +51,6 @@ pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
         | ApiKey::DeleteTopics
         | ApiKey::DeleteRecords
         | ApiKey::CreatePartitions
-        | ApiKey::AlterConfigs
-        | ApiKey::IncrementalAlterConfigs
         | ApiKey::JoinGroup
         | ApiKey::SyncGroup
         | ApiKey::Heartbeat
@@ -73,7 +81,14 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::ApiVersions
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
+        | ApiKey::ListPartitionReassignments
         // These require a cluster permission.
+        | ApiKey::AlterPartitionReassignments
+        | ApiKey::AlterReplicaLogDirs
+        | ApiKey::DescribeLogDirs
+        | ApiKey::DescribeQuorum
+        | ApiKey::ElectLeaders
+        | ApiKey::ListConfigResources
         | ApiKey::DescribeClientQuotas
         | ApiKey::AlterClientQuotas
         | ApiKey::DescribeAcls
@@ -125,7 +140,8 @@ mod tests {
             let name = format!("{api:?}");
             let is_about_users =
                 name.ends_with("Acls") || name.contains("ScramCredentials") || name.ends_with("Quotas");
-            assert_eq!(on_cluster(*api) == ClusterRight::Admin, is_about_users, "{name}");
+            let is_change = name.contains("Alter") || *api == ApiKey::ElectLeaders;
+            assert_eq!(on_cluster(*api) == ClusterRight::Admin, is_about_users || is_change, "{name}");
         }
     }
 }

@@ -1,15 +1,20 @@
-//! ApiVersions: the supported APIs and their versions.
+//! ApiVersions: the supported APIs and their versions, and the features of the cluster.
 
 use bytes::Bytes;
 use quorate_kafka_protocol::{
     ApiKey, CodecError, ErrorCode, RequestHeader, encode_response,
-    messages::{ApiVersionsRequest, ApiVersionsResponse, ApiVersionsResponseApi},
+    messages::{
+        ApiVersionsRequest, ApiVersionsResponse, ApiVersionsResponseApi, ApiVersionsResponseFinalizedFeature,
+        ApiVersionsResponseSupportedFeature,
+    },
 };
+use quorate_node_broker::session::ClientSession;
+use quorate_node_cluster::Member;
 
 use super::{close_reason::CloseReason, frames::Frame};
 
 /// The APIs that the node supports, in all versions that the codec implements.
-pub(super) const SUPPORTED_APIS: [ApiKey; 37] = [
+pub(super) const SUPPORTED_APIS: [ApiKey; 44] = [
     ApiKey::Produce,
     ApiKey::Fetch,
     ApiKey::ListOffsets,
@@ -47,15 +52,26 @@ pub(super) const SUPPORTED_APIS: [ApiKey; 37] = [
     ApiKey::DescribeCluster,
     ApiKey::ConsumerGroupHeartbeat,
     ApiKey::ConsumerGroupDescribe,
+    ApiKey::AlterReplicaLogDirs,
+    ApiKey::DescribeLogDirs,
+    ApiKey::ElectLeaders,
+    ApiKey::AlterPartitionReassignments,
+    ApiKey::ListPartitionReassignments,
+    ApiKey::DescribeQuorum,
+    ApiKey::ListConfigResources,
 ];
 
 /// Handles ApiVersions, including versions that this build does not support, because a client starts with its newest
 /// version.
-pub(crate) fn handle(frame: Frame) -> Result<Vec<Bytes>, CloseReason> {
+pub(crate) fn handle(client: &ClientSession, frame: Frame) -> Result<Vec<Bytes>, CloseReason> {
     let header = frame.header.clone();
     if header.api.versions().contains(&header.version) {
         drop(frame.decode::<ApiVersionsRequest>()?);
-        return Ok(encode_response(&header, &list(ErrorCode::NONE))?);
+        let mut response = list(ErrorCode::NONE);
+        if let Ok(member) = client.member() {
+            add_features(member, &mut response);
+        }
+        return Ok(encode_response(&header, &response)?);
     }
     Ok(unsupported_version(&header)?)
 }
@@ -75,6 +91,32 @@ fn list(error_code: ErrorCode) -> ApiVersionsResponse {
         max_version: *api.versions().end(),
     });
     ApiVersionsResponse { error_code, api_keys: api_keys.collect(), ..ApiVersionsResponse::default() }
+}
+
+/// Adds the features: Quorate's metadata level, and `group.version`, whose level 1 is `group.protocol=consumer`.
+///
+/// Kafka's other features are omitted. Clients infer support for transactions and share groups from them, and a whole
+/// Kafka release from `metadata.version`.
+fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
+    let (state, levels) = (member.metadata.state(), member.replicas.environment().levels);
+    let short = |level: u32| i16::try_from(level).unwrap_or(i16::MAX);
+    // Older Java clients fail on a minimum of 0.
+    for (name, min, max, level) in [
+        ("group.version", 1, 1, u32::from(state.modern_groups().is_ok())),
+        ("quorate.metadata.level", levels.min, levels.max, state.level()),
+    ] {
+        let (name, min_version, max_version, level) = (name.to_owned(), short(min), short(max), short(level));
+        response.supported_features.push(ApiVersionsResponseSupportedFeature {
+            name: name.clone(),
+            min_version,
+            max_version,
+        });
+        let finalized =
+            ApiVersionsResponseFinalizedFeature { name, max_version_level: level, min_version_level: level };
+        response.finalized_features.extend((level > 0).then_some(finalized));
+    }
+    // Both features change only with the level, which never falls.
+    response.finalized_features_epoch = state.level().into();
 }
 
 #[cfg(test)]

@@ -1,0 +1,166 @@
+//! Reassignments, leader elections and the metadata quorum in a cluster of three nodes.
+
+use std::time::Duration;
+
+use quorate::{TopicConfig, TopicName};
+use quorate_kafka_protocol::{
+    ErrorCode,
+    messages::{
+        AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsRequestPartition,
+        AlterPartitionReassignmentsRequestTopic, DescribeQuorumRequest, DescribeQuorumRequestPartition,
+        DescribeQuorumRequestTopic, ElectLeadersRequest, ElectLeadersRequestTopic, ListPartitionReassignmentsRequest,
+        MetadataRequest,
+    },
+};
+use quorate_record::ProducerStamp;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    client::{Client, PATIENCE, batch, fetch, records},
+    nodes::Nodes,
+};
+
+pub(crate) const TOPIC: &str = "orders";
+
+/// Assigns the first partitions to these brokers. An empty list cancels.
+pub(crate) fn reassignment(targets: &[&[i32]]) -> AlterPartitionReassignmentsRequest {
+    let partition = |(partition_index, brokers): (i32, &&[i32])| AlterPartitionReassignmentsRequestPartition {
+        partition_index,
+        replicas: (!brokers.is_empty()).then(|| brokers.to_vec()),
+    };
+    let partitions = (0..).zip(targets).map(partition).collect();
+    let topics = vec![AlterPartitionReassignmentsRequestTopic { name: TOPIC.to_owned(), partitions }];
+    AlterPartitionReassignmentsRequest { topics, ..Default::default() }
+}
+
+pub(crate) fn election(election_type: i8) -> ElectLeadersRequest {
+    let topic = ElectLeadersRequestTopic { topic: TOPIC.to_owned(), partitions: vec![0] };
+    ElectLeadersRequest { election_type, topic_partitions: Some(vec![topic]), timeout_ms: 10_000 }
+}
+
+pub(crate) fn quorum() -> DescribeQuorumRequest {
+    let partitions = vec![DescribeQuorumRequestPartition { partition_index: 0 }];
+    DescribeQuorumRequest {
+        topics: vec![DescribeQuorumRequestTopic { topic_name: "__cluster_metadata".to_owned(), partitions }],
+    }
+}
+
+async fn codes(client: &mut Client, request: &AlterPartitionReassignmentsRequest) -> Vec<ErrorCode> {
+    client.call(1, request).await.responses[0].partitions.iter().map(|result| result.error_code).collect()
+}
+
+async fn elect(client: &mut Client, election_type: i8) -> ErrorCode {
+    client.call(2, &election(election_type)).await.replica_election_results[0].partition_result[0].error_code
+}
+
+async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + 3 * PATIENCE;
+    while !is_done().await {
+        assert!(Instant::now() < deadline, "{what}");
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Starts three nodes with a topic, and connects to each. The clients are ordered by broker id.
+async fn cluster(partitions: u32, replication_factor: u32) -> (Nodes, Vec<Client>) {
+    let nodes = Nodes::start(3, |_, _, _| {}).await;
+    let sdk = nodes.sdk(&nodes.config(0).listen).await;
+    let config = TopicConfig { partitions, replication_factor, ..TopicConfig::default() };
+    sdk.create_topic(&TopicName::parse(TOPIC).unwrap(), config).await.unwrap();
+    let mut clients = Vec::new();
+    for node in sdk.cluster_info().await.unwrap().nodes {
+        let sdk = nodes.sdk(&node.client_address).await;
+        until("the level rises", async || sdk.cluster_info().await.unwrap().metadata_level >= 7).await;
+        let mut client = Client::connect(&node.client_address).await;
+        client.wait_for_leaders(TOPIC).await;
+        clients.push(client);
+    }
+    (nodes, clients)
+}
+
+/// Returns the leader and the replicas of each partition.
+async fn placement(client: &mut Client) -> Vec<(i32, Vec<i32>)> {
+    let topic = client.call(12, &MetadataRequest::default()).await.topics.remove(0);
+    topic.partitions.into_iter().map(|partition| (partition.leader_id, partition.replica_nodes)).collect()
+}
+
+async fn reassign(client: &mut Client, targets: &[&[i32]]) {
+    assert_eq!(codes(client, &reassignment(targets)).await, vec![ErrorCode::NONE; targets.len()]);
+    let list = ListPartitionReassignmentsRequest::default();
+    until("the reassignment ends", async || client.call(0, &list).await.topics.is_empty()).await;
+    let replicas: Vec<_> = placement(client).await.into_iter().map(|(_, replicas)| replicas).collect();
+    assert_eq!(replicas, targets);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_move_to_named_nodes_with_their_records_and_change_the_replication_factor() {
+    let (nodes, mut clients) = cluster(2, 1).await;
+    let from = placement(&mut clients[0]).await[0].0;
+    let appended = clients[from as usize - 1].produce(TOPIC, 0, batch(["kept"], ProducerStamp::NONE)).await;
+    assert_eq!(appended.error_code, ErrorCode::NONE);
+    let to = from % 3 + 1;
+    let client = &mut clients[to as usize - 1];
+    let invalid = ErrorCode::INVALID_REPLICA_ASSIGNMENT;
+    assert_eq!(
+        codes(client, &reassignment(&[&[9], &[-1], &[1]])).await,
+        [invalid, invalid, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]
+    );
+    assert_eq!(codes(client, &reassignment(&[&[1, 2]])).await, [invalid], "only one of two partitions");
+    assert_eq!(codes(client, &reassignment(&[&[]])).await, [ErrorCode::NO_REASSIGNMENT_IN_PROGRESS]);
+    let fixed = AlterPartitionReassignmentsRequest {
+        allow_replication_factor_change: false,
+        ..reassignment(&[&[1, 2], &[1, 2]])
+    };
+    assert_eq!(codes(client, &fixed).await, [ErrorCode::INVALID_REPLICATION_FACTOR; 2]);
+
+    reassign(client, &[&[to], &[to]]).await;
+    let request = fetch(TOPIC, [(0, 0)], Duration::ZERO);
+    until("the new node leads", async || client.fetch(&request).await[0].error_code == ErrorCode::NONE).await;
+    assert_eq!(records(&client.fetch(&request).await[0]), [(0, "kept".to_owned())]);
+    reassign(client, &[&[3, 1, 2], &[2, 3, 1]]).await;
+    let topic = nodes.sdk(&nodes.config(0).listen).await.topic(&TopicName::parse(TOPIC).unwrap()).await.unwrap();
+    assert_eq!(topic.config.replication_factor, 3);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_node_elects_the_preferred_leader() {
+    let (nodes, mut clients) = cluster(1, 3).await;
+    for asked in [0, 1] {
+        let from = placement(&mut clients[0]).await[0].0;
+        let order = [from % 3 + 1, (from + 1) % 3 + 1, from];
+        // First the leader is asked, then a node that has to forward the request.
+        let client = &mut clients[[from, order[1]][asked] as usize - 1];
+        reassign(client, &[&order]).await;
+        // The new leader's node may not have reported its replica yet.
+        until("the election succeeds", async || elect(client, 0).await == ErrorCode::NONE).await;
+        assert_eq!(placement(client).await[0].0, order[0]);
+        assert_eq!(elect(client, 0).await, ErrorCode::ELECTION_NOT_NEEDED);
+        for client in &mut clients {
+            until("all know the leader", async || placement(client).await[0].0 == order[0]).await;
+        }
+    }
+    assert_eq!(elect(&mut clients[0], 1).await, ErrorCode::ELECTION_NOT_NEEDED);
+    assert_eq!(elect(&mut clients[0], 2).await, ErrorCode::INVALID_REQUEST);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_node_describes_the_metadata_quorum() {
+    let (nodes, mut clients) = cluster(1, 1).await;
+    for client in &mut clients {
+        let is_caught_up = async || {
+            let response = client.call(2, &quorum()).await;
+            assert_eq!((response.error_code, response.nodes.len()), (ErrorCode::NONE, 3));
+            let group = &response.topics[0].partitions[0];
+            assert!((1..=3).contains(&group.leader_id) && group.high_watermark > 0, "{group:?}");
+            let voters = group.current_voters.iter();
+            voters
+                .filter(|voter| voter.log_end_offset >= group.high_watermark && voter.last_caught_up_timestamp > 0)
+                .count()
+                == 3
+        };
+        until("all voters have the log", is_caught_up).await;
+    }
+    nodes.stop().await;
+}
