@@ -7,7 +7,7 @@ import subprocess
 
 def run(command, seconds, **options):
     """The exit code, or None after the deadline. Nothing that the command started runs on."""
-    process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True, **options)
+    process = subprocess.Popen(command, start_new_session=True, **{"stdin": subprocess.DEVNULL, **options})
     try:
         return process.wait(seconds)
     except subprocess.TimeoutExpired:

@@ -5,34 +5,11 @@ import os
 
 import judge
 import packages
-import processes
 from clusters import Quorate
+from kafka_tools import Tools
 from logins import Kcat
 
-TOOL_SECONDS = 60
 PASSWORD = "correct-horse"
-
-
-class Tools:
-    """The tools of Apache Kafka, without the scripts that only find their classes."""
-
-    def __init__(self, folder, cluster, kept, work):
-        self.classes = packages.classes(folder.with_name("apache-kafka"), kept)
-        self.servers, self.work = cluster.servers, work
-
-    def run(self, tool, *arguments):
-        """The exit code and what the tool printed."""
-        printed = self.work / "kafka-acls.out"
-        with open(printed, "w") as out:
-            main = f"org.apache.kafka.tools.{tool}"
-            command = ["java", "-cp", self.classes, main, "--bootstrap-server", self.servers, *arguments]
-            code = processes.run(command, TOOL_SECONDS, stdout=out, stderr=out)
-        return code, printed.read_text(errors="replace")
-
-    def ok(self, tool, *arguments):
-        code, printed = self.run(tool, *arguments)
-        judge.expect(code == 0, f"{tool} {' '.join(arguments)}: {printed.strip()}")
-        return printed
 
 
 def test(folder, cluster, kept, work):

@@ -8,6 +8,7 @@ topic, produce, consume alone and in a group, ask for offsets, delete a topic. T
 judge.py compares that, also with what `quorate consume` reads. So no script judges itself, and all are judged alike.
 
 tls runs kcat and other programs over encrypted connections (tls.py), and kcat-logins is about passwords and tokens (logins.py).
+kafka-tools runs the commands of Kafka's own tools and checks their output (kafka_tools.py).
 kafka-acls has Kafka's own tools create a user and give him rights (rights.py).
 kafka-connect, kafka-streams, debezium-mariadb and spring-kafka run whole programs (pipelines.py).
 The suites are tests that clients bring along (suites.py);
@@ -39,6 +40,7 @@ import capture
 import closed
 import http_api
 import judge
+import kafka_tools
 import logins
 import packages
 import pipelines
@@ -56,6 +58,7 @@ HERE = Path(__file__).resolve().parent
 TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
     "kcat-logins": logins.test,
+    "kafka-tools": kafka_tools.test,
     "kafka-acls": rights.test,
     "tls": tls.test,
     "closed": closed.test,
