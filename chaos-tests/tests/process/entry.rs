@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_chaos_tests::{
-    harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, servers, until},
+    harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, recommended, servers, until},
     netns,
     node_faults::NodeFaults,
 };
@@ -71,8 +71,11 @@ fn set_secret(node: &mut Node, secret: Option<&Path>) {
 /// Creates the first administrator at the socket of a node, and logs in.
 async fn administrator(nodes: &[Node]) -> Cli {
     let anonymous = Cli::new(&servers(nodes));
-    let socket = format!("unix:{}", nodes[0].data_dir.join("admin.sock").display());
-    let create = ["--server", &socket, "user", "create", "anna", "--admin", "--output", "json"];
+    let advice = until("a node says how to create the first administrator", WITHIN, async || {
+        nodes.iter().map(Node::log).find(|log| log.contains("the first administrator")).ok_or_else(String::new)
+    });
+    let advice = advice.await.0.replace("DATA_DIR", nodes[0].data_dir.to_str().unwrap()).replace("NAME", "anna");
+    let create = [recommended(&advice, "--server"), vec!["--output", "json"]].concat();
     let created = until("the first administrator", WITHIN, async || {
         let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }

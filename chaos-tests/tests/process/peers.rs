@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, until};
+use quorate_chaos_tests::harness::{Cli, Cluster, NodeKind, alone, recommended, until};
 use serde_json::Value;
 
 async fn json(cli: &Cli, arguments: &[&str]) -> Value {
@@ -27,7 +27,7 @@ async fn an_operator_seals_a_cluster_and_opens_it_again() {
     let table = String::from_utf8(cli.ok(&["node", "list", "--keys"], b"").await).unwrap();
     assert!(keys.iter().all(|key| table.contains(key)), "{table}");
 
-    assert_eq!(json(&cli, &["security", "peers"]).await["between_nodes"], "sealed");
+    assert_eq!(json(&cli, &recommended(&status, "security peers")).await["between_nodes"], "sealed");
     assert_eq!(json(&cli, &["security", "status"]).await["between_nodes"], "sealed");
     cli.ok(&["topic", "create", "orders", "--replication-factor", "3"], b"").await;
     cli.ok(&["produce", "orders"], b"one cup\n").await;

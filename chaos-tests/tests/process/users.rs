@@ -93,7 +93,7 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     reader.refused(1, &["topic", "list"], b"").await;
     anna.ok(&["grant", "revoke", "bob", "write", "shop/orders"], b"").await;
     let refused = bob.refused(1, &["topic", "describe", "shop/orders"], b"").await;
-    assert!(refused.contains("does not exist or is not visible to you"), "{refused}");
+    assert!(refused.contains("does not exist, or bob has no permission on it"), "{refused}");
     anna.ok(&recommended(&refused, "grant"), b"").await;
     let exists = anna.refused(1, &["user", "create", "bob", "--password-stdin"], b"a new password\n").await;
     anna.ok(&[recommended(&exists, "user password"), vec!["--password-stdin"]].concat(), b"a new password\n").await;

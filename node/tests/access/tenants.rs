@@ -84,7 +84,7 @@ async fn a_missing_permission_is_reported_as_such() {
         assert!(code == ErrorCode::NotAuthorized && message.contains("group:billing"), "{message}");
     }
     let (_, message) = refusal(bob.topic(&ledger).await);
-    assert!(message.contains("bob needs the permission 'read shop/ledger'"), "{message}");
+    assert!(message.contains("or bob has no permission on it"), "{message}");
 
     // Lag is known without the permission to read records.
     let monitor = closed.client("monitor", &["monitor"]).await;

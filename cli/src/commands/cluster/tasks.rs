@@ -17,6 +17,8 @@ use crate::progress::follow;
 Shows the background operations of the cluster: replica reassignments, node removals and rebalancing. They resume \
 automatically after node failures.
 
+Reassignments of topics on which you have no permission are not shown.
+
 Examples:
   quorate cluster tasks --output json
   quorate cluster tasks --watch")]

@@ -66,8 +66,10 @@ async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name,
                 dt { "State" } dd { (state_of(group.state)) }
                 dt { "Lag" }
                 dd {
-                    strong { (count(behind, "record")) }
-                    @if unknown > 0 { ", and unknown in " (count(unknown as u64, "partition")) }
+                    @if unknown > 0 && lags.is_empty() { strong { "unknown" } } @else {
+                        strong { (count(behind, "record")) }
+                        @if unknown > 0 { ", and unknown in " (count(unknown as u64, "partition")) }
+                    }
                 }
                 dt { "Epoch" } dd { (group.epoch) }
             }

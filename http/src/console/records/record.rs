@@ -93,7 +93,7 @@ fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields)
             dl.facts {
                 dt { "Partition" } dd { (partition) }
                 dt { "Offset" } dd { (number(*offset)) }
-                dt { "Time" } dd { (when(record.timestamp_ms)) }
+                dt { "Timestamp" } dd { (when(record.timestamp_ms)) }
                 dt { "Key" }
                 dd { (part(record.key.as_deref())) }
                 @for Header { key, value } in &record.headers {

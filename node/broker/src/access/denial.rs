@@ -1,6 +1,6 @@
 //! Error responses for clients that are not authenticated or not authorized.
 
-use quorate_cluster_config::{Grant, TopicId, TopicName};
+use quorate_cluster_config::{Grant, LoginName, TopicId, TopicName};
 use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::{ApiError, ErrorCode};
 
@@ -15,8 +15,22 @@ pub(super) fn unknown_topic(id: TopicId, named: Option<&TopicName>) -> ApiError 
 
 /// The error for a topic name on which the client has no permission, whether or not the topic exists.
 pub(super) fn hidden_topic(state: &MetadataState, identity: &Identity, name: &TopicName, wanted: &Grant) -> ApiError {
-    let why = missing(state, identity, wanted).message;
-    ApiError::new(ErrorCode::UnknownTopic, format!("topic {name} does not exist or is not visible to you; {why}"))
+    let advice = match (identity.user(), limited_token(state, identity, wanted)) {
+        (None, _) => "unauthenticated clients have no permission on it: log in".to_owned(),
+        (_, Some(login)) => format!("the token {login} is limited to other permissions: use another token"),
+        (Some(user), None) => {
+            format!(
+                "{user} has no permission on it: an administrator can grant one, such as `quorate grant {user} {wanted}`"
+            )
+        }
+    };
+    ApiError::new(ErrorCode::UnknownTopic, format!("topic {name} does not exist, or {advice}"))
+}
+
+/// Returns the client's token if its scope, and not its user, lacks a permission.
+fn limited_token<'a>(state: &MetadataState, identity: &'a Identity, wanted: &Grant) -> Option<&'a LoginName> {
+    let Identity::User(login) = identity else { return None };
+    state.rights_of_user(&login.user)?.hold(wanted).then_some(login)
 }
 
 pub(super) fn no_login() -> ApiError {
@@ -45,14 +59,14 @@ pub(super) fn missing(state: &MetadataState, identity: &Identity, wanted: &Grant
         );
         return ApiError::new(ErrorCode::NotAuthenticated, message);
     };
-    let message = match identity {
-        Identity::User(login) if state.rights_of_user(user).is_some_and(|rights| rights.hold(wanted)) => {
+    let message = match limited_token(state, identity, wanted) {
+        Some(login) => {
             format!(
                 "this operation requires the permission '{wanted}', but the token {login} is limited to other \
              permissions: use another token"
             )
         }
-        _ => format!(
+        None => format!(
             "{user} needs the permission '{wanted}' for this operation: an administrator can grant it with `quorate \
              grant {user} {wanted}`"
         ),
