@@ -46,8 +46,13 @@ async fn nothing_listens(servers: &[Address]) -> Failure {
 
 /// Fails immediately if the admin socket cannot be opened.
 async fn check_socket(path: &Path) -> Result<(), Failure> {
-    let advice = match UnixStream::connect(path).await {
-        Ok(_) => return Ok(()),
+    let opened = match UnixStream::connect(path).await {
+        // The path is too long for a socket address. The SDK shortens it.
+        Err(error) if error.kind() == ErrorKind::InvalidInput && cfg!(target_os = "linux") => path.metadata().map(drop),
+        connected => connected.map(drop),
+    };
+    let advice = match opened {
+        Ok(()) => return Ok(()),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             format!("{error}, run this as the node's OS user or as root")
         }

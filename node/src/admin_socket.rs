@@ -5,16 +5,15 @@ use std::{
     fs::{self, Permissions},
     io,
     net::{Ipv4Addr, SocketAddr},
-    os::unix::{ffi::OsStrExt, fs::PermissionsExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
 use quorate_node_cluster::net::{Listener, Stream};
+use quorate_protocol::SocketPath;
 use quorate_raft::BoxFuture;
 use tokio::net::{UnixListener, UnixSocket};
 
-/// The maximum length of a Unix socket path, in bytes.
-const PATH_BYTES_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 /// The maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 16;
 
@@ -28,15 +27,6 @@ pub(crate) struct AdminSocket {
 /// Listens on `path`, in a data directory that this process has locked. The node works without the socket, so a failure
 /// is only logged.
 pub(crate) fn listen(path: &Path) -> Option<AdminSocket> {
-    let size = path.as_os_str().as_bytes().len();
-    if size > PATH_BYTES_MAX {
-        tracing::warn!(
-            path = %path.display(),
-            "cannot create the admin socket: its path is {size} bytes long, and the limit is {PATH_BYTES_MAX}; if you \
-             need the socket, choose a shorter --data-dir"
-        );
-        return None;
-    }
     match bind(path) {
         Ok(listener) => Some(AdminSocket { listener, path: path.to_owned() }),
         Err(error) => {
@@ -54,7 +44,7 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
         Err(error) => return Err(error),
     }
     let socket = UnixSocket::new_stream()?;
-    socket.bind(path)?;
+    socket.bind(&SocketPath::new(path)?)?;
     // No client can connect before `listen`, so the initial file mode does not matter.
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
     socket.listen(BACKLOG)
@@ -103,10 +93,14 @@ mod tests {
         assert!(!path.exists());
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn a_path_that_is_too_long_leaves_the_node_without_it() {
+    async fn it_works_in_a_directory_whose_path_is_too_long_for_a_socket_address() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("x".repeat(PATH_BYTES_MAX));
-        assert!(listen(&path).is_none() && !path.exists());
+        let path = directory.path().join("x".repeat(200)).join("admin.sock");
+        fs::create_dir(path.parent().unwrap()).unwrap();
+        let mut socket = listen(&path).unwrap();
+        let _client = UnixStream::connect(&SocketPath::new(&path).unwrap()).await.unwrap();
+        assert!(socket.accept().await.is_ok() && path.exists());
     }
 }

@@ -77,8 +77,16 @@ const ENDLESS_LEASE_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 /// The directory of a log in the directory of all logs.
 #[must_use]
 pub fn log_directory(logs: &Path, log: ReplicaId) -> PathBuf {
-    logs.join(format!("replica-{log}"))
+    logs.join(format!("{LOG_PREFIX}{log}"))
 }
+
+/// Returns true for the names that [`log_directory`] generates.
+#[must_use]
+pub fn is_log_directory(name: &str) -> bool {
+    name.strip_prefix(LOG_PREFIX).is_some_and(|number| number.parse::<u64>().is_ok())
+}
+
+const LOG_PREFIX: &str = "replica-";
 
 impl Environment {
     /// The directory of a log, named after the replica that created it.

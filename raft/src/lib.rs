@@ -45,7 +45,7 @@ pub use clock::{AgreedTime, CLOCKS_APART_MAX_MS, SystemClock, WallClock};
 pub use cold_reads::{ColdReads, FetchError};
 pub use disk_space::DiskSpace;
 pub use election::{Ballot, LogTail};
-pub use environment::{Elections, Environment, log_directory};
+pub use environment::{Elections, Environment, is_log_directory, log_directory};
 pub use metadata::{MetadataError, MetadataReplica};
 pub use open::ReplicaOpenError;
 pub use partition::{

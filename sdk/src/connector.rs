@@ -195,7 +195,8 @@ fn may_log_in(peer: IpAddr, is_encrypted: bool) -> bool {
 }
 
 async fn by_socket(path: &Path, limit: Duration) -> Result<Open, Failed> {
-    let mut stream: Box<dyn ByteStream> = Box::new(UnixStream::connect(path).await.map_err(transport_error)?);
+    let path = quorate_protocol::SocketPath::new(path).map_err(transport_error)?;
+    let mut stream: Box<dyn ByteStream> = Box::new(UnixStream::connect(&path).await.map_err(transport_error)?);
     let version = connect_client(&mut stream, limit).await?;
     Ok((stream, version))
 }

@@ -177,7 +177,9 @@ impl Vfs for PowerLossVfs {
         names.created.retain(|path| !inside(path));
         names.removed.retain(|path| !inside(path));
         drop(names);
-        RealVfs.remove_directory(directory)
+        // The hidden files of this file system go, too.
+        fs::remove_dir_all(directory)?;
+        directory.parent().map_or(Ok(()), |parent| RealVfs.sync_directory(parent))
     }
 
     fn available_bytes(&self, directory: &Path) -> io::Result<u64> {

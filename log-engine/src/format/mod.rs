@@ -96,3 +96,13 @@ impl FileKind {
 
 /// The suffix of a file that is not complete yet.
 pub(crate) const UNFINISHED_SUFFIX: &str = ".new";
+
+/// A marker file in the directory of a log whose last entries could not be replayed from the journal. It contains the
+/// reason. A marked log cannot be opened.
+pub(crate) const INCOMPLETE: &str = "incomplete";
+
+/// Returns true if the engine creates files of this name in the directory of a log. It never removes any others.
+pub(crate) fn is_log_file(name: &str) -> bool {
+    let finished = name.strip_suffix(UNFINISHED_SUFFIX).unwrap_or(name);
+    finished == INCOMPLETE || FileKind::of(finished).is_some()
+}

@@ -32,6 +32,7 @@ use std::{
 
 use crate::{
     Shortage, Vfs,
+    format::INCOMPLETE,
     write::{read_small_file, replace_file},
 };
 use format::{Current, HEAD_SIZE};
@@ -39,10 +40,7 @@ use replay::JournaledWrite;
 
 /// The name of the file that identifies the active journal files.
 const CURRENT: &str = "current";
-/// A marker file in the directory of a log whose last entries could not be replayed. It contains the reason. A marked
-/// log cannot be opened.
-const INCOMPLETE: &str = "incomplete";
-/// The maximum size of that reason, in bytes.
+/// The maximum size of the reason in an [`INCOMPLETE`] file, in bytes.
 const REASON_MAX: usize = 4096;
 /// The suffix of journal file names.
 const SUFFIX: &str = ".journal";
@@ -152,6 +150,13 @@ fn file_path(directory: &Path, generation: u64, number: u32) -> PathBuf {
     directory.join(format!("{generation:020}-{number}{SUFFIX}"))
 }
 
+/// Returns true for the names that [`file_path`] generates.
+fn is_journal_file(name: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let parts = name.strip_suffix(SUFFIX).and_then(|stem| stem.split_once('-'));
+    parts.is_some_and(|(generation, number)| generation.len() == 20 && is_number(generation) && is_number(number))
+}
+
 /// Returns a number that no producer can predict.
 fn random() -> u64 {
     RandomState::new().build_hasher().finish()
@@ -189,7 +194,7 @@ fn write_current(vfs: &dyn Vfs, directory: &Path, current: Current) -> io::Resul
 /// Removes all journal files. None may be active.
 fn remove_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
     let names = vfs.list(directory).map_err(at(directory))?;
-    let mut paths = names.iter().filter(|name| name.ends_with(SUFFIX)).map(|name| directory.join(name));
+    let mut paths = names.iter().filter(|name| is_journal_file(name)).map(|name| directory.join(name));
     paths.try_for_each(|path| vfs.remove_file(&path).map_err(at(&path)))
 }
 
@@ -206,8 +211,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 }
 
 /// The advice for a damaged or missing journal.
-const ADVICE: &str =
-    "this journal may hold the last entries of any replica on this node: move the file back, or replace the node";
+const ADVICE: &str = "this journal may hold the last entries of any replica on this node: mount its disk, move the file back, or replace the node";
 
 /// The error for a journal that cannot be trusted.
 fn damaged(path: &Path, reason: &str, advice: &str) -> io::Error {

@@ -10,7 +10,7 @@ use std::{
 use super::{open::at, rewrite_tail::nonzero_end};
 use crate::{
     Checkpoint, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
-    format::{FORMAT, FileKind, UNFINISHED_SUFFIX},
+    format::{FORMAT, FileKind, UNFINISHED_SUFFIX, is_log_file},
     vfs::read_exact_at,
     write::read_small_file,
 };
@@ -33,7 +33,9 @@ impl Listing {
                 Some((FileKind::Segment, number)) => drop(listing.segments.insert(number)),
                 Some((FileKind::Index, number)) => drop(listing.indexes.insert(number)),
                 Some((FileKind::Checkpoint, number)) => drop(listing.checkpoints.insert(number)),
-                None if name.ends_with(UNFINISHED_SUFFIX) => listing.unfinished.push(directory.join(name)),
+                None if name.ends_with(UNFINISHED_SUFFIX) && is_log_file(&name) => {
+                    listing.unfinished.push(directory.join(name))
+                }
                 // Not a file of the engine.
                 None => {}
             }

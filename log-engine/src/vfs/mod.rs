@@ -63,7 +63,7 @@ pub trait Vfs: Debug + Send + Sync {
     /// Any error from the file system.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory and everything in it.
+    /// Removes the directory of a log, with the log's files. A directory that also contains other files may be kept.
     ///
     /// # Errors
     /// Any error from the file system.

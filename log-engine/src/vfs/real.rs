@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::{Vfs, VfsFile};
-use crate::Shortage;
+use crate::{Shortage, format::is_log_file};
 
 /// The maximum number of slices per `pwritev` (`IOV_MAX` on Linux).
 const SLICES_PER_WRITE_MAX: usize = 1024;
@@ -94,7 +94,21 @@ impl Vfs for RealVfs {
     }
 
     fn remove_directory(&self, directory: &Path) -> io::Result<()> {
-        fs::remove_dir_all(directory)?;
+        for name in self.list(directory)?.iter().filter(|name| is_log_file(name)) {
+            fs::remove_file(directory.join(name))?;
+        }
+        let removed = if directory.is_symlink() {
+            self.sync_directory(directory).and_then(|()| fs::remove_file(directory))
+        } else {
+            fs::remove_dir(directory)
+        };
+        match removed {
+            Err(error) if matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::ResourceBusy) => {
+                tracing::info!(directory = %directory.display(), "deleted a log, but kept its directory: it contains other files, or is a mount point");
+                return self.sync_directory(directory);
+            }
+            removed => removed?,
+        }
         directory.parent().map_or(Ok(()), |parent| self.sync_directory(parent))
     }
 
@@ -168,5 +182,28 @@ impl VfsFile for RealFile {
 
     fn truncate(&self, size: u64) -> io::Result<()> {
         self.0.set_len(size)
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removing_a_log_follows_a_link_and_keeps_the_files_of_others() {
+        let root = tempfile::tempdir().unwrap();
+        let [plain, shared, target, link] = ["plain", "shared", "target", "link"].map(|name| root.path().join(name));
+        for directory in [&plain, &shared, &target] {
+            fs::create_dir(directory).unwrap();
+            for name in ["00000000000000000007.log", "00000000000000000007.index.new", "incomplete"] {
+                fs::write(directory.join(name), "").unwrap();
+            }
+        }
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        fs::create_dir(shared.join("lost+found")).unwrap();
+        [&plain, &shared, &link].iter().for_each(|directory| RealVfs.remove_directory(directory).unwrap());
+        assert!(!plain.exists() && !link.is_symlink() && RealVfs.list(&target).unwrap().is_empty());
+        assert_eq!(RealVfs.list(&shared).unwrap(), ["lost+found"]);
     }
 }

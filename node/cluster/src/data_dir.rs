@@ -1,26 +1,34 @@
 //! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `admin.sock` and, if the journal is
 //! enabled, `journal/`. Only one process can use it at a time.
+//!
+//! Each of the directories may be a mount point or a symbolic link. Entries with other names are ignored.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, OpenOptions, Permissions},
     io,
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
 use quorate_log_engine::{RealVfs, Vfs, create_directory};
+use quorate_raft::is_log_directory;
 use rustix::fs::{FlockOperation, flock};
 
 use crate::advice;
 
 const STORE: &str = "store";
+const REPLICAS: &str = "replicas";
+const JOURNAL: &str = "journal";
+/// The set-group-ID and sticky bits, which mark a directory that was prepared for sharing.
+const SHARED: u32 = 0o3000;
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    /// The lock is released when the file is closed, however the process exits.
-    _lock: File,
+    /// The locks are released when the files are closed, however the process exits.
+    _locks: Vec<File>,
 }
 
 /// An error while opening a data directory.
@@ -31,6 +39,18 @@ pub enum DataDirError {
     InUse {
         /// The directory.
         path: PathBuf,
+    },
+    /// A symbolic link leads nowhere.
+    #[error(
+        "{path}: is a symbolic link to {target}, which does not exist; mount its disk, or create that directory if this node is new",
+        path = path.display(),
+        target = target.display()
+    )]
+    BrokenLink {
+        /// The link.
+        path: PathBuf,
+        /// Its target.
+        target: PathBuf,
     },
     /// A file system operation failed.
     #[error(
@@ -60,14 +80,18 @@ impl DataDir {
         let failed = |source| DataDirError::Io { path: path.to_owned(), source };
         let lock_path = path.join("lock");
         let is_new = !lock_path.exists();
+        let parts = [STORE, REPLICAS, JOURNAL].map(|name| path.join(name));
+        parts.iter().flat_map(|part| part.ancestors()).try_for_each(check_link)?;
         create_directory(&path.join(STORE), sync).map_err(failed)?;
-        if is_new {
+        if is_new && fs::metadata(path).is_ok_and(|found| found.mode() & SHARED == 0) {
             // Set only once, so that operators can change the mode. Some volumes do not allow changing it at all.
             let _ = fs::set_permissions(path, Permissions::from_mode(0o700));
         }
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(failed)?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
+            Ok(()) => {
+                Ok(Self { path: path.to_owned(), _locks: lock_parts(&parts)?.into_iter().chain([lock]).collect() })
+            }
             Err(rustix::io::Errno::WOULDBLOCK) => Err(DataDirError::InUse { path: path.to_owned() }),
             Err(error) => Err(failed(error.into())),
         }
@@ -94,20 +118,47 @@ impl DataDir {
     /// Returns true if the directory contains the log of any replica.
     #[must_use]
     pub fn has_replicas(&self) -> bool {
-        std::fs::read_dir(self.replicas()).is_ok_and(|mut entries| entries.next().is_some())
+        RealVfs.list(&self.replicas()).is_ok_and(|names| names.iter().any(|name| is_log_directory(name)))
     }
 
     /// Returns the path of the journal, which may not exist.
     #[must_use]
     pub fn journal(&self) -> PathBuf {
-        self.path.join("journal")
+        self.path.join(JOURNAL)
     }
 
     /// Returns the path of the directory that contains the replica logs.
     #[must_use]
     pub fn replicas(&self) -> PathBuf {
-        self.path.join("replicas")
+        self.path.join(REPLICAS)
     }
+}
+
+/// Fails for a link whose target is missing, as it is while its disk is not mounted.
+fn check_link(path: &Path) -> Result<(), DataDirError> {
+    match fs::read_link(path) {
+        Ok(target) if matches!(path.try_exists(), Ok(false)) => {
+            Err(DataDirError::BrokenLink { path: path.to_owned(), target })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Locks the existing subdirectories: through links or mounts, two data directories may share one.
+fn lock_parts(parts: &[PathBuf]) -> Result<Vec<File>, DataDirError> {
+    let (mut locks, mut seen) = (Vec::new(), BTreeSet::new());
+    for part in parts {
+        let Ok(directory) = File::open(part) else { continue };
+        if !directory.metadata().is_ok_and(|found| seen.insert((found.dev(), found.ino()))) {
+            continue;
+        }
+        // Other errors mean that the file system cannot lock directories.
+        if flock(&directory, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
+            return Err(DataDirError::InUse { path: part.clone() });
+        }
+        locks.push(directory);
+    }
+    Ok(locks)
 }
 
 /// Syncs the entries of a directory. Ignores the errors of read-only file systems, which have nothing to sync.
@@ -121,6 +172,8 @@ pub(crate) fn sync_names(directory: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -144,6 +197,43 @@ mod tests {
         fs::set_permissions(&path, Permissions::from_mode(0o750)).unwrap();
         drop(DataDir::open(&path).unwrap());
         assert_eq!(mode(), 0o750);
+    }
+
+    #[test]
+    fn a_directory_that_was_prepared_for_a_group_keeps_its_mode() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(directory.path(), Permissions::from_mode(0o2770)).unwrap();
+        drop(DataDir::open(directory.path()).unwrap());
+        assert_eq!(fs::metadata(directory.path()).unwrap().mode() & 0o7777, 0o2770);
+    }
+
+    #[test]
+    fn the_entries_of_a_new_volume_are_not_replicas() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = DataDir::open(directory.path()).unwrap();
+        for name in ["lost+found", ".snapshot", "..data", "replica-old"] {
+            fs::create_dir_all(data.replicas().join(name)).unwrap();
+        }
+        assert!(!data.has_replicas());
+        fs::create_dir(data.replicas().join("replica-7")).unwrap();
+        assert!(data.has_replicas());
+    }
+
+    #[test]
+    fn a_link_must_lead_to_a_directory_that_no_other_node_uses() {
+        for part in [STORE, REPLICAS, JOURNAL] {
+            let root = tempfile::tempdir().unwrap();
+            let [one, other, disk] = ["one", "other", "disk"].map(|name| root.path().join(name));
+            for data in [&one, &other] {
+                fs::create_dir(data).unwrap();
+                symlink(&disk, data.join(part)).unwrap();
+            }
+            assert!(matches!(DataDir::open(&one), Err(DataDirError::BrokenLink { target, .. }) if target == disk));
+            assert_eq!(one.read_dir().unwrap().count(), 1, "nothing was created");
+            fs::create_dir(&disk).unwrap();
+            let _owner = DataDir::open(&one).unwrap();
+            assert!(matches!(DataDir::open(&other), Err(DataDirError::InUse { path }) if path == other.join(part)));
+        }
     }
 
     #[test]

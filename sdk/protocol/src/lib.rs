@@ -25,6 +25,7 @@ mod recovery;
 pub mod scram;
 mod security;
 mod service;
+mod socket_path;
 pub mod tls;
 mod topology;
 mod transport;
@@ -61,6 +62,7 @@ pub use security::{
     CredentialInfo, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest, SecurityResponse, UserInfo,
 };
 pub use service::{QuorateApi, QuorateApiClient, QuorateApiRequest, QuorateApiResponse, ServeQuorateApi, Served};
+pub use socket_path::SocketPath;
 pub use tls::{Fingerprint, FingerprintError, Tls};
 pub use topology::{
     AlterTopicRequest, ClusterInfo, CreateTopicRequest, DeleteTopicRequest, DrainRequest, NodeInfo, NodeState,

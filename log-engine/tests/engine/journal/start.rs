@@ -36,6 +36,17 @@ fn refused(disk: &Disk) -> io::Error {
 }
 
 #[test]
+fn a_start_leaves_the_files_of_others_alone() {
+    let disk = crashed(2);
+    let journal = files(&disk)[0].with_file_name("copy.journal");
+    let strays = [journal.with_file_name("._00000000000000000001-0.journal"), journal, directory(0).join("notes.new")];
+    let contents = disk.contents().into_iter().chain(strays.iter().map(|path| (path.clone(), b"mine".to_vec())));
+    let disk = Disk::of(&contents.collect::<Vec<_>>());
+    assert_eq!(Node::start(&disk, 2).lengths(), [1, 1]);
+    assert!(strays.iter().all(|path| disk.paths().contains(path)), "{:?}", disk.paths());
+}
+
+#[test]
 fn a_start_without_the_disk_of_the_logs_keeps_the_journal() {
     let disk = crashed(2);
     let (logs, others): (Vec<_>, Vec<_>) =

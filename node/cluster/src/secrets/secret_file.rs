@@ -1,9 +1,9 @@
 //! Reads a secret from a file, ignoring a trailing newline, a byte order mark and surrounding whitespace.
 
 use std::{
-    fs::File,
+    fs::{File, Metadata},
     io::{self, Read},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -15,7 +15,8 @@ const CHARACTERS_MIN: usize = 32;
 /// The read limit, larger than any secret.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// The read permission bits for the group and for others.
-const OTHERS_READ: u32 = 0o044;
+const GROUP_READ: u32 = 0o040;
+const OTHERS_READ: u32 = 0o004;
 
 /// The purpose of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,21 +44,27 @@ pub(super) fn read(path: &Path, purpose: Purpose) -> Result<Secret, SecretFileEr
         Purpose::Joining => ("invitation_file", "quorate node invite"),
     };
     let failed = |why: String| SecretFileError { setting, path: path.to_owned(), why, made_by };
-    let (bytes, mode) = contents(path).map_err(|error| failed(format!("cannot be read: {error}")))?;
+    let (bytes, file) = contents(path).map_err(|error| failed(format!("cannot be read: {error}")))?;
     let secret = parse(&bytes).map_err(failed)?;
-    if mode & OTHERS_READ != 0 {
+    if is_exposed(file.mode(), file.uid() == rustix::process::geteuid().as_raw()) {
         let path = path.display();
         tracing::warn!(%path, "other users on this machine can read this secret file: restrict it with `chmod 600`");
     }
     Ok(secret)
 }
 
-fn contents(path: &Path) -> io::Result<(Vec<u8>, u32)> {
+/// Returns true if more users can read a file than necessary. The node reads the file of another owner through its
+/// group, as with the `fsGroup` of Kubernetes.
+fn is_exposed(mode: u32, is_own: bool) -> bool {
+    mode & OTHERS_READ != 0 || (is_own && mode & GROUP_READ != 0)
+}
+
+fn contents(path: &Path) -> io::Result<(Vec<u8>, Metadata)> {
     let file = File::open(path)?;
-    let mode = file.metadata()?.permissions().mode();
+    let metadata = file.metadata()?;
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok((bytes, mode))
+    Ok((bytes, metadata))
 }
 
 fn parse(bytes: &[u8]) -> Result<Secret, String> {
@@ -87,6 +94,12 @@ mod tests {
         for bytes in saved.map(String::into_bytes).into_iter().chain([utf16]) {
             assert_eq!(parse(&bytes).unwrap().expose(), text, "{bytes:?}");
         }
+    }
+
+    #[test]
+    fn a_secret_that_the_node_reads_through_its_group_is_not_exposed() {
+        assert!(!is_exposed(0o440, false) && !is_exposed(0o600, true));
+        assert!(is_exposed(0o444, false) && is_exposed(0o640, true));
     }
 
     #[test]
