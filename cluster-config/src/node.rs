@@ -76,8 +76,8 @@ pub struct NodeConfig {
     /// single-node cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "addresses::deserialize")]
     pub seeds: Vec<Address>,
-    /// Peer addresses of nodes of an existing cluster, which the node joins if it has no data yet. At most 64, without
-    /// duplicates; cannot be combined with `seeds`.
+    /// Peer addresses of nodes of an existing cluster, which the node joins if it has no data yet. A node that has data
+    /// uses them to find nodes that have moved. At most 64, without duplicates; cannot be combined with `seeds`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "addresses::deserialize")]
     pub join: Vec<Address>,
     /// If true, a node without data waits until it is added to a cluster. Default `false`; cannot be combined with

@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, sync::LazyLock};
 
-use clap::{Parser, Subcommand};
+use clap::{
+    Parser, Subcommand,
+    builder::{OsStringValueParser, TypedValueParser},
+};
 use quorate_cluster_config::{ConfigError, Loaded, NodeConfig, Sources, built_from, version_output};
 
 static VERSION: LazyLock<String> = LazyLock::new(|| version_output(env!("CARGO_PKG_VERSION"), commit()));
@@ -10,6 +13,12 @@ static VERSION: LazyLock<String> = LazyLock::new(|| version_output(env!("CARGO_P
 /// Returns the commit that this binary was built from.
 pub(crate) fn commit() -> Option<&'static str> {
     built_from(option_env!("QUORATE_COMMIT"), env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Parses a path that becomes a setting. Settings are text.
+fn text_path() -> impl TypedValueParser<Value = String> {
+    let advice = "the path is not valid UTF-8; rename it, or use a symbolic link to it";
+    OsStringValueParser::new().try_map(move |path| path.into_string().map_err(|_| advice))
 }
 
 /// Runs one node of a Quorate cluster.
@@ -33,14 +42,14 @@ Exit codes:\n  \
     0  stopped by a signal, or removed by `quorate node remove`\n  \
     1  failed; the error is printed as one line on stderr\n  \
     2  invalid command line\n  \
-    3  other nodes report that this node was removed, either as dead or before it started"
+    3  other nodes report that this node was removed, either as dead or before it started, or that it is already running"
 )]
 pub(crate) struct Args {
     /// Configuration file in TOML format
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Directory for all of the node's data
-    #[arg(long, global = true, value_name = "DIR")]
+    #[arg(long, global = true, value_name = "DIR", value_parser = text_path())]
     data_dir: Option<String>,
     /// Address to listen on for clients [default: 127.0.0.1:7101]
     #[arg(long, global = true, value_name = "HOST:PORT")]
@@ -66,7 +75,8 @@ pub(crate) struct Args {
     /// list joins their cluster
     #[arg(long, global = true, value_name = "HOST:PORT,…")]
     seeds: Option<String>,
-    /// Peer addresses of an existing cluster to join; used only if this node has no data yet
+    /// Peer addresses of an existing cluster to join. A node that has data uses them only to find nodes that have
+    /// moved
     #[arg(long, global = true, value_name = "HOST:PORT,…", conflicts_with_all = ["seeds", "standby"])]
     join: Option<String>,
     /// If this node has no data yet, wait until `quorate node add` adds it to a cluster
@@ -78,11 +88,11 @@ pub(crate) struct Args {
     open: bool,
     /// File containing the secret of a new cluster, the same on all seeds. The cluster then requires authentication and
     /// uses mutual TLS between nodes. See `quorate tls secret`
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", value_parser = text_path())]
     cluster_secret_file: Option<String>,
     /// File containing the invitation that a new node needs to join a cluster with mutual TLS. See `quorate node
     /// invite`
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", value_parser = text_path())]
     invitation_file: Option<String>,
     /// Failure domain of this node; the replicas of a partition are spread over as many domains as possible
     #[arg(long, global = true, value_name = "NAME")]

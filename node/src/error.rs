@@ -26,7 +26,7 @@ pub enum NodeError {
     StoreFormat(String),
     /// The data directory contains replicas, but no node identity.
     #[error(
-        "{path}: contains replicas, but the key-value store with the node's identity is missing; {REPLACE_NODE}",
+        "{path}: contains replicas, but the key-value store with the node's identity is missing; if store/ is on another disk, mount it and start the node again; if the store is lost, {REPLACE_NODE}",
         path = path.display()
     )]
     IdentityLost {
@@ -55,11 +55,14 @@ pub enum NodeError {
     /// The node's metadata replica is damaged, or may have lost data.
     #[error(
         "the metadata replica is not started: {0}; {advice}",
-        advice = advice::for_shortage(.0, "its files were left unchanged")
+        advice = advice::for_shortage(.0, "its files were left unchanged; if replicas/ is on another disk, check that it is mounted")
     )]
     Metadata(#[from] ReplicaOpenError),
     /// Threads could not be created, or the journal is missing, damaged or not writable.
-    #[error("cannot start the log engine: {0}")]
+    #[error(
+        "cannot start the log engine: {0}{advice}",
+        advice = advice::for_access(.0).map(|advice| format!("; {advice}")).unwrap_or_default()
+    )]
     Engine(io::Error),
 }
 
@@ -69,6 +72,12 @@ impl NodeError {
     #[must_use]
     pub fn is_removal(&self) -> bool {
         matches!(self, Self::Form(FormError::Removed { .. }))
+    }
+
+    /// Returns true if another process is running as this node. A restart could take its place with stale data.
+    #[must_use]
+    pub fn is_duplicate(&self) -> bool {
+        matches!(self, Self::Form(FormError::Duplicate { .. }))
     }
 }
 
@@ -98,9 +107,13 @@ mod tests {
 
     #[test]
     fn a_shortage_is_not_reported_as_damage() {
-        for (errno, remedy) in
-            [(Errno::NOSPC, "free some space"), (Errno::DQUOT, "quota"), (Errno::MFILE, "open-file limit")]
-        {
+        for (errno, remedy) in [
+            (Errno::NOSPC, "free some space"),
+            (Errno::DQUOT, "quota"),
+            (Errno::MFILE, "open-file limit"),
+            (Errno::ROFS, "read-write"),
+            (Errno::ACCESS, "write access"),
+        ] {
             for message in messages(errno) {
                 assert!(message.contains(remedy) && message.ends_with("start the node again"), "{message}");
                 assert!(!message.contains("empty data directory"), "{message}");

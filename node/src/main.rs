@@ -9,7 +9,7 @@ use std::{io, process::ExitCode, time::Duration};
 use clap::Parser;
 use quorate_cluster_config::{LogLines, NodeId, visible};
 use quorate_node::{
-    Build, Expulsion, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
+    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
     recover_metadata, tell_service_manager,
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -30,9 +30,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// time.
 const FILTER_DEFAULT: &str = "info,openraft=error,tarpc=error";
 
-/// The exit code of a node that was removed as dead, or removed before it started. Removal is permanent, so service
-/// managers should not restart it.
-const EXIT_REMOVED: u8 = 3;
+/// The exit code of a node that was removed as dead, was removed before it started, or is running in another process.
+/// Service managers should not restart it.
+const EXIT_REJECTED: u8 = 3;
 
 /// The shutdown timeout. Service managers kill the process silently after 30 seconds or more.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
@@ -47,8 +47,9 @@ fn main() -> ExitCode {
         Err(error) => {
             // The message may contain text from another node.
             eprintln!("quorate-node: {}", visible(&error.to_string(), ""));
-            let is_removal = error.downcast_ref().is_some_and(NodeError::is_removal);
-            if is_removal { ExitCode::from(EXIT_REMOVED) } else { ExitCode::FAILURE }
+            let is_rejected =
+                error.downcast_ref::<NodeError>().is_some_and(|error| error.is_removal() || error.is_duplicate());
+            if is_rejected { ExitCode::from(EXIT_REJECTED) } else { ExitCode::FAILURE }
         }
     }
 }
@@ -134,7 +135,8 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
             end_process_after(SHUTDOWN_TIMEOUT);
             return Ok(ExitCode::SUCCESS);
         };
-        if let Some(identity) = node.identity() {
+        let identity = node.identity().cloned();
+        if let Some(identity) = &identity {
             tracing::info!(node = %identity.node, cluster = %identity.cluster, "ready");
         }
         let expelled = tokio::select! {
@@ -155,14 +157,18 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
                      reuse the machine, start the node with an empty data directory and --join"
                 );
             }
-            Some(Expulsion::NotUnderstood(_)) | None => {}
+            Some(Expulsion::NotUnderstood(_) | Expulsion::Displaced(_)) | None => {}
         }
         tracing::info!("stopping");
         end_process_after(SHUTDOWN_TIMEOUT);
         node.stop().await;
         match expelled {
             Some(Expulsion::NotUnderstood(reason)) => Err(reason.into()),
-            Some(Expulsion::Disowned) => Ok(ExitCode::from(EXIT_REMOVED)),
+            Some(Expulsion::Displaced(running_at)) => {
+                let node = identity.ok_or("the node has no identity")?.node;
+                Err(NodeError::from(FormError::Duplicate { node, running_at }).into())
+            }
+            Some(Expulsion::Disowned) => Ok(ExitCode::from(EXIT_REJECTED)),
             Some(Expulsion::Removed) | None => Ok(ExitCode::SUCCESS),
         }
     })

@@ -14,13 +14,13 @@ use quorate_node_cluster::{
     identity::{Formation, Identity},
     net::{Listener, Net},
     node_key, open_files,
-    peers::{Dialer, Directory, Expulsion, Greeting, Keyring, NodeTransport},
+    peers::{Announcement, Dialer, Directory, Expulsion, Greeting, Keyring, NodeTransport},
     private_only::{Port, guard},
     read_secrets, start_all, transfer_all_leadership,
 };
 use quorate_raft::{
     BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, KvError, KvStore, MetadataReplica,
-    PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords,
+    PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords, stored_nodes,
 };
 use tokio::task::JoinSet;
 
@@ -86,7 +86,7 @@ impl Node {
         if identity.is_none() && data_dir.has_replicas() {
             return Err(NodeError::IdentityLost { path: config.data_dir });
         }
-        let net = dialer(&seams, &data_dir, &store).await?;
+        let net = dialer(&config, &seams, &data_dir, &store).await?;
         let cluster = Cluster::new(
             config.clone(),
             store.clone(),
@@ -96,6 +96,7 @@ impl Node {
             certificates,
             service_manager::status,
         );
+        cluster.directory().update(stored_nodes(&*store)?.into_iter().map(|node| (node.id, node.place.peer_address)));
         let broker = Broker::new(cluster.clone());
         read_secrets(&cluster)?;
         let mut tasks = JoinSet::new();
@@ -122,7 +123,7 @@ impl Node {
         let engine = tokio::task::spawn_blocking(move || journal::start_engine(&log, options, &engine_store))
             .await
             .unwrap_or_else(|error| Err(NodeError::Engine(error.into())))?;
-        let transport = Arc::new(transport(net, &identity, seams.build));
+        let transport = Arc::new(transport(net, &identity, seams.build, cluster.directory().clone()));
         let environment =
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
         let metadata = MetadataReplica::open(&environment, &record).await?;
@@ -185,19 +186,23 @@ impl Node {
 }
 
 /// Creates the dialer for peer connections from the network and the node key.
-async fn dialer(seams: &Seams, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> Result<Dialer, NodeError> {
+async fn dialer(
+    config: &NodeConfig,
+    seams: &Seams,
+    data_dir: &DataDir,
+    store: &Arc<dyn KvStore>,
+) -> Result<Dialer, NodeError> {
     let (path, store) = (data_dir.node_key(), store.clone());
     let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open::<NodeError>(&path, &store)?, store)?);
     let keyring =
         tokio::task::spawn_blocking(open).await.unwrap_or_else(|error| Err(KvError(error.to_string()).into()));
-    Ok(Dialer { net: seams.net.clone(), keyring: Arc::new(keyring?) })
+    let announcement = Announcement::new(config.peer_advertised().clone());
+    Ok(Dialer { net: seams.net.clone(), keyring: Arc::new(keyring?), announcement })
 }
 
-/// Creates the peer transport. Its directory starts with the nodes that were known when this node joined.
-fn transport(net: Dialer, identity: &Identity, build: Build) -> NodeTransport {
+/// Creates the peer transport.
+fn transport(net: Dialer, identity: &Identity, build: Build, directory: Arc<Directory>) -> NodeTransport {
     let us = Greeting { cluster: Some(identity.cluster), node: Some(identity.node), versions: build.peer_versions };
-    let directory = Arc::new(Directory::default());
-    directory.update(identity.first_known().clone());
     NodeTransport::new(net, us, directory)
 }
 

@@ -46,7 +46,7 @@ pub use cold_reads::{ColdReads, FetchError};
 pub use disk_space::DiskSpace;
 pub use election::{Ballot, LogTail};
 pub use environment::{Elections, Environment, is_log_directory, log_directory};
-pub use metadata::{MetadataError, MetadataReplica};
+pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
 pub use open::ReplicaOpenError;
 pub use partition::{
     Append, AppendError, AppendKind, AppendTicket, Appended, EpochEnd, IdleProducer, KeyTable, KeyedBatch, LookupError,

@@ -107,6 +107,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
         node.stop().await;
         match expelled {
             Some(Expulsion::NotUnderstood(reason)) => Err(reason.into()),
+            Some(Expulsion::Displaced(address)) => Err(format!("this node is also running at {address}").into()),
             Some(Expulsion::Removed | Expulsion::Disowned) | None => Ok(()),
         }
     })

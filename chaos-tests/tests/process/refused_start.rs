@@ -1,8 +1,8 @@
 //! A node that must not start reports the reason in one line, and does not affect the other nodes.
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
-use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, WayIn, alone, free_ports};
+use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, WayIn, alone, free_ports, until};
 
 const REFUSED_WITHIN: Duration = Duration::from_secs(40);
 
@@ -81,4 +81,43 @@ async fn a_data_directory_or_port_in_use_is_refused() {
     println!("{reason}");
     assert!(reason.contains(&used.peer_address()) && reason.contains("--peer-listen"), "{reason}");
     cluster.wait_until_up().await;
+}
+
+/// Checks that a process exits because another one is running as node 3, at this address.
+async fn assert_exits_as_duplicate(node: &mut Node, running_at: &str) {
+    let status = node.exited(REFUSED_WITHIN).await;
+    let (log, reason) =
+        (node.log(), format!("quorate-node: another process is already running as node 3 at {running_at}"));
+    assert!(status.code() == Some(3) && log.lines().last().is_some_and(|line| line.starts_with(&reason)), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_a_node_and_its_copy_the_one_that_comes_later_exits() {
+    let _alone = alone().await;
+    let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let client = cluster.client().await;
+    cluster.create_topic(&client, "orders", 1).await;
+    let mut copy = outsider(&cluster, "copy", None);
+    fs::create_dir_all(&copy.data_dir).unwrap();
+    cluster.nodes[2].stop().await;
+    let copied = Command::new("cp").arg("-a").arg(cluster.nodes[2].data_dir.join(".")).arg(&copy.data_dir).status();
+    assert!(copied.unwrap().success());
+    cluster.nodes[2].start();
+    cluster.wait_until_up().await;
+    copy.start();
+    assert_exits_as_duplicate(&mut copy, &cluster.nodes[2].peer_address()).await;
+    assert!(cluster.nodes[2].log().contains("rejected a second process"));
+
+    // A node that does not respond cannot be told from one that has moved.
+    cluster.nodes[2].pause();
+    copy.start();
+    let registered = async || {
+        let nodes = client.cluster_info().await.map_err(|error| error.to_string())?.nodes;
+        let is_registered = nodes.iter().any(|node| node.peer_address.to_string() == copy.peer_address());
+        if is_registered { Ok(()) } else { Err(format!("{nodes:?}")) }
+    };
+    until("the copy is registered", REFUSED_WITHIN, registered).await;
+    cluster.nodes[2].resume();
+    assert_exits_as_duplicate(&mut cluster.nodes[2], &copy.peer_address()).await;
+    assert_goes_on(&cluster).await;
 }

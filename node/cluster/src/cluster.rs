@@ -25,7 +25,9 @@ use crate::{
         peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Dialer, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::KeyLookupLimiter},
+    peers::{
+        Dialer, Directory, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::KeyLookupLimiter,
+    },
     registry::Replicas,
     secrets::BootstrapSecrets,
 };
@@ -42,6 +44,7 @@ pub struct Cluster {
     config: NodeConfig,
     pub(crate) store: Arc<dyn KvStore>,
     pub(crate) net: Dialer,
+    directory: Arc<Directory>,
     build: Build,
     identity: OnceLock<Identity>,
     /// Held while this node adopts an identity, so that it adopts only one.
@@ -69,8 +72,9 @@ impl Cluster {
         certificates: Certificates,
         report_progress: fn(Arguments<'_>),
     ) -> Arc<Self> {
-        let cell = OnceLock::new();
+        let (cell, directory) = (OnceLock::new(), Arc::new(Directory::default()));
         if let Some(identity) = identity {
+            directory.update(identity.first_known().clone());
             cell.get_or_init(|| identity);
         }
         let half = config.limits.replication_bytes_in_flight / 2;
@@ -83,6 +87,7 @@ impl Cluster {
             config,
             store,
             net,
+            directory,
             build,
             report_progress,
             identity: cell,
@@ -115,6 +120,11 @@ impl Cluster {
     /// Returns the configuration of this node.
     pub fn config(&self) -> &NodeConfig {
         &self.config
+    }
+
+    /// Returns the peer addresses of the cluster's nodes.
+    pub fn directory(&self) -> &Arc<Directory> {
+        &self.directory
     }
 
     /// Returns the byte budget of a lane. Heartbeats and RPCs have none.
@@ -233,6 +243,7 @@ impl Cluster {
             .await
             .map_err(|error| PeerFailure::Unknown(error.to_string()))?
             .map_err(|error| PeerFailure::Unknown(error.to_string()))?;
+        self.directory.update(identity.first_known().clone());
         self.identity.get_or_init(|| identity);
         self.accepted.notify_waiters();
         Ok(())

@@ -17,6 +17,7 @@
 //! Communication:
 //!
 //! * `peers/`: the protocol between nodes, and outgoing connections.
+//! * `peer_search.rs`: the search for nodes whose addresses have changed.
 //! * `peer_server/`: the server of the peer port.
 //! * `peer_keys/`: the distribution of node keys, and the migration to mutual TLS.
 //! * `certificates/`: the TLS certificates of the node, and the cluster's certificate authority (CA).
@@ -55,6 +56,7 @@ pub mod net;
 pub mod node_key;
 pub mod open_files;
 pub mod peer_keys;
+mod peer_search;
 pub mod peer_server;
 pub mod peers;
 mod planner;

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_cluster_config::limits::METADATA_WAIT_MAX;
+use quorate_cluster_config::{NodeConfig, limits::METADATA_WAIT_MAX};
 use quorate_metadata::{MetadataCommand, MetadataReply, NodePlace};
 use tokio::time::Instant;
 
@@ -12,16 +12,36 @@ const REGISTER_PAUSE: Duration = Duration::from_millis(200);
 /// The delay after a rejected registration. Only an operator or a different build can change that outcome.
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Registers this node's addresses, and does so again if another process has replaced them and is gone.
+pub(crate) async fn keep_registered(member: Arc<Member>) {
+    let (place, mut applied) = (own_place(&member.config), member.metadata.applied_end());
+    loop {
+        register(member.clone()).await;
+        tokio::time::sleep(REGISTER_TIMEOUT).await;
+        while member.metadata.state().node(member.identity.node).is_none_or(|row| row.place == place) {
+            if applied.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns the advertised addresses and the rack of this node.
+pub(crate) fn own_place(config: &NodeConfig) -> NodePlace {
+    NodePlace {
+        client_address: config.advertised().clone(),
+        peer_address: config.peer_advertised().clone(),
+        rack: config.rack.clone(),
+    }
+}
+
 /// Registers this node's addresses in the metadata, and retries until that succeeds.
-pub(crate) async fn register(member: Arc<Member>) {
+async fn register(member: Arc<Member>) {
     let command = MetadataCommand::RegisterNode {
         node: member.identity.node,
         metadata_replica: member.identity.metadata_replica,
-        place: NodePlace {
-            client_address: member.config.advertised().clone(),
-            peer_address: member.config.peer_advertised().clone(),
-            rack: member.config.rack.clone(),
-        },
+        place: own_place(&member.config),
         levels: member.replicas.environment().levels,
     };
     loop {

@@ -4,12 +4,13 @@
 //! | task | runs on | may change |
 //! |---|---|---|
 //! | `begin_metadata_group` | the first seed, once | initializes the metadata group |
-//! | `register`, `register_key` | every node | its own row and key in the metadata |
+//! | `keep_registered`, `register_key` | every node | its own row and key in the metadata |
 //! | `keep_directory` | every node | its copy of the peer addresses and keys |
+//! | `search_peers` | every node | nothing; it announces this node to nodes that may have moved |
 //! | `migrate_connections` | every node | switches its peer connections to TLS during the migration |
 //! | `require_authentication` | **metadata leader** | once, if formed with a secret: level, required authentication |
 //! | `ping_peers`, `compare_clocks` | every node | only local health state |
-//! | `poll_peers` | every node | local health state; stops the node if it was removed |
+//! | `poll_peers` | every node | local health state; stops the node if it was removed or displaced |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
 //! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
@@ -36,6 +37,7 @@ use crate::{
     leadership::{balance, elections},
     monitor::{clock_check, pings, polling},
     peer_keys::tls_migration,
+    peer_search,
     planner::{mover, mutual_tls, plan, voters},
     registration,
     replicas::{maintenance, orphan_learners, reconciler, restarts, tombstones},
@@ -45,10 +47,11 @@ use crate::{
 pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>) {
     tasks.spawn(forming::begin_metadata_group(cluster.clone(), member.rpc.clone()));
     tasks.spawn(initial_auth::require_authentication(member.clone()));
-    tasks.spawn(registration::register(member.clone()));
+    tasks.spawn(registration::keep_registered(member.clone()));
     tasks.spawn(registration::register_key(member.clone()));
     tasks.spawn(tls_migration::migrate_connections(member.clone()));
     tasks.spawn(registration::keep_directory(member.clone()));
+    tasks.spawn(peer_search::search_peers(member.clone()));
     tasks.spawn(pings::ping_peers(member.clone()));
     tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));

@@ -1,9 +1,11 @@
-//! Mutual TLS between nodes: authentication by node keys, and protection against eavesdropping.
+//! How nodes recognize each other: by their keys under mutual TLS, at new addresses, and beside copies of themselves.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod copies;
 mod eavesdropper;
 mod key_discovery;
+mod moved_nodes;
 mod nodes;
 mod tls_migration;
 mod unknown_peers;

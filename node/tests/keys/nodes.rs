@@ -1,12 +1,12 @@
-//! Three in-process nodes whose network traffic is inspected.
+//! In-process nodes whose network traffic is inspected.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate::{Address, Client, NodeId, NodeState, PeersState, Record, TopicConfig, TopicName};
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::Disk;
-use quorate_node::{Build, MemoryStore, Node, OpenStore, Seams};
-use quorate_raft::KvStore;
+use quorate_node::{Build, MemoryStore, Node, NodeError, OpenStore, Seams};
+use quorate_raft::{KvBatch, KvStore};
 use tempfile::TempDir;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -17,7 +17,7 @@ use crate::eavesdropper::{MARKER, Overheard};
 
 /// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+pub(crate) const PAUSE: Duration = Duration::from_millis(20);
 const NODES: usize = 3;
 
 pub(crate) struct Nodes {
@@ -25,8 +25,9 @@ pub(crate) struct Nodes {
     pub(crate) net: Arc<Overheard>,
 }
 
-struct One {
-    config: NodeConfig,
+/// The settings and the data of a node.
+pub(crate) struct One {
+    pub(crate) config: NodeConfig,
     build: Build,
     disk: Disk,
     store: Arc<MemoryStore>,
@@ -34,15 +35,28 @@ struct One {
     directory: TempDir,
 }
 
+fn address(port: &u16) -> Address {
+    Address::parse(&format!("127.0.0.1:{port}")).unwrap()
+}
+
+/// Returns an unused client address and peer address.
+pub(crate) fn new_addresses() -> [Address; 2] {
+    let ports = quorate_testing::free_ports(2).unwrap();
+    [address(&ports[0]), address(&ports[1])]
+}
+
 impl One {
+    fn seams(&self, net: Arc<Overheard>) -> Seams {
+        let store = self.store.clone();
+        let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
+        Seams { vfs: self.disk.vfs(), store, net, build: self.build, ..Seams::default() }
+    }
+
     async fn start(&mut self, net: Arc<Overheard>) {
         let began = Instant::now();
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let node = loop {
-            let store = self.store.clone();
-            let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
-            let seams = Seams { vfs: self.disk.vfs(), store, net: net.clone(), build: self.build, ..Seams::default() };
-            match runtime.spawn(Node::start(self.config.clone(), seams)).await.unwrap() {
+            match runtime.spawn(Node::start(self.config.clone(), self.seams(net.clone()))).await.unwrap() {
                 Ok(node) => break node,
                 // The last tasks of the stopped node may still hold its directory or a port.
                 Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
@@ -62,9 +76,13 @@ impl One {
 impl Nodes {
     /// Starts three nodes, which form a cluster. `build` says which build each of them pretends to be, by its id.
     pub(crate) async fn start(build: impl Fn(u64) -> Build) -> Self {
-        let ports = quorate_testing::free_ports(2 * NODES as u16).unwrap();
-        let address = |port: &u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
-        let (clients, peers) = ports.split_at(NODES);
+        Self::start_many(NODES, build).await
+    }
+
+    /// Like [`start`](Self::start), with any number of nodes.
+    pub(crate) async fn start_many(count: usize, build: impl Fn(u64) -> Build) -> Self {
+        let ports = quorate_testing::free_ports(2 * count as u16).unwrap();
+        let (clients, peers) = ports.split_at(count);
         let one = |at: usize| {
             let directory = tempfile::tempdir().unwrap();
             let mut config = NodeConfig::new(directory.path());
@@ -74,10 +92,10 @@ impl Nodes {
             let build = build(at as u64 + 1);
             One { config, build, disk: Disk::default(), store: Arc::default(), running: None, directory }
         };
-        let mut nodes = Self { all: (0..NODES).map(one).collect(), net: Arc::default() };
+        let mut nodes = Self { all: (0..count).map(one).collect(), net: Arc::default() };
         let net = nodes.net.clone();
         futures::future::join_all(nodes.all.iter_mut().map(|one| one.start(net.clone()))).await;
-        nodes.until_up(NODES).await;
+        nodes.until_up(count).await;
         nodes
     }
 
@@ -92,6 +110,53 @@ impl Nodes {
 
     pub(crate) async fn stop(&mut self, node: u64) {
         self.one(node).stop().await;
+    }
+
+    /// Returns the settings for the next start of a node.
+    pub(crate) fn config(&mut self, node: u64) -> &mut NodeConfig {
+        &mut self.one(node).config
+    }
+
+    /// Copies the data of a node. The copy has the same settings, but its own addresses.
+    pub(crate) fn copy(&mut self, node: u64) -> One {
+        let (original, directory) = (self.one(node), tempfile::tempdir().unwrap());
+        std::fs::copy(original.directory.path().join("node.key"), directory.path().join("node.key")).unwrap();
+        let (rows, store) = (original.store.mount().scan(&[]).unwrap(), Arc::<MemoryStore>::default());
+        store
+            .mount()
+            .write(rows.into_iter().fold(KvBatch::default(), |all, (key, value)| all.put(key, value)))
+            .unwrap();
+        let [listen, peer_listen] = new_addresses();
+        let mut config = original.config.clone();
+        (config.data_dir, config.listen, config.peer_listen) = (directory.path().to_owned(), listen, peer_listen);
+        One { config, build: original.build, disk: original.disk.fork(), store, running: None, directory }
+    }
+
+    /// Starts a copy. Returns the error if it does not start.
+    pub(crate) async fn try_start(&self, copy: One) -> Option<NodeError> {
+        Node::start(copy.config.clone(), copy.seams(self.net.clone())).await.err()
+    }
+
+    /// Waits until the running nodes see each other as up, and the metadata of each has the addresses of all.
+    pub(crate) async fn until_registered(&self) {
+        let began = Instant::now();
+        let running: Vec<_> = (1..).zip(&self.all).filter(|(_, one)| one.running.is_some()).collect();
+        for (node, _) in &running {
+            loop {
+                let info = self.client(*node).await.cluster_info().await.unwrap();
+                let is_registered = |(id, one): &(u64, &One)| {
+                    let found = info.nodes.iter().find(|found| found.id == NodeId(*id) && found.state == NodeState::Up);
+                    found.is_some_and(|found| {
+                        found.peer_address == one.config.peer_listen && found.client_address == one.config.listen
+                    })
+                };
+                if running.iter().all(is_registered) {
+                    break;
+                }
+                assert!(began.elapsed() < PATIENCE, "node {node} sees {:?}", info.nodes);
+                sleep(PAUSE).await;
+            }
+        }
     }
 
     /// The node itself.

@@ -17,7 +17,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
 use parking_lot::{Mutex, RwLock};
 use quorate_cluster_config::{ClientKey, LoginName, Name, PartitionId, QuotaOf};
-use quorate_metadata::{Levels, MetadataCommand, MetadataReply, MetadataState, Row};
+use quorate_metadata::{Levels, MetadataCommand, MetadataReply, MetadataState, NodeRow, Row};
 use tokio::sync::watch;
 
 use crate::{
@@ -183,6 +183,19 @@ fn position(store: &dyn KvStore) -> Result<(Option<LogId>, StoredMembership), Kv
     let id = codec::get_log_id(&mut value).map_err(|_| malformed("membership"))?;
     let membership = codec::decode_membership(value).map_err(|_| malformed("membership"))?;
     Ok((applied, StoredMembership::new(id, membership)))
+}
+
+/// Returns the nodes in the stored metadata, without opening the replica. Rows that cannot be decoded are skipped:
+/// opening the replica reports them.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub fn stored_nodes(store: &dyn KvStore) -> Result<Vec<NodeRow>, KvError> {
+    let node = |(_, value): (Vec<u8>, Vec<u8>)| match bincode::deserialize(&value) {
+        Ok(Row::Node(node)) => Some(node),
+        _ => None,
+    };
+    Ok(store.scan(&[ROWS, b"n"].concat())?.into_iter().filter_map(node).collect())
 }
 
 fn row_key(kind: u8, id: u64) -> Vec<u8> {

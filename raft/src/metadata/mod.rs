@@ -4,5 +4,6 @@ mod machine;
 mod replica;
 
 pub(crate) use machine::MetadataMachine;
+pub use machine::stored_nodes;
 pub(crate) use replica::catch_up;
 pub use replica::{MetadataError, MetadataReplica};

@@ -61,6 +61,16 @@ pub enum FormError {
         /// The node that reported the removal.
         by: Address,
     },
+    /// Another process is running under the ID of this node.
+    #[error(
+        "another process is already running as node {node} at {running_at}, so this data directory or that one is a copy; to add this machine as a new node, start it with an empty data directory and --join; to move a node, stop it before you copy its data directory"
+    )]
+    Duplicate {
+        /// The node.
+        node: NodeId,
+        /// The peer address of the other process.
+        running_at: Address,
+    },
     /// The node's join token could not be read or written.
     #[error(
         "{0}; {advice}",
@@ -115,25 +125,32 @@ fn others(cluster: &Cluster) -> Vec<Address> {
 
 /// Checks that a node that already has an identity may start.
 ///
-/// Fails if a configured node belongs to another cluster, or if known nodes report that this node was removed. Nodes
-/// that do not respond are ignored. A single removal report is also ignored if another node still accepts this one: if
-/// the report is correct, both nodes will report the removal soon after startup.
+/// Fails if a configured node belongs to another cluster, if another process is running as this node, or if known nodes
+/// report that this node was removed. No replica is open yet, so a rejected process has not voted or acknowledged
+/// anything.
+///
+/// Nodes that do not respond are ignored. A single removal report is also ignored if another node still accepts
+/// this one: if the report is correct, both nodes will report the removal soon after startup.
 pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let Some(identity) = cluster.identity() else { return Ok(()) };
     let known = others(cluster).into_iter().chain(cluster.config().join.iter().cloned());
-    let known: Vec<Address> = known.chain(identity.first_known().values().cloned()).collect();
-    let us = cluster.config().peer_advertised();
-    let asked: BTreeSet<&Address> = known.iter().filter(|address| *address != us).collect();
+    // The directory also has the last address of this node. If this process is a copy, the original responds there.
+    let directory = cluster.directory();
+    let asked: BTreeSet<_> =
+        known.chain(directory.nodes().into_iter().filter_map(|node| directory.get(node))).collect();
     let responses = futures::future::join_all(asked.iter().map(|address| ask(cluster, address))).await;
     let (mut removed_by, mut is_known) = (Vec::new(), false);
     for (address, response) in asked.into_iter().zip(responses) {
         let (seed, ours) = (address.clone(), identity.cluster);
         // An address learned at join time may have been reused by another cluster. For a configured address, that is an
         // error.
-        let configured = cluster.config().seeds.contains(address) || cluster.config().join.contains(address);
+        let configured = cluster.config().seeds.contains(&address) || cluster.config().join.contains(&address);
         match response {
             SeedResponse::OtherCluster(theirs) if configured => {
                 return Err(FormError::OtherCluster { seed, ours, theirs });
+            }
+            SeedResponse::Duplicate(running_at) => {
+                return Err(FormError::Duplicate { node: identity.node, running_at });
             }
             SeedResponse::Removed => removed_by.push(seed),
             // A node that is still starting has not checked with the others yet, and may also have been removed.

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{Address, NodeId};
-use quorate_metadata::{Join, MetadataCommand, MetadataReply, NodePlace, PeersRow};
+use quorate_metadata::{Join, MetadataCommand, MetadataReply, PeersRow};
 use tokio::time::Instant;
 
 use super::{
@@ -20,6 +20,7 @@ use crate::{
     identity::{self, Identity, Origin},
     metadata::audited_command,
     peers::{ConnectError, Greeting, HandshakeError, Joined, PeerFailure, Purpose},
+    registration::own_place,
 };
 
 /// The timeout for a join request.
@@ -60,12 +61,7 @@ impl From<ConnectError> for JoinError {
 /// Joins the cluster that these nodes belong to. Returns once this node has an identity in it.
 pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<(), FormError> {
     let token = token(cluster).await?;
-    let config = cluster.config();
-    let place = NodePlace {
-        client_address: config.advertised().clone(),
-        peer_address: config.peer_advertised().clone(),
-        rack: config.rack.clone(),
-    };
+    let place = own_place(cluster.config());
     let (mut round, mut rejections) = (0, Rejections::default());
     while cluster.identity().is_none() {
         let mut away = None;

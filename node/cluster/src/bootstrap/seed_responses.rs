@@ -19,6 +19,8 @@ pub(super) enum SeedResponse {
     OtherCluster(ClusterId),
     /// The node reports that this node was removed.
     Removed,
+    /// The node reports that another process is running as this node, at the given address.
+    Duplicate(Address),
     /// The node belongs to a cluster that rejects this node, for the given reason.
     Closed(String),
     /// The node closed the connection. This may be temporary, because its metadata may be stale.
@@ -45,6 +47,7 @@ impl From<ConnectError> for SeedResponse {
         match error.source {
             HandshakeError::OtherCluster { theirs, .. } => Self::OtherCluster(theirs),
             HandshakeError::Removed(_) => Self::Removed,
+            HandshakeError::Duplicate { running_at, .. } => Self::Duplicate(running_at),
             HandshakeError::TurnedAway(..) => Self::TurnedAway,
             source => Self::Silent(format!("{}: {source}", error.address)),
         }
@@ -85,7 +88,10 @@ pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address
                     Some(format!("{seed} closed the connection, as a cluster with mutual TLS does for unknown nodes"));
             }
             // This node either has no identity that could be rejected, or has only just received one.
-            SeedResponse::Hello(..) | SeedResponse::OtherCluster(_) | SeedResponse::Removed => {}
+            SeedResponse::Hello(..)
+            | SeedResponse::OtherCluster(_)
+            | SeedResponse::Removed
+            | SeedResponse::Duplicate(_) => {}
             SeedResponse::Silent(why) => missing = Some(why.clone()),
         }
     }

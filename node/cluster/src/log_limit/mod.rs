@@ -18,6 +18,13 @@ pub(crate) static REJECTED_PEER: Kind =
 /// A connection to the peer port that was closed because of the identity of the peer, or of the node that it expected.
 pub static CLOSED_PEER: Kind =
     Kind::new(|times, reason| tracing::info!(%reason, times, "closed a connection to the peer port"));
+/// A second process under the ID of this node.
+pub(crate) static COPY_STARTED: Kind = Kind::new(|times, address| {
+    tracing::warn!(%address, times, "rejected a second process that was started with a copy of this node's data directory; stop it, and give it an empty data directory");
+});
+/// A peer that announced a new address.
+pub(crate) static PEER_MOVED: Kind =
+    Kind::new(|times, change| tracing::info!(%change, times, "the peer address of a node has changed"));
 /// A peer that exceeded its limit of in-flight requests.
 pub(crate) static PEER_OVER_LIMIT: Kind = Kind::new(|times, session| {
     tracing::warn!(%session, times, "a peer exceeded its limit of in-flight requests; closing its session");

@@ -60,6 +60,7 @@ impl Member {
             self.journal_failed(),
             self.clock_wrong(),
             self.listener_missing(),
+            self.copy_started(),
             removals::condition(self),
             exposure::condition(self),
             certificate_expiry::condition(self),
@@ -114,6 +115,15 @@ impl Member {
         );
         // Not unhealthy: this state is normal while a listener is added in a rolling restart.
         Some(Condition { unhealthy: false, ..self.unhealthy("listener_missing", message) })
+    }
+
+    fn copy_started(&self) -> Option<Condition> {
+        let address = self.directory.recent_copy()?;
+        let message = format!(
+            "a second process, which advertises {address}, was started with a copy of its data directory and was rejected; make sure that it is not started again, because it would be accepted while this node is down"
+        );
+        // Not unhealthy: the copy takes no part in the cluster.
+        Some(Condition { unhealthy: false, ..self.unhealthy("duplicate_node", message) })
     }
 
     fn replicas_failed(&self) -> Option<Condition> {

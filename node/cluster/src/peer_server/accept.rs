@@ -1,17 +1,19 @@
-//! Authentication of incoming connections on the peer port.
+//! Authentication of incoming connections on the peer port, and the events that end their access.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use quorate_cluster_config::NodeKey;
+use quorate_cluster_config::{NodeId, NodeKey};
 use quorate_protocol::tls::is_tls;
 use tokio::{io::AsyncReadExt, time::timeout};
 
+use super::incarnations;
 use crate::{
-    Cluster,
+    Cluster, Member,
     net::{Prefixed, Stream},
     peer_keys::discovery,
     peers::{
         Greeting, HandshakeError, Secured,
+        announcement::Incarnation,
         handshake::{self, Caller, DEADLINE},
         link::PeerLink,
         trust::{PeerAccess, authorize},
@@ -20,10 +22,15 @@ use crate::{
 
 /// The timeout for asking the other nodes about an unknown key, with mutual TLS.
 const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval for checking whether this node has become part of a cluster.
+const MEMBER_POLL: Duration = Duration::from_millis(200);
 
 /// Identifies the connecting peer. With mutual TLS, a plaintext connection is closed after its first bytes. Untrusted
 /// peers never receive a handshake response.
-pub(super) async fn receive(cluster: &Cluster, mut stream: Stream) -> Result<(PeerLink, Caller), HandshakeError> {
+pub(super) async fn receive(
+    cluster: &Cluster,
+    mut stream: Stream,
+) -> Result<(PeerLink, Caller, Option<Incarnation>), HandshakeError> {
     let keyring = cluster.keyring();
     let mut first = [0; 4];
     timeout(DEADLINE, stream.read_exact(&mut first)).await.map_err(|_| HandshakeError::Timeout)??;
@@ -41,8 +48,10 @@ pub(super) async fn receive(cluster: &Cluster, mut stream: Stream) -> Result<(Pe
     };
     let key = link.secured.map(|secured| secured.peer_key);
     let authorize = |who: &Greeting| access(cluster, key, who);
-    let caller = handshake::respond(&mut link.stream, prefix, cluster.greeting(), authorize).await?;
-    Ok((link, caller))
+    let us = cluster.greeting();
+    let caller = handshake::respond(&mut link.stream, prefix, us, authorize).await?;
+    let process = incarnations::receive(cluster, &mut link.stream, us, caller.who).await?;
+    Ok((link, caller, process))
 }
 
 fn access(cluster: &Cluster, key: Option<NodeKey>, who: &Greeting) -> PeerAccess {
@@ -69,4 +78,40 @@ pub(super) async fn until_untrusted(cluster: &Cluster, secured: Option<Secured>,
             return std::future::pending().await;
         }
     }
+}
+
+/// Waits until this node is a running part of its cluster. Other nodes may connect earlier.
+async fn until_member(cluster: &Cluster) -> &Arc<Member> {
+    loop {
+        match cluster.member() {
+            Some(member) => break member,
+            None => tokio::time::sleep(MEMBER_POLL).await,
+        }
+    }
+}
+
+/// Completes if this node turns out not to be the expected one, because it lost its data and rejoined under a new ID.
+pub(super) async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
+    let us = until_member(cluster).await.identity.node;
+    if meant.is_none_or(|meant| meant == us) {
+        std::future::pending().await
+    }
+}
+
+/// Completes when the peer is removed from the cluster.
+pub(super) async fn until_shunned(cluster: &Cluster, node: Option<NodeId>) {
+    let Some(node) = node else { return std::future::pending().await };
+    let member = until_member(cluster).await;
+    let mut applied = member.metadata.applied_end();
+    while !member.metadata.state().is_shunned(node) {
+        if applied.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}
+
+/// Completes when another process is accepted in place of the peer.
+pub(super) async fn until_replaced(cluster: &Cluster, peer: Option<(NodeId, Incarnation)>) {
+    let Some((node, process)) = peer else { return std::future::pending().await };
+    cluster.directory().until_replaced(node, &process).await;
 }

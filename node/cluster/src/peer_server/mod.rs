@@ -1,6 +1,7 @@
 //! The server of the peer port: handshakes, tarpc requests and incoming lanes.
 
 mod accept;
+mod incarnations;
 
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
@@ -55,8 +56,6 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const HEARTBEAT_BYTES_MAX: usize = 4 << 10;
 /// The maximum number of bytes that one request claims from the node's budget.
 const REPLICATION_CLAIM_MAX: u32 = limits::BATCH_BYTES_MAX as u32;
-/// The interval for checking whether this node has become part of a cluster.
-const MEMBER_POLL: Duration = Duration::from_millis(200);
 /// The time that a request waits for its replica to be created, and the polling interval.
 const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
 const REPLICA_POLL: Duration = Duration::from_millis(5);
@@ -113,11 +112,11 @@ impl PeerServer {
     }
 
     async fn connection(mut self, stream: Stream, slot: Claim) {
-        let (link, Caller { who: from, to, purpose, is_join_only }) = match accept::receive(&self.cluster, stream).await
-        {
-            Ok(accepted) => accepted,
-            Err(error) => return log_limit::REJECTED_PEER.count(error),
-        };
+        let (link, Caller { who: from, to, purpose, is_join_only }, process) =
+            match accept::receive(&self.cluster, stream).await {
+                Ok(accepted) => accepted,
+                Err(error) => return log_limit::REJECTED_PEER.count(error),
+            };
         self.secured = link.secured;
         let (cluster, secured) = (self.cluster.clone(), link.secured);
         // Forwarded clients have their own slots: there may be many, and nodes must still be able to connect.
@@ -135,13 +134,16 @@ impl PeerServer {
                     member.detector.doubt(node);
                 }
             }
-            () = until_shunned(&cluster, from.node) => {
+            () = accept::until_shunned(&cluster, from.node) => {
                 log_limit::CLOSED_PEER.count(format_args!("node {:?} was removed", from.node));
             }
             () = accept::until_untrusted(&cluster, secured, &from) => {
                 log_limit::CLOSED_PEER.count(format_args!("the cluster does not know the key of node {:?}", from.node));
             }
-            () = until_another(&cluster, to) => {
+            () = accept::until_replaced(&cluster, from.node.zip(process)) => {
+                tracing::debug!(node = ?from.node, "closed a connection from the previous process of a node");
+            }
+            () = accept::until_another(&cluster, to) => {
                 log_limit::CLOSED_PEER.count(format_args!("it was intended for node {to:?} and came from {:?}", from.node));
             }
         }
@@ -282,36 +284,6 @@ impl Drop for SessionResponses {
     }
 }
 
-/// Waits until this node is a running part of its cluster. Other nodes may connect earlier.
-async fn until_member(cluster: &Cluster) -> &Arc<Member> {
-    loop {
-        match cluster.member() {
-            Some(member) => break member,
-            None => tokio::time::sleep(MEMBER_POLL).await,
-        }
-    }
-}
-
-/// Completes if this node turns out not to be the expected one, because it lost its data and rejoined under a new ID.
-async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
-    let us = until_member(cluster).await.identity.node;
-    if meant.is_none_or(|meant| meant == us) {
-        std::future::pending().await
-    }
-}
-
-/// Completes when the peer is removed from the cluster.
-async fn until_shunned(cluster: &Cluster, node: Option<NodeId>) {
-    let Some(node) = node else { return std::future::pending().await };
-    let member = until_member(cluster).await;
-    let mut applied = member.metadata.applied_end();
-    while !member.metadata.state().is_shunned(node) {
-        if applied.changed().await.is_err() {
-            return std::future::pending().await;
-        }
-    }
-}
-
 impl PeerApi for PeerServer {
     async fn hello(self, _: Context) -> Hello {
         self.cluster.hello_unauthenticated().await
@@ -390,6 +362,14 @@ impl PeerApi for PeerServer {
     async fn report_with_machine(self, _: Context) -> Result<(NodeReport, Listeners, Machine), PeerFailure> {
         let member = self.member()?;
         Ok((member.report(), member.own_listeners(), self.cluster.machine(member)))
+    }
+
+    async fn peer_addresses(self, _: Context, nodes: Vec<NodeId>) -> Vec<Address> {
+        nodes
+            .into_iter()
+            .take(limits::NODES_MAX as usize)
+            .filter_map(|node| self.cluster.directory().get(node))
+            .collect()
     }
 
     async fn anonymous_clients(self, _: Context) -> Result<Vec<AnonymousClient>, PeerFailure> {

@@ -297,6 +297,8 @@ pub(crate) trait PeerApi {
     /// Since version 13: transfers the leadership of these partitions to these nodes, where their replicas keep up.
     /// Returns the partitions that the node has handed over.
     async fn hand_over(successors: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure>;
+    /// Since version 13: returns the peer addresses that the node knows for these nodes.
+    async fn peer_addresses(nodes: Vec<NodeId>) -> Vec<Address>;
 }
 
 impl Carrier for PeerApiRequest {

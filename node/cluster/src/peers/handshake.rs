@@ -6,7 +6,7 @@
 //! 16  cluster id u128 (0: none yet)   32  node id u64 (0: none yet)
 //! 40  expected node id u64 (0: any node)   48  reserved [u8; 12]   60  CRC-32C u32 of all preceding bytes
 //! ```
-//! Builds up to version 6 send 0 for the checksum.
+//! Builds up to version 6 send 0 for the checksum. Since version 13, an [announcement](super::announcement) follows.
 
 use std::{fmt, io, time::Duration};
 
@@ -25,7 +25,7 @@ const CHECKSUM_AT: usize = 60;
 /// Each version added a feature: 2 a new log frame format, 3 snapshots and trims, 4 versioned statuses, 5 joining, 6
 /// metadata levels, 7 message checksums, 8 reports, 9 listeners in reports, 10 TLS, auditing and queries about clients,
 /// 11 forwarded clients, and 12 machine details in reports.
-/// Version 13 added leadership transfers on request, and the progress of the metadata replicas.
+/// Version 13 added leadership transfers on request, the progress of the metadata replicas, and announcements.
 pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 13 };
 /// The first version that accepts clients forwarded by another node.
 const CLIENTS_SINCE: u16 = 11;
@@ -156,6 +156,16 @@ pub enum HandshakeError {
     /// The peer closed the TLS connection without a response, possibly because it does not know this node's key.
     #[error("it closed the connection, possibly because it does not know this node's key {0} ({1})")]
     TurnedAway(NodeKey, io::Error),
+    /// Another process is running under the ID of the connecting node.
+    #[error("another process is already running as node {node} at {running_at}")]
+    Duplicate {
+        /// The ID that both processes have.
+        node: NodeId,
+        /// The node that rejected the connection.
+        by: NodeId,
+        /// The peer address of the other process.
+        running_at: Address,
+    },
 }
 
 impl Purpose {

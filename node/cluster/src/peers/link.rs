@@ -6,6 +6,7 @@ use quorate_cluster_config::{Address, NodeId};
 use tokio::time::timeout;
 
 use super::{
+    announcement::{self, Announcement, Verdict},
     handshake::{self, ConnectError, DEADLINE, Greeting, HandshakeError, Purpose},
     keyring::Keyring,
     trust::{ConnectMode, Expected, connect_modes},
@@ -29,6 +30,8 @@ pub struct Dialer {
     pub net: Arc<dyn Net>,
     /// The key of this node and the trusted peer keys.
     pub keyring: Arc<Keyring>,
+    /// The announcement for each handshake with a node of the same cluster.
+    pub announcement: Announcement,
 }
 
 /// Connects to a peer, with or without TLS as the cluster requires, and performs the handshake.
@@ -91,10 +94,21 @@ impl Dialer {
         let greeted = handshake::greet(&mut link.stream, us, to, purpose).await;
         let them = greeted.map_err(|error| failed(self.explain(error, link.secured)))?;
         let owner = link.secured.and_then(|secured| self.keyring.trusted().owner(secured.peer_key));
-        match (owner, them.node) {
-            (Some(owner), Some(node)) if node != owner => Err(failed(HandshakeError::OtherNode(them.node))),
-            // A peer without an ID makes no claim that could be checked.
-            _ => Ok((link, them)),
+        // A peer without an ID makes no claim that could be checked.
+        if owner.zip(them.node).is_some_and(|(owner, node)| node != owner) {
+            return Err(failed(HandshakeError::OtherNode(them.node)));
+        }
+        self.announce(&mut link.stream, us, them).await.map_err(failed)?;
+        Ok((link, them))
+    }
+
+    async fn announce(&self, stream: &mut Stream, us: Greeting, them: Greeting) -> Result<(), HandshakeError> {
+        let (Some(own), Some(by), true) = (us.node, them.node, announcement::follows(us, them)) else { return Ok(()) };
+        announcement::send(stream, &self.announcement).await?;
+        let node = if matches!(self.announcement, Announcement::Own(_)) { own } else { by };
+        match announcement::receive(stream).await? {
+            Verdict::Accepted => Ok(()),
+            Verdict::Duplicate(running_at) => Err(HandshakeError::Duplicate { node, by, running_at }),
         }
     }
 

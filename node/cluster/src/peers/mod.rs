@@ -1,13 +1,16 @@
 //! The peer protocol: a handshake, followed by either tarpc (`rpc`) or an ordered lane of frames (`lane`).
 //!
 //! Connections may use TLS (`link`). `trust` decides which peers may connect, based on the known keys (`keyring`).
+//! An `announcement` tells the processes of one node apart, and gives their addresses.
 
+pub(crate) mod announcement;
 pub(crate) mod api;
 mod backoff;
 mod client_calls;
 #[cfg(test)]
 pub(crate) mod counting_stream;
 mod directory;
+mod duplicates;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod keyring;
@@ -19,6 +22,7 @@ mod rpc;
 mod transport;
 pub(crate) mod trust;
 
+pub use announcement::Announcement;
 pub use api::{Admission, Joined, Machine, NodeStatus, PeerFailure, ReplicaStatus, shortened};
 pub(crate) use api::{
     Findings, Hello, LeaderHint, Listeners, NodeReport, PeerApiClient, StepRequest, Survey, VersionedStatus,

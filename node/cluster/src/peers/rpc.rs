@@ -70,6 +70,8 @@ pub(crate) fn within(deadline: Duration) -> context::Context {
 #[derive(Debug, Default)]
 struct Slot {
     client: Option<PeerCalls>,
+    /// The address of the last connection attempt.
+    address: Option<Address>,
     /// The plaintext connection that the current one replaced. It may still have requests in flight.
     replaced: Weak<()>,
     backoff: Backoff,
@@ -103,6 +105,10 @@ impl RpcPool {
             slot.client = None;
             return Err(format!("the address of node {node} is not known"));
         };
+        if slot.address.as_ref() != Some(&address) {
+            // The node has moved. A process that is still connected at the old address no longer acts as the node.
+            *slot = Slot { address: Some(address.clone()), ..Slot::default() };
+        }
         if let Some(client) = &slot.client {
             return Ok(client.clone());
         }
@@ -133,6 +139,7 @@ impl RpcPool {
         }
         let (link, them) = connect_by_key(&self.dialer, address, self.us, node, Purpose::Rpc).await?;
         let mut slot = slot.lock().await;
+        slot.address = Some(address.clone());
         if let Some(before) = slot.client.replace(PeerCalls::new(link, them)) {
             slot.replaced = Arc::downgrade(&before.in_use);
         }
@@ -183,6 +190,7 @@ mod tests {
     use crate::{
         net::{Listener, Net, Stream},
         peers::{
+            Announcement,
             api::{PeerApiRequest, PeerApiResponse},
             directory::Expulsion,
             handshake,
@@ -249,7 +257,7 @@ mod tests {
         let directory = Arc::new(Directory::default());
         let address = |node: u64| Address::parse(&format!("10.0.0.{node}:7201")).unwrap();
         directory.update((1..=3).map(|node| (NodeId(node), address(node))));
-        let dialer = Dialer { net: Arc::new(Liars(liar)), keyring: us };
+        let dialer = Dialer { net: Arc::new(Liars(liar)), keyring: us, announcement: Announcement::new(address(1)) };
         (RpcPool::new(dialer, greeting(1), directory.clone()), directory)
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use quorate_cluster_config::NodeId;
+use quorate_cluster_config::{Address, NodeId};
 use quorate_raft::{BoxFuture, Lane as LaneKind, PeerTransport, PeerUnreachable, Route, Session};
 use tokio::{sync::Mutex, time::Instant};
 
@@ -21,6 +21,8 @@ const LANES: [LaneKind; 3] = [LaneKind::Heartbeat, LaneKind::Append, LaneKind::B
 #[derive(Debug, Default)]
 struct Slot {
     lane: Option<Arc<Lane>>,
+    /// The address of the last connection attempt.
+    address: Option<Address>,
     backoff: Backoff,
 }
 
@@ -54,6 +56,11 @@ impl NodeTransport {
             slot.lane = None;
             return Err(PeerUnreachable(format!("the address of node {node} is not known")));
         };
+        if slot.address.as_ref() != Some(&address) {
+            // The node has moved. A process that is still connected at the old address no longer acts as the node.
+            let before = std::mem::replace(&mut *slot, Slot { address: Some(address.clone()), ..Slot::default() });
+            before.lane.inspect(|lane| lane.replace());
+        }
         if let Some(lane) = slot.lane.as_ref().filter(|lane| !lane.is_broken()) {
             return Ok(lane.clone());
         }
