@@ -8,6 +8,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
+pub(crate) use quorate_cluster_config::shell_quoted;
 use quorate_cluster_config::visible;
 pub(crate) use quorate_views::{count, milliseconds, readable_json};
 use serde::Serialize;
@@ -122,12 +123,6 @@ const TIME_MS_MAX: u64 = 253_402_300_799_999;
 pub(crate) fn time(ms: i64) -> String {
     let since = Duration::from_millis(u64::try_from(ms).unwrap_or(0).min(TIME_MS_MAX));
     humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since).to_string()
-}
-
-/// The text, quoted for a shell if necessary.
-pub(crate) fn shell_quoted(text: &str) -> String {
-    let is_plain = |character: char| character.is_alphanumeric() || "/._-+,:@%".contains(character);
-    if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 /// The value, or `-` if it is unknown.

@@ -137,3 +137,22 @@ fn a_group_reads_up_to_a_position_and_from_the_last_records() {
     local.paste(&format!("{} --yes", support::recommended(&refused, "group reset")), b"");
     assert_eq!(consume(&["--until", "99", "--count", "9"]), "1\n2\n3\n4\n");
 }
+
+#[test]
+fn any_text_names_a_group_and_stays_text() {
+    let local = Local::start();
+    local.ok(&["topic", "create", "orders"], b"");
+    local.ok(&["produce", "orders"], b"0\n");
+    let (name, shown) = ("-$a/b *\x1b[2J\nforged", r"-$a/b *\x1b[2J\nforged");
+    assert_eq!(text(&local, &["consume", "orders", &format!("--group={name}")]), "0\n");
+    assert_eq!(json(&local, &["group", "list"])[0]["name"], name);
+    for command in [
+        &["group", "list"][..],
+        &["group", "describe", "--", name],
+        &["group", "reset", "--topic", "orders", "--to", "first", "--dry-run", "--", name],
+        &["group", "delete", "--yes", "--", name],
+    ] {
+        let printed = text(&local, command);
+        assert!(printed.contains(shown), "{command:?}: {printed}");
+    }
+}

@@ -52,7 +52,7 @@ pub use load::{
     ConfigError, FOREIGN_VARIABLES, Loaded, Origin, Setting, Sources, flag_name, is_service_link, is_variable_of_node,
     variable_name,
 };
-pub use name::{Name, NameError};
+pub use name::{GROUP_NAME_BYTES_MAX, Name, NameError};
 pub use node::{
     CLIENT_PORT_DEFAULT, HTTP_PORT_DEFAULT, HttpConfig, KafkaConfig, LimitsConfig, ListenerConfig, ListenersError,
     LogConfig, NodeConfig, NodeConfigError, PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
@@ -62,5 +62,5 @@ pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};
 pub use topic_options::{TopicOptionChanges, TopicOptions};
 pub use verifier::{InvitationVerifier, ScramHash, Verifier};
-pub use visible::{LogLines, is_control, visible, visible_bytes};
+pub use visible::{LogLines, is_control, shell_quoted, visible, visible_bytes};
 pub use web_origin::{WebOrigin, WebOriginError};

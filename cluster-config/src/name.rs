@@ -1,4 +1,4 @@
-//! The name of a stream or of a topic.
+//! The name of a stream, a topic or a consumer group.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -7,9 +7,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::limits::NAME_BYTES_MAX;
+use crate::{limits::NAME_BYTES_MAX, visible};
+
+/// The longest name of a consumer group, in bytes. The names of all groups of a coordinator must fit into one message.
+pub const GROUP_NAME_BYTES_MAX: usize = 1_024;
 
 /// The name of a stream or of a topic: 1 to 249 of `A-Z`, `a-z`, `0-9`, `.`, `_` and `-`, but neither `.` nor `..`.
+///
+/// Only the name of a consumer group may be any other text: see [`Name::parse_group`]. Such a name is not valid
+/// anywhere else. `Display` escapes its control characters, and [`Name::as_str`] returns the exact text.
 ///
 /// Every `Name` is valid, including a deserialized one. Names are case-sensitive. Clones share the string, so cloning
 /// is cheap.
@@ -22,8 +28,8 @@ pub enum NameError {
     /// The text is empty.
     #[error("a name must not be empty: use 1 to {NAME_BYTES_MAX} characters from A-Z a-z 0-9 . _ -")]
     Empty,
-    /// The text is longer than [`NAME_BYTES_MAX`].
-    #[error("a name must be at most {NAME_BYTES_MAX} bytes, found {bytes}: use a shorter one")]
+    /// The text is longer than [`NAME_BYTES_MAX`] or, for a consumer group, [`GROUP_NAME_BYTES_MAX`].
+    #[error("a name must be at most {}, found {bytes}: use a shorter one", exceeded_limits(*.bytes))]
     TooLong {
         /// The length found, in bytes.
         bytes: usize,
@@ -42,6 +48,13 @@ pub enum NameError {
         /// The text found.
         name: String,
     },
+}
+
+fn exceeded_limits(bytes: usize) -> String {
+    match bytes > GROUP_NAME_BYTES_MAX {
+        true => format!("{NAME_BYTES_MAX} bytes ({GROUP_NAME_BYTES_MAX} for a consumer group)"),
+        false => format!("{NAME_BYTES_MAX} bytes"),
+    }
 }
 
 impl Name {
@@ -64,6 +77,34 @@ impl Name {
             return Err(NameError::Reserved { name: text.to_owned() });
         }
         Ok(Self(text.into()))
+    }
+
+    /// Parses the name of a consumer group, which is any text of 1 to [`GROUP_NAME_BYTES_MAX`] bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`NameError::Empty`] or [`NameError::TooLong`].
+    pub fn parse_group(text: &str) -> Result<Self, NameError> {
+        match text.len() {
+            0 => Err(NameError::Empty),
+            1..=GROUP_NAME_BYTES_MAX => Ok(Self(text.into())),
+            bytes => Err(NameError::TooLong { bytes }),
+        }
+    }
+
+    /// Deserializes the name of a consumer group, for `#[serde(deserialize_with)]`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Name::parse_group`].
+    pub fn deserialize_group<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse_group(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+    }
+
+    /// Returns true if only [`Name::parse_group`] accepts this name. Older builds cannot decode such a name.
+    #[must_use]
+    pub fn is_free_form(&self) -> bool {
+        self.0.len() > NAME_BYTES_MAX || !self.0.chars().all(is_allowed) || matches!(&*self.0, "." | "..")
     }
 
     /// The name as text.
@@ -92,7 +133,7 @@ impl FromStr for Name {
 
 impl fmt::Display for Name {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(&self.0)
+        formatter.pad(&visible(&self.0, ""))
     }
 }
 
@@ -161,5 +202,17 @@ mod tests {
         };
         assert_eq!(read("orders").unwrap().as_str(), "orders");
         assert!(read("a/b").unwrap_err().to_string().contains("'/'"));
+    }
+
+    #[test]
+    fn a_group_name_is_any_text_and_is_displayed_without_control_characters() {
+        for text in ["billing", "a::b", "$Default", "a/b", " ", "..", "é", "a\n", &"x".repeat(GROUP_NAME_BYTES_MAX)] {
+            let name = Name::parse_group(text).unwrap();
+            assert_eq!((name.as_str(), name.is_free_form()), (text, Name::parse(text).is_err()));
+        }
+        assert_eq!(Name::parse_group("a\n\x1b[2J").unwrap().to_string(), r"a\n\x1b[2J");
+        assert_eq!(Name::parse_group(""), Err(NameError::Empty));
+        let message = Name::parse_group(&"x".repeat(GROUP_NAME_BYTES_MAX + 1)).unwrap_err().to_string();
+        assert!(message.contains("1024 for a consumer group"), "{message}");
     }
 }

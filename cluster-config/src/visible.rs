@@ -55,6 +55,18 @@ pub fn visible_bytes<'a>(bytes: &'a [u8], allowed: &str) -> Cow<'a, [u8]> {
     Cow::Owned(written)
 }
 
+/// Returns the text as one word of a shell command, quoted if necessary. The result has no control characters.
+#[must_use]
+pub fn shell_quoted(text: &str) -> String {
+    if !text.is_empty() && text.chars().all(|character| character.is_alphanumeric() || "/._-+,:@%".contains(character)) {
+        return text.to_owned();
+    }
+    if !text.contains(is_control) {
+        return format!("'{}'", text.replace('\'', r"'\''"));
+    }
+    format!("$'{}'", text.as_bytes().escape_ascii())
+}
+
 /// A writer for text logs that keeps each event on one line and escapes terminal control characters.
 ///
 /// Each write must be one event that ends in `\n`, as `tracing_subscriber::fmt` writes them. Not intended for JSON
@@ -126,5 +138,16 @@ mod tests {
         log.write_all(b"INFO plain\t1\n").unwrap();
         log.write_all(b"INFO error=gone\nINFO forged \x1b[2J\n").unwrap();
         assert_eq!(String::from_utf8(log.0).unwrap(), "INFO plain\t1\nINFO error=gone\\nINFO forged \\x1b[2J\n");
+    }
+
+    #[test]
+    fn a_shell_reads_a_word_back_unchanged() {
+        assert_eq!(shell_quoted("shop/orders"), "shop/orders");
+        for text in ["", "a b", "$Default", "*", "it's", "`id`;#", "~", "é\\", "a\n\x1b1'\"\\\u{202e}"] {
+            let word = shell_quoted(text);
+            assert!(!word.contains(is_control), "{word:?}");
+            let echoed = std::process::Command::new("bash").args(["-c", &format!("printf %s {word}")]).output();
+            assert_eq!(echoed.unwrap().stdout, text.as_bytes(), "{word}");
+        }
     }
 }

@@ -7,8 +7,8 @@ use axum::{
     extract::{FromRequestParts, Path},
     http::{Uri, request::Parts},
 };
-use percent_encoding::percent_decode_str;
-use quorate::TopicName;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use quorate::{Name, TopicName};
 use quorate_cluster_config::visible;
 use quorate_views::unknown_name;
 use serde::de::DeserializeOwned;
@@ -89,6 +89,25 @@ fn decoded(text: &str) -> Vec<u8> {
 /// segments.
 pub(crate) fn topic(text: &str) -> Result<TopicName, Problem> {
     TopicName::parse(&text.replacen(':', "/", 1)).map_err(|error| Problem::malformed(error.to_string()))
+}
+
+/// Returns true for `.` and `..` after any number of `~`. Clients remove the path segments `.` and `..` even if they are
+/// percent-encoded, so a group with such a name has one more `~` in a path.
+fn is_dot_segment(text: &str) -> bool {
+    matches!(text.trim_start_matches('~'), "." | "..")
+}
+
+/// Parses a group name from a decoded path segment.
+pub(crate) fn group(text: &str) -> Result<Name, Problem> {
+    let name = text.strip_prefix('~').filter(|name| is_dot_segment(name)).unwrap_or(text);
+    Name::parse_group(name).map_err(|error| Problem::malformed(error.to_string()))
+}
+
+/// Returns the path segment for a group.
+pub(crate) fn group_segment(group: &Name) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
+    let mark = if is_dot_segment(group.as_str()) { "~" } else { "" };
+    format!("{mark}{}", utf8_percent_encode(group.as_str(), ESCAPED))
 }
 
 #[cfg(test)]

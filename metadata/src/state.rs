@@ -132,6 +132,8 @@ pub enum Row {
     Pin(PinRow),
     /// A removed pin.
     PinGone(PartitionId),
+    /// The first topic whose Kafka UUID depends on the cluster, if earlier ones do not. Since level 7.
+    ClusterUuidsFrom(TopicId),
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -194,6 +196,7 @@ pub struct MetadataState {
     /// By metadata index.
     metadata_recoveries: Map<u64, MetadataRecoveryRow>,
     level: Option<u32>,
+    cluster_uuids_from: Option<TopicId>,
     users: Users,
     authority: Option<Arc<AuthorityRow>>,
     peers: Arc<PeersRow>,
@@ -342,6 +345,7 @@ impl MetadataState {
         let options = self.options.iter();
         let rows =
             rows.chain(options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: options.clone() }));
+        let rows = rows.chain(self.cluster_uuids_from.map(Row::ClusterUuidsFrom));
         rows.chain(moves.values().copied().map(Row::Move)).collect()
     }
 
@@ -393,6 +397,7 @@ impl MetadataState {
                 Row::RecoveryGone(replica) => _ = self.recoveries.remove_mut(&replica),
                 Row::MetadataRecovery(row) => self.metadata_recoveries.insert_mut(row.index, row),
                 Row::Level(level) => self.level = Some(level),
+                Row::ClusterUuidsFrom(topic) => self.cluster_uuids_from = Some(topic),
                 Row::User(row) => self.users.load_user(row),
                 Row::UserGone(name) => self.users.unload_user(&name),
                 Row::UsersChangedAt(index) => self.users.load_revision(index),

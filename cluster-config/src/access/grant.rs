@@ -20,7 +20,7 @@ pub enum Grant {
     /// A permission on topics.
     Topics(TopicRight, TopicPattern),
     /// A permission on consumer groups.
-    Groups(GroupRight, NamePattern),
+    Groups(GroupRight, #[serde(deserialize_with = "NamePattern::deserialize_group")] NamePattern),
 }
 
 /// An error from parsing a [`Grant`].
@@ -72,6 +72,13 @@ impl Grant {
         }
     }
 
+    /// Returns true if this permission names groups with [free-form](crate::Name::is_free_form) text, which older
+    /// builds cannot decode.
+    #[must_use]
+    pub fn is_free_form(&self) -> bool {
+        matches!(self, Self::Groups(_, groups) if NamePattern::parse(&groups.to_string()).is_err())
+    }
+
     /// Parses `PERMISSION TOPICS`, `PERMISSION group:GROUPS` or the name of a cluster permission.
     ///
     /// # Errors
@@ -104,7 +111,7 @@ impl Grant {
             TopicRight::Manage => GroupRight::Manage,
             TopicRight::Write => return Err(GrantError::WriteOnGroup),
         };
-        Ok(Self::Groups(right, NamePattern::parse(groups)?))
+        Ok(Self::Groups(right, NamePattern::parse_group(groups)?))
     }
 }
 

@@ -5,9 +5,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::{DEFAULT_STREAM, Name, NameError, SYSTEM_STREAM, TopicName};
+use crate::{DEFAULT_STREAM, Name, NameError, SYSTEM_STREAM, TopicName, is_control};
 
 /// One name, or all names with a prefix: `orders`, `or*`, `*`. Serialized as this text.
+///
+/// A group name can contain any character. In a pattern, `\*` is a literal `*`, `\\` is a backslash, and `\u{1b}` is
+/// the character with that code.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NamePattern {
     /// This name only.
@@ -37,7 +40,10 @@ pub enum PatternError {
     #[error("{0}")]
     Name(#[from] NameError),
     /// A `*` is only allowed at the end.
-    #[error("{found:?} has a * that is not at the end: only prefix patterns are supported, such as or*")]
+    #[error(
+        "{found:?} has a * that is not at the end: only prefix patterns are supported, such as or*; \
+             in a group name, write \\* for a literal *"
+    )]
     Star {
         /// The text found.
         found: String,
@@ -88,6 +94,53 @@ impl NamePattern {
             (_, false) => Ok(Self::Exactly(Name::parse(name)?)),
         }
     }
+
+    /// Like [`parse`](Self::parse), for the names of consumer groups.
+    ///
+    /// # Errors
+    /// A [`PatternError`] that says which rule `text` breaks.
+    pub fn parse_group(text: &str) -> Result<Self, PatternError> {
+        let (mut name, mut rest) = (String::new(), text.chars());
+        while let Some(character) = rest.next() {
+            match character {
+                '*' if !rest.as_str().is_empty() => return Err(PatternError::Star { found: text.to_owned() }),
+                '*' if name.is_empty() => return Ok(Self::Any),
+                '*' => return Ok(Self::Prefix(Name::parse_group(&name)?.as_str().to_owned())),
+                '\\' => {
+                    let (escaped, after) = unescape(rest.as_str()).unwrap_or(('\\', rest.as_str()));
+                    name.push(escaped);
+                    rest = after.chars();
+                }
+                _ => name.push(character),
+            }
+        }
+        Ok(Self::Exactly(Name::parse_group(&name)?))
+    }
+
+    pub(super) fn deserialize_group<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse_group(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+    }
+}
+
+/// Returns the character of the escape sequence that follows a backslash, and the text after it.
+fn unescape(text: &str) -> Option<(char, &str)> {
+    if let Some((code, after)) = text.strip_prefix("u{").and_then(|code| code.split_once('}')) {
+        return Some((char::from_u32(u32::from_str_radix(code, 16).ok()?)?, after));
+    }
+    ['*', '\\'].into_iter().find_map(|escaped| Some((escaped, text.strip_prefix(escaped)?)))
+}
+
+/// Returns a name as it is written in a pattern.
+fn escape(name: &str) -> String {
+    let mut written = String::with_capacity(name.len());
+    for character in name.chars() {
+        match character {
+            '*' | '\\' => written.extend(['\\', character]),
+            _ if is_control(character) => written.extend(character.escape_unicode()),
+            _ => written.push(character),
+        }
+    }
+    written
 }
 
 /// Validates a prefix. `.` and `..` are not valid names, but they are valid prefixes.
@@ -145,8 +198,8 @@ impl From<&TopicName> for TopicPattern {
 impl fmt::Display for NamePattern {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Exactly(name) => name.fmt(formatter),
-            Self::Prefix(prefix) => formatter.pad(&format!("{prefix}*")),
+            Self::Exactly(name) => formatter.pad(&escape(name.as_str())),
+            Self::Prefix(prefix) => formatter.pad(&format!("{}*", escape(prefix))),
             Self::Any => formatter.pad("*"),
         }
     }

@@ -40,6 +40,18 @@ proptest! {
     }
 
     #[test]
+    fn a_permission_on_any_group_name_is_read_back_and_covers_no_other_group(text in r"[a* \n\\u{}1é]{1,8}") {
+        let name = Name::parse_group(&text).unwrap();
+        for (groups, is_prefix) in [(NamePattern::Exactly(name), false), (NamePattern::Prefix(text.clone()), true)] {
+            let grant = Grant::Groups(GroupRight::Read, groups);
+            let read = Grant::parse(&grant.to_string()).unwrap();
+            let longer = NamePattern::Exactly(Name::parse_group(&format!("{text}x")).unwrap());
+            prop_assert_eq!(read.holds(&Grant::Groups(GroupRight::Read, longer)), is_prefix);
+            prop_assert_eq!(read, grant);
+        }
+    }
+
+    #[test]
     fn a_text_that_is_a_right_has_one_meaning(text in "(read|write|manage|monitor|admin) ?(group:)?[ad./*-]{0,6}") {
         if let Ok(grant) = Grant::parse(&text) {
             prop_assert_eq!(Grant::parse(&grant.to_string()), Ok(grant));

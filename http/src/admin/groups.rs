@@ -49,14 +49,14 @@ pub(super) struct GroupWithLag {
 )]
 pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Vec<GroupWithLag>>), Problem> {
     let query = Query::read(&uri, &["after", "limit"])?;
-    let after = query.text("after")?.map(Name::parse).transpose();
+    let after = query.text("after")?.map(Name::parse_group).transpose();
     let after = after.map_err(|error| Problem::malformed(format!("after: {error}")))?;
     let limit = page::limit(&query, LIMIT_MAX)?;
     let mut groups = caller.client.groups().await?;
     groups.retain(|group| after.as_ref().is_none_or(|after| group.name > *after));
     let has_more = groups.len() > limit;
     groups.truncate(limit);
-    let last = groups.last().filter(|_| has_more).map(|group| group.name.to_string());
+    let last = groups.last().filter(|_| has_more).map(|group| group.name.as_str().to_owned());
     let lags = lag::lags(&caller.client, &groups).await?;
     let groups = groups.iter().zip(lags).map(|(group, lag)| GroupWithLag { group: GroupSummaryView::new(group), lag });
     Ok((page::next(&uri, last.as_deref()), Line(groups.collect())))
@@ -106,5 +106,5 @@ pub(super) async fn delete(
     Query::read(&uri, &[])?;
     let group = group.name()?;
     caller.client.delete_group(&group).await?;
-    Ok(Line(GroupDeletedView { group: group.to_string() }))
+    Ok(Line(GroupDeletedView { group: group.as_str().to_owned() }))
 }

@@ -43,14 +43,14 @@ impl OfPartition {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct OfGroup {
-    /// The consumer group.
-    #[param(pattern = "^[A-Za-z0-9_-]{1,200}$", example = "billing")]
+    /// The consumer group, percent-encoded. The groups `.` and `..` are written `~.` and `~..`.
+    #[param(min_length = 1, max_length = 1024, example = "billing")]
     group: String,
 }
 
 impl OfGroup {
     pub(super) fn name(&self) -> Result<Name, Problem> {
-        Name::parse(&self.group).map_err(|error| Problem::malformed(error.to_string()))
+        query::group(&self.group)
     }
 }
 

@@ -83,7 +83,8 @@ impl Danger {
     fn objection(&self, fields: &Fields) -> Option<Objection> {
         if !fields.is_posted || fields.raw("confirm_seen").is_none() {
             Some(Objection::NotAsked)
-        } else if fields.get("confirm_name") != self.name {
+        } else if !fields.get("confirm_name").split_whitespace().eq(self.name.split_whitespace()) {
+            // A page does not show how much whitespace a name contains.
             Some(Objection::OtherName)
         } else if fields.get("confirm_seen") != self.tag() {
             Some(Objection::Changed)

@@ -8,6 +8,7 @@ mod conditions;
 mod console;
 mod console_records;
 mod draining;
+mod group_names;
 mod outages;
 mod records;
 mod sockets;

@@ -4,7 +4,7 @@
 //! cluster raises its level automatically once every node has reported that it supports the new one. There is no
 //! downgrade: a node that does not support the cluster's level is rejected.
 
-use quorate_cluster_config::NodeId;
+use quorate_cluster_config::{NodeId, TopicId};
 use serde::{Deserialize, Serialize};
 
 use super::{MetadataState, Row};
@@ -34,6 +34,7 @@ pub struct Levels {
 /// | 6 | client certificates and their revocation; batches with idempotency keys (see [`KeyedBatches`]) |
 /// | 6 | disabling authentication keeps the other permissions of `anonymous` |
 /// | 7 | partitions that are pinned to named nodes |
+/// | 7 | free-form group names, also in permissions; negative committed offsets; topic UUIDs that differ between clusters |
 pub const LEVELS: Levels = Levels { min: 1, max: 7 };
 
 /// The level that introduces batches from Kafka clients.
@@ -44,6 +45,13 @@ const MODERN_GROUPS: u32 = 3;
 const OWNED_MEMBERS: u32 = 5;
 /// The level that introduces batches with idempotency keys.
 const KEYED_BATCHES: u32 = 6;
+/// The level that introduces free-form group names, and the name of that feature.
+pub(super) const FREE_FORM_GROUPS: (u32, &str) =
+    (7, "group names that are not 1 to 249 characters from A-Z a-z 0-9 . _ -");
+/// The level that introduces negative committed offsets.
+const NEGATIVE_OFFSETS: u32 = 7;
+/// The level that introduces topic UUIDs that differ between clusters.
+const CLUSTER_UUIDS: u32 = 7;
 
 /// Proof that all nodes of the cluster support batches from Kafka clients.
 ///
@@ -121,6 +129,35 @@ impl MetadataState {
         self.kafka_from(MODERN_GROUPS, "groups with group.protocol=consumer")
     }
 
+    /// Checks that coordinators may store groups with [free-form](quorate_cluster_config::Name::is_free_form) names.
+    ///
+    /// # Errors
+    /// While a node may run an older build.
+    pub fn free_form_groups(&self) -> Result<(), NoKafkaBatches> {
+        let (level, subject) = FREE_FORM_GROUPS;
+        self.kafka_from(level, subject).map(drop)
+    }
+
+    /// Checks that coordinators may store negative committed offsets.
+    ///
+    /// # Errors
+    /// While a node may run an older build.
+    pub fn negative_offsets(&self) -> Result<(), NoKafkaBatches> {
+        self.kafka_from(NEGATIVE_OFFSETS, "negative committed offsets").map(drop)
+    }
+
+    /// Returns true if the Kafka UUID of a topic depends on the cluster, or `None` if this metadata is too old to tell.
+    ///
+    /// Older builds give a topic the same UUID in every cluster. Such a topic keeps it, because running clients take
+    /// another UUID for another topic. A cluster that does not serve Kafka clients yet has no such topics.
+    #[must_use]
+    pub fn has_cluster_uuid(&self, topic: TopicId) -> Option<bool> {
+        match self.level() {
+            KAFKA_BATCHES..CLUSTER_UUIDS => (topic.0 < self.counters.topic).then_some(false),
+            _ => Some(self.cluster_uuids_from.is_none_or(|first| topic >= first)),
+        }
+    }
+
     /// Returns true if coordinators may store the users that own group members.
     #[must_use]
     pub fn allows_owned_members(&self) -> bool {
@@ -169,7 +206,10 @@ impl MetadataState {
     pub(super) fn raise_level(&mut self, level: u32) -> Applied {
         match self.level_within_reach() {
             Some(reach) if level > self.level() && level <= reach => {
-                let rows = vec![Row::Level(level)];
+                let mut rows = vec![Row::Level(level)];
+                if (KAFKA_BATCHES..CLUSTER_UUIDS).contains(&self.level()) && level >= CLUSTER_UUIDS {
+                    rows.push(Row::ClusterUuidsFrom(TopicId(self.counters.topic)));
+                }
                 self.load(rows.clone());
                 Ok((MetadataReply::LevelRaised, rows))
             }

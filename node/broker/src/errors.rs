@@ -102,6 +102,13 @@ pub(crate) fn of_batch(error: &BatchError) -> ApiError {
     ApiError::new(code, format!("the record batch was rejected: {error}"))
 }
 
+/// Returns the error for a feature that needs a higher metadata level.
+pub(crate) fn below_level(not_yet: &quorate_metadata::NoKafkaBatches) -> ApiError {
+    // If no node is too old, the metadata level is about to be raised.
+    let code = if not_yet.older.is_empty() { ErrorCode::NotReady } else { ErrorCode::NotUpgraded };
+    ApiError::new(code, not_yet.to_string())
+}
+
 /// Converts the rejection of a metadata command.
 pub fn of_refusal(rejection: &MetadataRefusal) -> ApiError {
     let code = match rejection {

@@ -25,7 +25,7 @@ pub(crate) use memory_limit::MemoryUsage;
 pub(crate) use modern::Patterns;
 pub use modern::{
     Assignor, HEARTBEAT_INTERVAL, Holding, ModernGroup, ModernGroupInfo, ModernHeartbeat, ModernMember,
-    ModernMemberInfo, SESSION_TIMEOUT, Subscription, expand_quotes,
+    ModernMemberInfo, SESSION_TIMEOUT, Subscription, check_pattern, expand_quotes,
 };
 pub use requests::{
     Caller, KafkaAnswer, KafkaGroupInfo, KafkaGroupSummary, KafkaJoin, KafkaMemberInfo, KafkaOffset, KafkaRefusal,

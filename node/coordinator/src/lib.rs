@@ -25,7 +25,7 @@ pub use kafka::{
     Assignor, Caller, HEARTBEAT_INTERVAL, Holding, KafkaAnswer, KafkaGroup, KafkaGroupInfo, KafkaGroupSummary,
     KafkaJoin, KafkaMember, KafkaMemberInfo, KafkaOffset, KafkaRefusal, KafkaRequest, KafkaSync, ModernGroup,
     ModernGroupInfo, ModernHeartbeat, ModernMember, ModernMemberInfo, OffsetNote, Phase, SESSION_TIMEOUT, Subscription,
-    Ticket, expand_quotes,
+    Ticket, check_pattern, expand_quotes,
 };
 pub use owners::Requester;
 pub use rows::Row;

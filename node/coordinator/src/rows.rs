@@ -12,12 +12,14 @@ use crate::{
 };
 
 /// A change of a group. New variants may only be appended, and are written only once all nodes support them: the Kafka
-/// variants need metadata level 2, `ModernGroup` level 3, and `MemberOwner` level 5.
+/// variants need metadata level 2, `ModernGroup` level 3, and `MemberOwner` level 5. Free-form group names and
+/// negative offsets need level 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Row {
     /// The new state of a group, without its committed offsets.
     Group {
         /// Its name.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         name: Name,
         /// Its state.
         group: Group,
@@ -25,6 +27,7 @@ pub enum Row {
     /// New committed offsets; `None` removes one.
     Offsets {
         /// The group, which exists.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// By partition, at most `OFFSETS_PER_COMMIT_MAX`.
         offsets: BTreeMap<PartitionId, Option<CommittedOffset>>,
@@ -32,11 +35,13 @@ pub enum Row {
     /// The group was deleted.
     GroupGone {
         /// Its name.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         name: Name,
     },
     /// The new state of a classic Kafka group.
     KafkaGroup {
         /// Its name.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         name: Name,
         /// Its state.
         group: KafkaGroup,
@@ -44,6 +49,7 @@ pub enum Row {
     /// Metadata for offsets committed in earlier rows. A new offset removes it.
     OffsetNotes {
         /// The group, which exists.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// By partition, at most `OFFSETS_PER_COMMIT_MAX`.
         notes: BTreeMap<PartitionId, OffsetNote>,
@@ -52,6 +58,7 @@ pub enum Row {
     /// protocol of the group.
     ModernGroup {
         /// Its name.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         name: Name,
         /// Its state.
         group: ModernGroup,
@@ -59,6 +66,7 @@ pub enum Row {
     /// The user that owns a member, for as long as it is a member.
     MemberOwner {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// The member id, as a string. The saved group may briefly lack this member.
         member: String,

@@ -22,9 +22,27 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) group: Group,
+    /// Includes the negative offsets of Kafka clients: see [`is_position`].
     pub(crate) committed: BTreeMap<PartitionId, CommittedOffset>,
     /// The metadata that Kafka clients stored with some of the committed offsets.
     pub(crate) notes: BTreeMap<PartitionId, OffsetNote>,
+}
+
+/// Returns true unless the offset is a negative one from a Kafka client, which is stored in two's complement. Only
+/// Kafka clients get it back. For all others, the partition has no committed offset.
+pub(crate) fn is_position(offset: u64) -> bool {
+    offset.cast_signed() >= 0
+}
+
+impl Entry {
+    /// The committed offsets, including negative ones, for these partitions or for all.
+    pub(crate) fn offsets(&self, partitions: Option<&[PartitionId]>) -> Vec<(PartitionId, CommittedOffset)> {
+        let of = |partition: &PartitionId| Some((*partition, *self.committed.get(partition)?));
+        match partitions {
+            Some(partitions) => partitions.iter().filter_map(of).collect(),
+            None => self.committed.keys().filter_map(of).collect(),
+        }
+    }
 }
 
 /// The groups of one coordinator. Operations change this state immediately; the caller then writes the rows of
@@ -74,7 +92,7 @@ impl CoordinatorState {
             let (name, entry): (&Name, &Entry) = (name, entry);
             entry.committed.iter().map(move |(partition, committed)| (name.clone(), *partition, committed.offset))
         };
-        self.groups.iter().flat_map(of_group)
+        self.groups.iter().flat_map(of_group).filter(|(_, _, offset)| is_position(*offset))
     }
 
     /// A member of a group.
@@ -232,6 +250,9 @@ impl CoordinatorState {
             let message = format!("at most {} offsets can be committed in one request", limits::OFFSETS_PER_COMMIT_MAX);
             return Err(Refusal::Invalid(message));
         }
+        if let Some(offset) = offsets.iter().filter_map(|(_, offset)| *offset).find(|offset| !is_position(*offset)) {
+            return Err(Refusal::Invalid(format!("offset {offset} cannot be committed: the maximum is {}", i64::MAX)));
+        }
         self.check_committer(name, committer, offsets)?;
         let is_member = matches!(committer, Committer::Member { .. });
         if !self.groups.contains_key(name) {
@@ -252,7 +273,9 @@ impl CoordinatorState {
         for (partition, offset) in offsets {
             let before = entry.committed.get(partition).copied();
             let committed = match (*offset, before) {
-                (Some(offset), Some(before)) if offset == before.offset || is_member && offset < before.offset => {
+                (Some(offset), Some(before))
+                    if offset == before.offset || is_member && offset < before.offset && is_position(before.offset) =>
+                {
                     now_committed.push((*partition, before));
                     continue;
                 }
@@ -311,12 +334,9 @@ impl CoordinatorState {
     /// The committed offsets of a group, for these partitions or for all. Empty if there is no such group.
     #[must_use]
     pub fn committed(&self, name: &Name, partitions: Option<&[PartitionId]>) -> Vec<(PartitionId, CommittedOffset)> {
-        let Some(entry) = self.groups.get(name) else { return Vec::new() };
-        let of = |partition: &PartitionId| Some((*partition, *entry.committed.get(partition)?));
-        match partitions {
-            Some(partitions) => partitions.iter().filter_map(of).collect(),
-            None => entry.committed.keys().filter_map(of).collect(),
-        }
+        let mut offsets = self.groups.get(name).map(|entry| entry.offsets(partitions)).unwrap_or_default();
+        offsets.retain(|(_, committed)| is_position(committed.offset));
+        offsets
     }
 
     /// Deletes a group without members.
@@ -366,7 +386,7 @@ impl CoordinatorState {
             name: name.clone(),
             state: self.kafka_state(name).unwrap_or_else(|| entry.group.state()),
             member_count: self.member_count(name) as u32,
-            committed_partition_count: entry.committed.len() as u32,
+            committed_partition_count: entry.committed.values().filter(|at| is_position(at.offset)).count() as u32,
         };
         self.groups.iter().map(summary).collect()
     }

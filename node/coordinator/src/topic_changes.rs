@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorate_cluster_config::{Name, PartitionId, TopicId, TopicName, limits};
 use quorate_protocol::CommittedOffset;
 
-use crate::{CoordinatorState, Topics};
+use crate::{CoordinatorState, Topics, state::is_position};
 
 /// A partition that was recovered from a single replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl CoordinatorState {
         for (name, entry) in &mut self.groups {
             for (partition, committed) in &mut entry.committed {
                 for Recovered { kept_until, decided_at_ms, .. } in recovered.get(partition).into_iter().flatten() {
-                    if committed.committed_at_ms < *decided_at_ms {
+                    if committed.committed_at_ms < *decided_at_ms && is_position(committed.offset) {
                         // The commit time marks the recovery as handled, also for later commits.
                         let offset = committed.offset.min(*kept_until);
                         *committed = CommittedOffset { offset, committed_at_ms: *decided_at_ms };

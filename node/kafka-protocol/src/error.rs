@@ -67,9 +67,6 @@ pub enum Problem {
     /// Null in a field that must have a value in this version.
     #[error("null is not allowed")]
     Null,
-    /// A string is not valid UTF-8.
-    #[error("the string is not valid UTF-8")]
-    NotUtf8,
     /// A varint exceeds 32 bits.
     #[error("the number exceeds 32 bits")]
     LongNumber,

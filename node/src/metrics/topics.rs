@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use quorate::Lag;
-use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_cluster_config::{PartitionId, TopicId, visible};
 use quorate_node_broker::{Broker, coordinators::Committed};
 use quorate_node_cluster::{Member, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
@@ -74,7 +74,9 @@ impl TopicSeries {
             sizes.into_iter().filter_map(|(topic, size)| Some((name(topic)?, size))).collect();
         let mut lags: Vec<([String; 3], u64)> = (committed.offsets.iter())
             .filter_map(|(group, partition, offset)| {
-                let labels = [group.to_string(), name(partition.topic)?, partition.index.to_string()];
+                // The format can express line feeds, but no other control characters.
+                let group = visible(group.as_str(), "\n").replace('\r', r"\r");
+                let labels = [group, name(partition.topic)?, partition.index.to_string()];
                 Some((labels, Lag::records_after(*offset, retained.get(partition)?.clone())))
             })
             .collect();
@@ -85,6 +87,8 @@ impl TopicSeries {
         topics.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         lags.sort_unstable();
         let wanted = 2 * topics.len() + lags.len() + committed.left_out;
+        // A name with control characters may look like another name, and a repeated series would fail the scrape.
+        lags.dedup_by(|one, other| one.0 == other.0);
         topics.truncate(SERIES_MAX / 2);
         lags.truncate(SERIES_MAX - 2 * topics.len());
         let left_out = wanted - 2 * topics.len() - lags.len();
@@ -142,5 +146,19 @@ mod tests {
         let many = series(SERIES_MAX as u64);
         assert_eq!((many.topics.len(), many.lags.len(), many.left_out), (1, SERIES_MAX - 2, 2 + 3));
         assert_eq!(many.lags.first().map(|(labels, _)| labels[0].as_str()), Some("group-00000"));
+    }
+
+    #[test]
+    fn a_group_name_cannot_end_its_label_or_repeat_a_series() {
+        let partition = PartitionId { topic: TopicId(1), index: 0 };
+        let names = ["a\"} 1\nforged{b=\"\\", "\x1b", r"\x1b"];
+        let offsets = names.map(|name| (Name::parse_group(name).unwrap(), partition, 0)).into();
+        let (committed, retained) = (Committed { offsets, left_out: 0 }, BTreeMap::from([(partition, 0..2)]));
+        let mut samples = Samples::default();
+        TopicSeries::of(|_| Some("t".to_owned()), BTreeMap::new(), &committed, &retained).collect(&mut samples);
+        let rendered = samples.render();
+        let groups = rendered.lines().filter_map(|line| line.strip_prefix("quorate_consumer_group_lag{group="));
+        let groups: Vec<_> = groups.filter_map(|line| Some(line.split_once(",topic=")?.0)).collect();
+        assert_eq!(groups, [r#""\\x1b""#, r#""a\"} 1\nforged{b=\"\\""#], "{rendered}");
     }
 }

@@ -21,7 +21,7 @@ use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
     ClientProtocol, ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
+    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
     OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
     QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse,
     TasksResponse, TimestampRequest, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
@@ -224,6 +224,8 @@ impl QuorateApi for Server {
         if let GroupResponse::Groups(groups) = &mut response {
             let state = member.metadata.state();
             groups.retain(|group| self.session.access.on_group(&state, &group.name) >= GroupAccess::See);
+            // One name that an older client cannot decode would fail its whole list.
+            groups.retain(|group| self.version >= FREE_FORM_GROUPS_SINCE || !group.name.is_free_form());
         }
         Ok(response)
     }
@@ -292,7 +294,8 @@ impl QuorateApi for Server {
     }
 
     async fn security(self, context: Context, request: SecurityRequest) -> Result<SecurityResponse, ApiError> {
-        security::handle(self.session.member()?, &self.session, request, work_until(context.deadline)).await
+        let response = security::handle(self.session.member()?, &self.session, request, work_until(context.deadline));
+        Ok(response.await?.for_version(self.version))
     }
 
     async fn offsets(self, context: Context, request: OffsetsRequest) -> Result<OffsetsResponse, ApiError> {

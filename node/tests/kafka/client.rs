@@ -157,3 +157,15 @@ pub(crate) fn records(partition: &FetchResponsePartition) -> Vec<(u64, String)> 
     }
     found
 }
+
+/// Repeats an attempt until it returns something.
+pub(crate) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    loop {
+        if let Some(found) = attempt().await {
+            return found;
+        }
+        assert!(tokio::time::Instant::now() < deadline, "no attempt succeeded");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}

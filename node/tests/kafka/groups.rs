@@ -167,7 +167,7 @@ pub(crate) async fn commit(
 }
 
 /// Returns the committed offset of partition 0 with its associated fields.
-async fn committed(client: &mut Client) -> (i64, i32, String) {
+pub(crate) async fn committed(client: &mut Client) -> (i64, i32, String) {
     ask_committed(client).await.unwrap()
 }
 
@@ -306,7 +306,7 @@ async fn tools_change_and_delete_groups_without_members() {
     let deleted = client.call(0, &OffsetDeleteRequest { group_id: GROUP.to_owned(), topics }).await;
     assert_eq!((deleted.error_code, deleted.topics[0].partitions[0].error_code), (ErrorCode::NONE, ErrorCode::NONE));
     assert_eq!(committed(&mut client).await.0, -1);
-    let delete = DeleteGroupsRequest { groups_names: vec![GROUP.to_owned(), "no such".to_owned()] };
+    let delete = DeleteGroupsRequest { groups_names: vec![GROUP.to_owned(), String::new()] };
     for expected in [ErrorCode::NONE, ErrorCode::GROUP_ID_NOT_FOUND] {
         let codes: Vec<_> = client.call(2, &delete).await.results.iter().map(|result| result.error_code).collect();
         assert_eq!(codes, [expected, ErrorCode::INVALID_GROUP_ID]);

@@ -114,11 +114,21 @@ impl Nodes {
         nodes
     }
 
-    pub(crate) async fn restart(&mut self, number: usize) {
+    pub(crate) async fn stop_one(&mut self, number: usize) {
         if let Some(running) = self.0[number].running.take() {
             running.stop().await;
         }
+    }
+
+    pub(crate) async fn restart(&mut self, number: usize) {
+        self.stop_one(number).await;
         self.0[number].start().await;
+    }
+
+    /// Restarts a node as the current build.
+    pub(crate) async fn upgrade(&mut self, number: usize) {
+        self.0[number].build = Build::default();
+        self.restart(number).await;
     }
 
     pub(crate) fn config(&self, number: usize) -> &NodeConfig {

@@ -30,6 +30,9 @@ use crate::{
 
 const APPLIED: &[u8] = &[family::METADATA, b'a'];
 const ROWS: &[u8] = &[family::METADATA, b'r'];
+/// The key of a row that an upgrade writes. Older builds do not read it, so they report the level that they do not
+/// support instead of a malformed row.
+const CLUSTER_UUIDS: &[u8] = &[family::METADATA, b'u'];
 
 /// The metadata as this replica has applied it.
 #[derive(Debug)]
@@ -56,7 +59,7 @@ pub(crate) struct Loaded {
 impl MetadataMachine {
     pub(crate) fn load(store: Arc<dyn KvStore>, levels: Levels) -> Result<Loaded, KvError> {
         let mut state = MetadataState::default();
-        for (_, value) in store.scan(ROWS)? {
+        for (_, value) in stored_rows(&*store)? {
             state.load(vec![bincode::deserialize(&value).map_err(|_| malformed("row"))?]);
         }
         state.check_understood(levels).map_err(KvError)?;
@@ -126,7 +129,7 @@ impl MetadataMachine {
         let batch = KvBatch::default().put(APPLIED.to_vec(), encode_position(last, membership));
         let mut batch = state.rows().iter().try_fold(batch, put_row)?;
         let kept: BTreeSet<Vec<u8>> = batch.puts.iter().map(|(key, _)| key.clone()).collect();
-        let known = self.store.scan(ROWS)?.into_iter().map(|(key, _)| key);
+        let known = stored_rows(&*self.store)?.into_iter().map(|(key, _)| key);
         batch.deletes.extend(known.filter(|key| !kept.contains(key)));
         self.store.write(batch)?;
         self.store.flush()?;
@@ -169,6 +172,14 @@ impl MetadataMachine {
         self.applied_end.send_replace(index + 1);
         Ok(applied)
     }
+}
+
+type StoredRow = (Vec<u8>, Vec<u8>);
+
+fn stored_rows(store: &dyn KvStore) -> Result<Vec<StoredRow>, KvError> {
+    let mut rows = store.scan(ROWS)?;
+    rows.extend(store.scan(CLUSTER_UUIDS)?);
+    Ok(rows)
 }
 
 fn malformed(what: &str) -> KvError {
@@ -255,6 +266,7 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::Recovery(row) => row_key(b'y', row.to.replica.0),
         Row::MetadataRecovery(row) => row_key(b'z', row.index),
         Row::Level(_) => row_key(b'l', 0),
+        Row::ClusterUuidsFrom(_) => CLUSTER_UUIDS.to_vec(),
         Row::Authority(_) => row_key(b'a', 0),
         Row::Peers(_) => row_key(b'p', 0),
         Row::Invitations(_) => row_key(b'i', 0),

@@ -51,6 +51,7 @@ pub struct MemberSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// The group.
+    #[serde(deserialize_with = "Name::deserialize_group")]
     pub group: Name,
     /// The member.
     pub member: MemberId,
@@ -110,6 +111,7 @@ pub enum GroupRequest {
     /// A member leaves.
     Leave {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// The member.
         member: MemberId,
@@ -117,6 +119,7 @@ pub enum GroupRequest {
     /// Commits offsets. Each is the offset of the next record to read.
     Commit {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// The origin of the commit.
         committer: Committer,
@@ -127,6 +130,7 @@ pub enum GroupRequest {
     /// Fetches committed offsets. Linearizable.
     Committed {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
         /// Of which partitions, at most `OFFSETS_PER_GROUP_MAX`; `None` for all.
         partitions: Option<Vec<PartitionId>>,
@@ -134,6 +138,7 @@ pub enum GroupRequest {
     /// Describes a group.
     Describe {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
     },
     /// Lists all groups of this coordinator.
@@ -141,6 +146,7 @@ pub enum GroupRequest {
     /// Deletes a consumer group and its committed offsets. The group must have no members.
     Delete {
         /// The group.
+        #[serde(deserialize_with = "Name::deserialize_group")]
         group: Name,
     },
 }
@@ -220,6 +226,7 @@ impl fmt::Display for GroupState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSummary {
     /// Its name.
+    #[serde(deserialize_with = "Name::deserialize_group")]
     pub name: Name,
     /// The group's state.
     pub state: GroupState,
@@ -248,6 +255,7 @@ pub struct MemberInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     /// Its name.
+    #[serde(deserialize_with = "Name::deserialize_group")]
     pub name: Name,
     /// The group's state.
     pub state: GroupState,

@@ -28,6 +28,8 @@ pub const VERSION_MAX: u16 = 12;
 pub const LOGINS_SINCE: u16 = 9;
 /// The first version with quotas.
 pub const QUOTAS_SINCE: u16 = 10;
+/// The first version with [free-form](quorate_cluster_config::Name::is_free_form) group names.
+pub const FREE_FORM_GROUPS_SINCE: u16 = 12;
 /// The first version with idempotency keys.
 pub const KEYS_SINCE: u16 = 11;
 /// The first version with lookups of an offset by record timestamp, and of the arrival time of a record.

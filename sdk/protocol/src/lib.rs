@@ -46,7 +46,7 @@ pub use fetch::{
     OffsetsResponse, PARKED_FETCHES_MAX, ParkedAnswer, ParkedFetch, ServeFrom, TimestampRequest,
 };
 pub use handshake::{
-    HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE, VERSION_MAX, VERSION_MIN,
+    FREE_FORM_GROUPS_SINCE, HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE, VERSION_MAX, VERSION_MIN,
     Verdict, accept_client, answer_hello, connect_client, hear_hello,
 };
 pub use health::Problem;

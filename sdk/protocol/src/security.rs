@@ -9,7 +9,7 @@ use quorate_cluster_config::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{AnonymousClients, Fingerprint};
+use crate::{AnonymousClients, FREE_FORM_GROUPS_SINCE, Fingerprint};
 
 /// A security request. New variants must be added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,6 +123,19 @@ pub enum SecurityRequest {
     OwnRights,
 }
 
+impl SecurityRequest {
+    /// Returns the permissions that the request names.
+    #[must_use]
+    pub fn grants(&self) -> &[Grant] {
+        match self {
+            Self::CreateUser { grants, .. } | Self::Grant { grants, .. } | Self::Revoke { grants, .. } => grants,
+            Self::SetCredential { only, .. } | Self::SetCertificate { only, .. } => only.as_deref().unwrap_or_default(),
+            Self::Check { wanted, .. } => std::slice::from_ref(wanted),
+            _ => &[],
+        }
+    }
+}
+
 /// A security response. Each variant lists the requests that it responds to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecurityResponse {
@@ -147,6 +160,28 @@ pub enum SecurityResponse {
     ClientKeys(BTreeMap<LoginName, ClientKey>),
     /// The response to [`SecurityRequest::OwnRights`].
     OwnRights(OwnRights),
+}
+
+impl SecurityResponse {
+    /// Removes the permissions that a client of this protocol version cannot decode.
+    #[must_use]
+    pub fn for_version(mut self, version: u16) -> Self {
+        let lists: Vec<&mut Vec<Grant>> = match &mut self {
+            _ if version >= FREE_FORM_GROUPS_SINCE => Vec::new(),
+            Self::Users(users) => (users.iter_mut())
+                .flat_map(|UserInfo { grants, credentials, .. }| {
+                    credentials.iter_mut().filter_map(|credential| credential.only.as_mut()).chain([grants])
+                })
+                .collect(),
+            Self::Status(status) => vec![&mut status.anonymous],
+            Self::OwnRights(OwnRights { grants, only }) => only.iter_mut().chain([grants]).collect(),
+            _ => Vec::new(),
+        };
+        for grants in lists {
+            grants.retain(|grant| !grant.is_free_form());
+        }
+        self
+    }
 }
 
 /// The permissions of a client.

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use quorate_cluster_config::{Name, PartitionId, TopicId};
-use quorate_protocol::{CommittedOffset, CoordinatorRequest, GroupRequest, GroupResponse, coordinator_of};
+use quorate_protocol::{
+    ApiError, CommittedOffset, CoordinatorRequest, ErrorCode, FREE_FORM_GROUPS_SINCE, GroupRequest, GroupResponse,
+    coordinator_of,
+};
 
 use crate::{client::Client, error::Error, routing::Call};
 
@@ -37,7 +40,14 @@ impl Client {
         let PartitionId { topic, index } = coordinator;
         let asked = self.router().change_at_leader(topic, index, call, |api, context| {
             let request = request.clone();
-            async move { api.coordinate(context, request).await }
+            async move {
+                if api.version < FREE_FORM_GROUPS_SINCE && request.request.group().is_some_and(Name::is_free_form) {
+                    let message = "the coordinator runs an older build that allows only A-Z a-z 0-9 . _ - in group \
+                                   names: upgrade all nodes, or use another name";
+                    return Ok(Err(ApiError::new(ErrorCode::NotUpgraded, message)));
+                }
+                api.coordinate(context, request).await
+            }
         });
         asked.await
     }
@@ -71,7 +81,7 @@ pub(super) fn unexpected(action: &str, response: &GroupResponse) -> Error {
     Error::Refused {
         action: action.to_owned(),
         place: Box::default(),
-        code: quorate_protocol::ErrorCode::InvalidRequest,
+        code: ErrorCode::InvalidRequest,
         message: format!(
             "internal error: unexpected response from the coordinator: {response:?}; report this as a bug"
         ),

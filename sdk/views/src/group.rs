@@ -113,7 +113,7 @@ impl GroupSummaryView {
     #[must_use]
     pub fn new(group: &GroupSummary) -> Self {
         Self {
-            name: group.name.to_string(),
+            name: group.name.as_str().to_owned(),
             state: group.state.to_string(),
             members: group.member_count,
             committed_partitions: group.committed_partition_count,
@@ -132,7 +132,7 @@ impl GroupView {
             .into_iter()
             .map(|id| GroupPartitionView::new(id, group, names, committed.get(&id), lags.get(&id)));
         Self {
-            name: group.name.to_string(),
+            name: group.name.as_str().to_owned(),
             state: group.state.to_string(),
             epoch: group.epoch,
             members: group.members.iter().map(MemberView::new).collect(),
@@ -155,7 +155,7 @@ impl ResetView {
             let before = committed.get(&PartitionId { topic: topic.id, index: partition });
             ResetPartitionView { partition, before: before.map(|committed| committed.offset), now }
         });
-        Self { group: group.to_string(), topic: topic.name.to_string(), partitions: partitions.collect() }
+        Self { group: group.as_str().to_owned(), topic: topic.name.to_string(), partitions: partitions.collect() }
     }
 }
 

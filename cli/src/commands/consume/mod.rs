@@ -67,7 +67,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, value_name = "N", conflicts_with = "group")]
     partition: Vec<u32>,
     /// Read as a member of this consumer group, and commit the records that were printed
-    #[arg(long, value_name = "GROUP")]
+    #[arg(long, value_name = "GROUP", value_parser = Name::parse_group)]
     group: Option<Name>,
     /// Start position: first, last, an offset, the last N records or a time
     #[arg(long, value_name = "first|last|OFFSET|-N|TIME", default_value = "first", allow_hyphen_values = true)]

@@ -21,7 +21,8 @@ Topic permissions: read, write, manage (create, alter, trim, delete). Group perm
 manage (reset, delete). Cluster permissions: monitor, admin. Each permission includes those listed before it. The user \
 anonymous represents all unauthenticated clients.
 
-Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote patterns that contain *.
+Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote patterns that contain *. In a group name, \
+\\* is a literal *.
 
 Examples:
   quorate grant anna read shop/orders --group billing
@@ -59,7 +60,7 @@ struct PermissionArgs {
     #[arg(value_name = "TOPICS")]
     topics: Option<String>,
     /// Apply the permission to this consumer group or prefix (such as 'bill*'), with or without topics
-    #[arg(long, value_name = "GROUP")]
+    #[arg(long, value_name = "GROUP", value_parser = NamePattern::parse_group)]
     group: Vec<NamePattern>,
 }
 

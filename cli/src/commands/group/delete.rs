@@ -1,6 +1,7 @@
 //! `quorate group delete`
 
 use clap::Args;
+use quorate_cluster_config::visible;
 use quorate_views::GroupDeletedView;
 
 use super::GroupArg;
@@ -39,11 +40,11 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failu
     }
     let context = context.renewed();
     context.within("deleting the group", client.delete_group(&group)).await?;
-    context.show(&GroupDeletedView { group: group.to_string() })
+    context.show(&GroupDeletedView { group: group.as_str().to_owned() })
 }
 
 impl View for GroupDeletedView {
     fn text(&self) -> String {
-        format!("deleted group {}", self.group)
+        format!("deleted group {}", visible(&self.group, ""))
     }
 }

@@ -14,8 +14,8 @@ use crate::error::Failure;
 /// The consumer group that a command works on.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GroupArg {
-    /// The consumer group
-    #[arg(value_name = "GROUP")]
+    /// The consumer group; put -- before a name that starts with a dash
+    #[arg(value_name = "GROUP", value_parser = Name::parse_group)]
     group: Name,
 }
 

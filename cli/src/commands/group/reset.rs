@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 use quorate::{ErrorCode, TimeKind, TopicName};
+use quorate_cluster_config::visible;
 use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset};
 use serde::Serialize;
 
@@ -120,7 +121,7 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
 
 impl View for DryRunView {
     fn text(&self) -> String {
-        format!("{}\ndry run: group {} was not reset", self.reset.text(), self.reset.group)
+        format!("{}\ndry run: group {} was not reset", self.reset.text(), visible(&self.reset.group, ""))
     }
 }
 

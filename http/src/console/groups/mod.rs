@@ -13,7 +13,10 @@ mod trend;
 use axum::{Router, routing::get};
 use quorate::Name;
 
-use crate::{Shared, problem::Problem};
+use crate::{
+    Shared,
+    query::{group as named, group_segment},
+};
 
 pub(super) use by_topic::greatest_lags;
 pub(crate) use lags::Lags;
@@ -30,10 +33,5 @@ pub(super) fn routes() -> Router<Shared> {
 
 /// Returns the base path of a group's pages.
 fn address(group: &Name) -> String {
-    format!("/console/groups/{group}")
-}
-
-/// Parses a group name from a path.
-fn named(in_path: &str) -> Result<Name, Problem> {
-    Name::parse(in_path).map_err(|error| Problem::malformed(error.to_string()))
+    format!("/console/groups/{}", group_segment(group))
 }

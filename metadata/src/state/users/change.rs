@@ -12,7 +12,7 @@ use super::{Credential, ONE_HASH, USERS, UserRow, certificates, quotas};
 use crate::{
     access::Identity,
     command::MetadataRefusal,
-    state::{MetadataState, Row},
+    state::{MetadataState, Row, levels::FREE_FORM_GROUPS},
 };
 
 pub(super) type Changed = Result<Vec<Row>, MetadataRefusal>;
@@ -115,6 +115,7 @@ impl UserChange {
     /// The metadata level that the change needs, and the name of the feature.
     pub(super) fn level(&self) -> (u32, &'static str) {
         match self {
+            _ if self.grants().iter().any(Grant::is_free_form) => FREE_FORM_GROUPS,
             Self::SetOwnPassword { .. } => (OWN_PASSWORDS, "self-service password changes"),
             Self::Create { password: Some(credential), .. } | Self::SetCredential { credential, .. }
                 if credential.verifiers.len() == 1 =>
@@ -124,6 +125,17 @@ impl UserChange {
             Self::SetQuota { .. } => (quotas::QUOTAS, "quotas"),
             Self::SetCertificate { .. } => (certificates::CERTIFICATES, "logins with certificates"),
             _ => (USERS, "users and permissions"),
+        }
+    }
+
+    /// The permissions that the change names.
+    fn grants(&self) -> &[Grant] {
+        match self {
+            Self::Create { grants, .. } | Self::Grant { grants, .. } | Self::Revoke { grants, .. } => grants,
+            Self::SetCredential { credential, .. } | Self::SetCertificate { credential, .. } => {
+                credential.only.as_deref().unwrap_or_default()
+            }
+            _ => &[],
         }
     }
 

@@ -1,6 +1,6 @@
 //! Audit events for client operations other than metadata changes.
 
-use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, NodeId, PartitionId, TopicId, TopicRight};
+use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, NamePattern, NodeId, PartitionId, TopicId, TopicRight};
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
 use quorate_node_cluster::peers::shortened;
@@ -54,7 +54,8 @@ impl Access {
         let named = change.offsets.iter().take(PARTITIONS_NAMED_MAX);
         let named = named.map(|(at, to)| format!("{}[{}]={}", name_of(state, at.topic), at.index, offset(to)));
         let detail = shortened(&named.collect::<Vec<_>>().join(" "), DETAIL_BYTES_MAX);
-        let event = Event { detail, ..self.event(change.action, format!("group:{}", change.group), outcome) };
+        let resource = format!("group:{}", NamePattern::Exactly(change.group.clone()));
+        let event = Event { detail, ..self.event(change.action, resource, outcome) };
         if change.is_frequent { self.audit().count(event) } else { self.audit().record(event) }
     }
 

@@ -1,6 +1,6 @@
 //! Error responses for clients that are not authenticated or not authorized.
 
-use quorate_cluster_config::{Grant, LoginName, TopicId, TopicName};
+use quorate_cluster_config::{Grant, LoginName, TopicId, TopicName, shell_quoted};
 use quorate_metadata::{Identity, MetadataState};
 use quorate_protocol::{ApiError, ErrorCode};
 
@@ -68,8 +68,18 @@ pub(super) fn missing(state: &MetadataState, identity: &Identity, wanted: &Grant
         }
         None => format!(
             "{user} needs the permission '{wanted}' for this operation: an administrator can grant it with `quorate \
-             grant {user} {wanted}`"
+             grant {user} {}`",
+            arguments(wanted)
         ),
     };
     ApiError::new(ErrorCode::NotAuthorized, message)
+}
+
+/// Returns a permission as arguments of `quorate grant` in a shell.
+fn arguments(grant: &Grant) -> String {
+    let text = grant.to_string();
+    match text.split_once(' ') {
+        Some((right, resource)) => format!("{right} {}", shell_quoted(resource)),
+        None => text,
+    }
 }

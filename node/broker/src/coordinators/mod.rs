@@ -131,6 +131,9 @@ impl Coordinators {
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         check_size(&request)?;
+        if request.group().is_some_and(Name::is_free_form) {
+            member.metadata.state().free_form_groups().map_err(|not_yet| errors::below_level(&not_yet))?;
+        }
         let by = request.group().map(|group| access.as_member(&member.metadata.state(), group)).unwrap_or_default();
         let group = find(member, coordinator)?;
         if member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)

@@ -182,11 +182,7 @@ fn check_keys(member: &Member, version: u16) -> Result<KeyedBatches, ApiError> {
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    member.metadata.state().keyed_batches().map_err(|not_yet| {
-        // If no node is too old, the metadata level is about to be raised.
-        let code = if not_yet.older.is_empty() { ErrorCode::NotReady } else { ErrorCode::NotUpgraded };
-        ApiError::new(code, not_yet.to_string())
-    })
+    member.metadata.state().keyed_batches().map_err(|not_yet| errors::below_level(&not_yet))
 }
 
 /// Rejects batches unless a majority of the replicas has enough disk space. A new batch would precede, in the log, the

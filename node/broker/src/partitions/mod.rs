@@ -4,6 +4,7 @@ pub mod append;
 pub mod append_order;
 pub mod count;
 pub mod lookups;
+pub mod racks;
 pub mod read;
 pub mod read_many;
 pub mod release_producer;

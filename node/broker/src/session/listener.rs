@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use quorate_cluster_config::{Address, ListenerConfig, Name};
+use quorate_cluster_config::{Address, ListenerConfig, Name, NodeId};
 use quorate_metadata::Identity;
 use quorate_node_cluster::Member;
 use quorate_protocol::NodeInfo;
@@ -57,6 +57,14 @@ impl ClientListener {
         match self {
             Self::First | Self::Owner => Some(node.client_address.clone()),
             Self::Further(listener) => member.listener_address(node.id, &listener.name),
+        }
+    }
+
+    /// Returns true if clients of this listener can reach a node.
+    pub(crate) fn reaches(&self, member: &Member, node: NodeId) -> bool {
+        match self {
+            Self::First | Self::Owner => true,
+            Self::Further(listener) => member.listener_address(node, &listener.name).is_some(),
         }
     }
 

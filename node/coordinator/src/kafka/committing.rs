@@ -101,9 +101,9 @@ impl CoordinatorState {
         if let (Some(group), Some((id, epoch))) = (self.modern.get(name), reader) {
             group.check_reader(&id, epoch)?;
         }
-        let notes = self.groups.get(name).map(|entry| &entry.notes);
+        let Some(entry) = self.groups.get(name) else { return Ok(KafkaAnswer::Committed(Vec::new())) };
         let of = |(partition, committed): (PartitionId, CommittedOffset)| {
-            let note = notes.and_then(|notes| notes.get(&partition));
+            let note = entry.notes.get(&partition);
             let offset = KafkaOffset {
                 offset: committed.offset,
                 leader_epoch: note.map_or(-1, |note| note.leader_epoch),
@@ -111,7 +111,7 @@ impl CoordinatorState {
             };
             (partition, offset)
         };
-        Ok(KafkaAnswer::Committed(self.committed(name, partitions).into_iter().map(of).collect()))
+        Ok(KafkaAnswer::Committed(entry.offsets(partitions).into_iter().map(of).collect()))
     }
 
     /// Removes committed offsets, except those of topics that members read.

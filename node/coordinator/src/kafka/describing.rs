@@ -11,7 +11,7 @@ use super::{
     group::{KafkaGroup, KafkaMember, Phase},
     requests::{KafkaAnswer, KafkaGroupInfo, KafkaGroupSummary, KafkaMemberInfo, KafkaRefusal},
 };
-use crate::{CoordinatorState, Member, Topics, state::Entry};
+use crate::{CoordinatorState, Member, Topics, client_name, state::Entry};
 
 /// The assignment protocol that Kafka tools see for native groups.
 const OWN_PROTOCOL: &str = "quorate";
@@ -42,7 +42,7 @@ impl KafkaGroup {
             id: member_id(id),
             settings: MemberSettings {
                 instance: member.instance.as_deref().and_then(|instance| Name::parse(instance).ok()),
-                client: format!("{} (Kafka)", member.client),
+                client: shown_client(&member.client, member.instance.as_deref()),
                 topics: self.wanted(member),
                 session_timeout: member.session_timeout,
                 rebalance_timeout: member.rebalance_timeout,
@@ -70,6 +70,14 @@ impl KafkaGroup {
         }
         partitions.sort_unstable();
         partitions
+    }
+}
+
+/// Returns the client name that native tools show. It includes an instance id that is not a valid [`Name`].
+pub(super) fn shown_client(client: &str, instance: Option<&str>) -> String {
+    match instance.filter(|instance| Name::parse(instance).is_err()) {
+        Some(instance) => format!("{client}, instance {} (Kafka)", client_name(instance)),
+        None => format!("{client} (Kafka)"),
     }
 }
 

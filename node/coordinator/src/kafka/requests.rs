@@ -137,7 +137,7 @@ pub struct Caller {
 /// A committed offset with its Kafka metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaOffset {
-    /// The next offset to read.
+    /// The next offset to read, or a negative number in two's complement.
     pub offset: u64,
     /// The leader epoch of the last record that was read, or -1.
     pub leader_epoch: i32,

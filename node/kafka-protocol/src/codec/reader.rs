@@ -176,8 +176,17 @@ impl Reader {
         // Also with compact lengths, which could express more.
         i16::try_from(size).map_err(|_| Problem::TooLong(size))?;
         let text = self.bytes(size)?;
+        // As in Kafka, bytes that are not UTF-8 are replaced. The result must still fit into a response.
+        let parts = || {
+            let chunks = text.utf8_chunks();
+            chunks.flat_map(|chunk| [chunk.valid(), if chunk.invalid().is_empty() { "" } else { "\u{fffd}" }])
+        };
+        let size = parts().map(str::len).sum();
+        i16::try_from(size).map_err(|_| Problem::TooLong(size))?;
         self.claim_memory(size)?;
-        str::from_utf8(&text).map(str::to_owned).map_err(|_| Problem::NotUtf8)
+        let mut decoded = String::with_capacity(size);
+        decoded.extend(parts());
+        Ok(decoded)
     }
 }
 

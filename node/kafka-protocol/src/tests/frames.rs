@@ -154,6 +154,13 @@ fn metadata(version: i16, body: &[u8]) -> String {
 }
 
 #[test]
+fn bytes_that_are_not_utf8_are_replaced() {
+    let body = Bytes::from_static(&[0, 0, 0, 1, 0, 3, b'a', 255, b'b']);
+    let request = decode_request::<MetadataRequest>(&header(ApiKey::Metadata, 1), body, 1 << 10).unwrap();
+    assert_eq!(request.topics.unwrap()[0].name.as_deref(), Some("a\u{fffd}b"));
+}
+
+#[test]
 fn errors_say_what_is_wrong_and_where() {
     let errors = [
         (metadata(1, &[0, 0, 0]), "MetadataRequest v1, field topics: the message ends here"),
@@ -163,7 +170,6 @@ fn errors_say_what_is_wrong_and_where() {
         ),
         (metadata(1, &[255, 255, 255, 254]), "MetadataRequest v1, field topics: the length -2 is negative"),
         (metadata(1, &[0, 0, 0, 1, 255, 255]), "MetadataRequest v1, field topics.name: null is not allowed"),
-        (metadata(1, &[0, 0, 0, 1, 0, 1, 255]), "MetadataRequest v1, field topics.name: the string is not valid UTF-8"),
         (metadata(9, &[255, 255, 255, 255, 31]), "MetadataRequest v9, field topics: the number exceeds 32 bits"),
         (
             metadata(1, &[0, 0, 0, 2, 0, 0, 0, 0]),

@@ -23,7 +23,7 @@ use super::{
     validate_only::dry_run,
 };
 use crate::{
-    session::names::{self, Names},
+    session::names::Names,
     wire::{error::KafkaError, request_limits::deadline},
 };
 
@@ -80,7 +80,7 @@ async fn create(
         return dry_run(&state, &command, deadline).await.map(|()| (0, config));
     }
     let created = create_with_leaders(member, names.access(), CreateTopicRequest { name, config }, deadline).await?;
-    Ok((names::uuid(created.id), created.config))
+    Ok((names.uuid(&member.metadata.state(), created.id), created.config))
 }
 
 fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {

@@ -12,7 +12,7 @@ use quorate_protocol::DeleteTopicRequest;
 use tokio::time::Instant;
 
 use crate::{
-    session::names::{self, Names},
+    session::names::Names,
     wire::{error::KafkaError, request_limits::deadline},
 };
 
@@ -50,7 +50,7 @@ async fn delete(
     let topic =
         names.find(&state, requested.name.as_deref().unwrap_or_default(), requested.topic_id, ApiKey::DeleteTopics)?;
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
-    let uuid = names::uuid(topic.id);
+    let uuid = names.uuid(&state, topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
     admin::delete_topic(member, names.access(), request, deadline).await?;
     Ok((name, uuid))

@@ -24,7 +24,7 @@ use super::{
 use crate::{
     session::{
         Session,
-        names::{self, broker},
+        names::broker,
         operations,
     },
     wire::{EncodedResponse, frames::Frame, request_limits::distinct},
@@ -78,10 +78,10 @@ async fn handle(
     let claim = session.memory().extend(claim, bytes).await?;
     let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
-    let described = |topic: &TopicInfo, name: Option<String>, reachable: &Reachable| {
+    let described = |topic: &TopicInfo, name: Option<String>| {
         let row = state.topic(topic.id).filter(|_| request.include_topic_authorized_operations);
         let allowed = row.map_or(operations::NOT_REQUESTED, |row| operations::on_topic(&state, names.access(), row));
-        MetadataResponseTopic { topic_authorized_operations: allowed, ..described(topic, name, reachable) }
+        MetadataResponseTopic { topic_authorized_operations: allowed, ..described(topic, name, names.uuid(&state, topic.id), &reachable) }
     };
     let topics = match (requested, found) {
         (Some(requested), Some(found)) => {
@@ -90,9 +90,7 @@ async fn handle(
                 let known = found.and_then(|id| topics.get(&id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
                 match known {
                     // The client expects the name that it requested.
-                    Ok(topic) => {
-                        described(topic, requested.name.or_else(|| names.visible_name(&topic.name)), &reachable)
-                    }
+                    Ok(topic) => described(topic, requested.name.or_else(|| names.visible_name(&topic.name))),
                     Err(error_code) => MetadataResponseTopic {
                         error_code,
                         name: requested.name,
@@ -105,7 +103,7 @@ async fn handle(
         }
         _ => {
             let seen = topics.iter().filter_map(|topic| Some((topic, names.visible_name(&topic.name)?)));
-            seen.map(|(topic, name)| described(topic, Some(name), &reachable)).collect()
+            seen.map(|(topic, name)| described(topic, Some(name))).collect()
         }
     };
     let described = |(node, node_id): (&quorate_protocol::NodeInfo, i32)| MetadataResponseBroker {
@@ -147,10 +145,10 @@ impl Reachable {
     }
 }
 
-fn described(topic: &TopicInfo, name: Option<String>, reachable: &Reachable) -> MetadataResponseTopic {
+fn described(topic: &TopicInfo, name: Option<String>, topic_id: u128, reachable: &Reachable) -> MetadataResponseTopic {
     MetadataResponseTopic {
         name,
-        topic_id: names::uuid(topic.id),
+        topic_id,
         // Consumers that subscribe to all topics skip internal ones.
         is_internal: topic.name.is_system(),
         partitions: topic.partitions.iter().map(|one| partition(one, reachable)).collect(),

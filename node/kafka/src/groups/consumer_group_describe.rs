@@ -16,10 +16,7 @@ use quorate_node_cluster::Member;
 
 use crate::{
     groups,
-    session::{
-        Session,
-        names::{self, Names},
-    },
+    session::{Session, names::Names},
     wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::IncrementalClaim, request_limits::distinct},
 };
 
@@ -123,7 +120,7 @@ fn assignment(state: &MetadataState, names: &Names, partitions: &[PartitionId]) 
     let for_topic = |partitions: &[PartitionId]| {
         let topic = state.topic(partitions.first()?.topic)?;
         Some(ConsumerGroupDescribeTopic {
-            topic_id: names::uuid(topic.id),
+            topic_id: names.uuid(state, topic.id),
             topic_name: names.local_name(&topic.name.to_string()),
             partitions: partitions.iter().map(|partition| partition.index.cast_signed()).collect(),
         })

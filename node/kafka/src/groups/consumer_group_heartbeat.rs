@@ -67,15 +67,14 @@ async fn beat(
         topics: subscribed,
         pattern: request.subscribed_topic_regex.map(|pattern| session.names.full_pattern(pattern)).transpose()?,
         assignor: request.server_assignor,
-        owned: request.topic_partitions.map(partitions).transpose()?,
+        owned: request.topic_partitions.map(|owned| partitions(member, &session.names, owned)).transpose()?,
     };
     match groups::send(member, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
-        KafkaAnswer::Heartbeat { member, epoch, interval, assignment } => Ok(ConsumerGroupHeartbeatResponse {
-            member_id: Some(member),
+        KafkaAnswer::Heartbeat { member: id, epoch, interval, assignment } => Ok(ConsumerGroupHeartbeatResponse {
+            member_id: Some(id),
             member_epoch: epoch,
             heartbeat_interval_ms: interval.as_millis().try_into().unwrap_or(i32::MAX),
-            assignment: assignment
-                .map(|assigned| ConsumerGroupHeartbeatAssignment { topic_partitions: topics(&assigned) }),
+            assignment: assignment.map(|assigned| by_topic(member, &session.names, &assigned)).transpose()?,
             ..ConsumerGroupHeartbeatResponse::default()
         }),
         other => Err(groups::unexpected(&other)),
@@ -98,11 +97,15 @@ fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Opti
     Ok(())
 }
 
-fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionId>, KafkaError> {
-    let mut partitions = Vec::new();
+fn partitions(
+    member: &Member,
+    names: &Names,
+    topics: Vec<ConsumerGroupHeartbeatTopic>,
+) -> Result<Vec<PartitionId>, KafkaError> {
+    let (state, mut partitions) = (member.metadata.state(), Vec::new());
     for ConsumerGroupHeartbeatTopic { topic_id, partitions: numbers } in topics {
-        // Topic ids from other clusters and negative partition indexes cannot have been assigned.
-        let topic = names::topic_id(topic_id).ok_or(ErrorCode::INVALID_REQUEST)?;
+        // A client that has outlived another cluster still reports its topics. It must be told to rejoin.
+        let Some(topic) = names.topic_id(&state, topic_id) else { continue };
         for number in numbers {
             partitions.push(PartitionId { topic, index: names::partition(number)? });
         }
@@ -111,10 +114,20 @@ fn partitions(topics: Vec<ConsumerGroupHeartbeatTopic>) -> Result<Vec<PartitionI
 }
 
 /// Groups sorted partitions by topic.
-fn topics(partitions: &[PartitionId]) -> Vec<ConsumerGroupHeartbeatTopic> {
+fn by_topic(
+    member: &Member,
+    names: &Names,
+    partitions: &[PartitionId],
+) -> Result<ConsumerGroupHeartbeatAssignment, KafkaError> {
+    let state = member.metadata.state();
+    if partitions.iter().any(|partition| state.has_cluster_uuid(partition.topic).is_none()) {
+        let message = "an assigned topic is not yet in this node's metadata";
+        return Err(KafkaError::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
+    }
     let for_topic = |partitions: &[PartitionId]| ConsumerGroupHeartbeatTopic {
-        topic_id: partitions.first().map_or(0, |first| names::uuid(first.topic)),
+        topic_id: partitions.first().map_or(0, |first| names.uuid(&state, first.topic)),
         partitions: partitions.iter().map(|partition| partition.index.cast_signed()).collect(),
     };
-    partitions.chunk_by(|one, other| one.topic == other.topic).map(for_topic).collect()
+    let topic_partitions = partitions.chunk_by(|one, other| one.topic == other.topic).map(for_topic).collect();
+    Ok(ConsumerGroupHeartbeatAssignment { topic_partitions })
 }

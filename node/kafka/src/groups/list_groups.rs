@@ -55,7 +55,7 @@ async fn handle(member: &Arc<Member>, session: &Session, request: ListGroupsRequ
     });
     let listed = |group: KafkaGroupSummary| ListGroupsResponseGroup {
         group_type: type_of(&group).to_owned(),
-        group_id: group.name.to_string(),
+        group_id: group.name.as_str().to_owned(),
         protocol_type: group.kind,
         group_state: group.state.to_owned(),
     };

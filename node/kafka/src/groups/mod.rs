@@ -21,7 +21,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, limits::REBALANCE_TIMEOUT_BOUNDS};
 use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest, Requester};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
-use quorate_metadata::AuditOutcome;
+use quorate_metadata::{AuditOutcome, NoKafkaBatches};
 use quorate_node_broker::{
     access::{self, GroupChange},
     coordinators,
@@ -39,7 +39,11 @@ use crate::{
 /// Parses a group id and checks that the client has the permission that `api` requires. The result does not reveal
 /// whether the group exists.
 pub(super) fn parse(member: &Member, names: &Names, api: ApiKey, name: &str) -> Result<Name, KafkaError> {
-    let group = Name::parse(name).map_err(|error| KafkaError::new(ErrorCode::INVALID_GROUP_ID, error.to_string()))?;
+    let invalid = ErrorCode::INVALID_GROUP_ID;
+    let group = Name::parse_group(name).map_err(|error| KafkaError::new(invalid, error.to_string()))?;
+    if group.is_free_form() {
+        member.metadata.state().free_form_groups().map_err(|not_yet| below_level(invalid, &not_yet))?;
+    }
     let needed = permissions::on_groups(api);
     if names.access().on_group(&member.metadata.state(), &group) < needed {
         names.access().audit_denial(&access::group_permission(&group, needed));
@@ -140,6 +144,11 @@ pub(super) async fn send_to_coordinator(
 /// Returns the retriable error for a cluster in which a node may run an older build that does not support the group.
 pub(super) fn not_upgraded(error: impl std::fmt::Display) -> KafkaError {
     KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.to_string())
+}
+
+/// Returns the error for input that older builds reject with `code`. It is retriable if the level is about to be raised.
+pub(super) fn below_level(code: ErrorCode, not_yet: &NoKafkaBatches) -> KafkaError {
+    if not_yet.older.is_empty() { not_upgraded(not_yet) } else { KafkaError::new(code, not_yet.to_string()) }
 }
 
 /// Maps a failure to reach the coordinator to an error after which clients rediscover the coordinator and retry.

@@ -75,7 +75,7 @@ fn check(
             if index as usize >= topic.partitions.len() {
                 return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             }
-            offset(partition).map(|offset| (PartitionId { topic: topic.id, index }, offset))
+            offset(state, partition).map(|offset| (PartitionId { topic: topic.id, index }, offset))
         });
         let error_code = match checked {
             Ok(offset) => {
@@ -90,11 +90,16 @@ fn check(
     OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions }
 }
 
-fn offset(partition: OffsetCommitRequestPartition) -> Result<KafkaOffset, ErrorCode> {
+fn offset(state: &MetadataState, partition: OffsetCommitRequestPartition) -> Result<KafkaOffset, ErrorCode> {
     let metadata = partition.committed_metadata.unwrap_or_default();
     if metadata.len() > OFFSET_METADATA_BYTES_MAX {
         return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
     }
-    let offset = u64::try_from(partition.committed_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
+    if partition.committed_offset < 0 {
+        state
+            .negative_offsets()
+            .map_err(|not_yet| groups::below_level(ErrorCode::OFFSET_OUT_OF_RANGE, &not_yet).code)?;
+    }
+    let offset = partition.committed_offset.cast_unsigned();
     Ok(KafkaOffset { offset, leader_epoch: partition.committed_leader_epoch, metadata })
 }

@@ -172,7 +172,7 @@ fn all(
     let described = |(id, partitions)| {
         let topic = state.topic(id).filter(|topic| names.is_visible(state, topic))?;
         let name = names.visible_name(&topic.name)?;
-        Some(OffsetFetchResponseTopic { name, topic_id: names::uuid(id), partitions })
+        Some(OffsetFetchResponseTopic { name, topic_id: names.uuid(state, id), partitions })
     };
     by_topic.into_iter().filter_map(described).collect()
 }

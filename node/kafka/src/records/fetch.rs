@@ -1,16 +1,20 @@
 //! Fetch: reads records from many partitions, waiting until enough are available.
+//!
+//! The leader serves a fetch, unless the client names a rack that has a follower in sync (KIP-392). A follower never
+//! reports an offset as out of range, because the consumer would reset its position. It sends the client to the leader.
 
-use std::{sync::Arc, time::Duration};
+use std::{cmp::Ordering, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
-use quorate_cluster_config::{PartitionId, TopicId, limits};
+use quorate_cluster_config::{NodeId, PartitionId, TopicId, limits};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode, Records,
     messages::{FetchRequest, FetchRequestPartition, FetchResponse, FetchResponsePartition, FetchResponseTopic},
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
+    racks::{LocalFollower, RackView},
     read::{Batches, PartitionReader},
     read_many::{ReadTotals, Readable, fill},
 };
@@ -51,6 +55,10 @@ struct PartitionFetch {
     /// The high watermark at the last refresh.
     high_watermark: u64,
     records: Vec<Bytes>,
+    /// Set if a follower serves the partition.
+    follower: Option<LocalFollower>,
+    /// The follower to which the leader sends the client instead of serving it.
+    preferred: Option<NodeId>,
 }
 
 /// Handles the request and encodes the response.
@@ -107,6 +115,8 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX);
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
     let state = member.metadata.state();
+    let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
+    let rack = rack.and_then(|rack| RackView::new(member, &session.client, rack));
     let (mut topics, mut fetches, mut seen) =
         (Vec::with_capacity(request.topics.len()), Vec::new(), SeenPartitions::default());
     for topic in request.topics {
@@ -117,11 +127,13 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
                 member,
                 found.and_then(|id| seen.add(id, requested.partition)),
                 requested,
+                rack.as_ref(),
             ));
         }
         topics.push((topic.topic, topic.topic_id, topic.partitions.len()));
     }
     drop::<Arc<MetadataState>>(state);
+    drop(rack);
     let confirmed_until = default_deadline();
     loop {
         for partition in &mut fetches {
@@ -137,8 +149,8 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
         let capacity =
             ready.iter().fold(0_usize, |sum, partition| sum.saturating_add(partition.bytes_max)).min(bytes_max);
         let found = if ready.is_empty() { ReadTotals::default() } else { fill(budget, ready, capacity, until).await };
-        let has_error = fetches.iter().any(|partition| partition.reader.is_err());
-        if found.bytes >= bytes_min || found.is_cut || has_error || is_late {
+        let is_urgent = fetches.iter().any(|partition| partition.reader.is_err() || partition.preferred.is_some());
+        if found.bytes >= bytes_min || found.is_cut || is_urgent || is_late {
             break;
         }
         // Release the records' memory while waiting. They are read again together with the new ones.
@@ -175,24 +187,37 @@ async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
 }
 
 impl PartitionFetch {
-    fn new(member: &Member, topic: Result<TopicId, ErrorCode>, requested: &FetchRequestPartition) -> Self {
+    fn new(
+        member: &Member,
+        topic: Result<TopicId, ErrorCode>,
+        requested: &FetchRequestPartition,
+        rack: Option<&RackView>,
+    ) -> Self {
+        let offset = u64::try_from(requested.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE);
+        let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(requested.partition)? }));
+        let follower = rack.and_then(|rack| rack.local_follower(id.ok()?));
         let reader = || {
-            let offset = u64::try_from(requested.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
-            let id = PartitionId { topic: topic?, index: names::partition(requested.partition)? };
-            Ok(PartitionReader::open(member, id, offset, ServeFrom::Leader)?)
+            let (offset, id) = (offset?, id?);
+            let Some(follower) = follower else {
+                return Ok(PartitionReader::open(member, id, offset, ServeFrom::Leader)?);
+            };
+            check_follower(follower, requested.current_leader_epoch)?;
+            Ok(PartitionReader::open(member, id, offset, ServeFrom::AnyReplica)?)
         };
         Self {
             index: requested.partition,
-            offset: u64::try_from(requested.fetch_offset).unwrap_or(0),
+            offset: offset.unwrap_or(0),
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
             reader: reader(),
             high_watermark: 0,
             records: Vec::new(),
+            follower,
+            preferred: rack.and_then(|rack| rack.preferred_follower(id.ok()?, offset.ok()?)),
         }
     }
 
     fn has_records(&self) -> bool {
-        self.reader.is_ok() && self.offset < self.high_watermark
+        self.reader.is_ok() && self.preferred.is_none() && self.offset < self.high_watermark
     }
 
     /// Refreshes the high watermark after confirming that this node may serve the partition.
@@ -200,6 +225,10 @@ impl PartitionFetch {
         let Ok(reader) = &self.reader else { return };
         let refreshed = async {
             reader.check()?;
+            if self.follower.is_some() {
+                // The client may have read further on the leader. The fetch then waits for this replica.
+                return Ok(reader.visible_end());
+            }
             let end = reader.confirmed_end(confirmed_until).await?;
             if self.offset <= end { Ok(end) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
@@ -210,8 +239,14 @@ impl PartitionFetch {
     }
 
     fn into_response(self) -> FetchResponsePartition {
-        let Self { index, reader, records, .. } = self;
-        match reader.and_then(|reader| Ok(reader.finish(records.is_empty()).map(|()| reader)?)) {
+        let Self { index, offset, reader, records, follower, preferred, .. } = self;
+        let broker = |node: Option<NodeId>| node.and_then(names::broker).unwrap_or(-1);
+        let finished = reader.and_then(|reader| {
+            reader.finish(records.is_empty())?;
+            let is_early = follower.is_some() && offset > reader.visible_end();
+            if is_early { Err(ErrorCode::OFFSET_NOT_AVAILABLE.into()) } else { Ok(reader) }
+        });
+        match finished {
             Ok(reader) => {
                 let high_watermark = reader.visible_end().cast_signed();
                 FetchResponsePartition {
@@ -219,14 +254,22 @@ impl PartitionFetch {
                     high_watermark,
                     last_stable_offset: high_watermark,
                     log_start_offset: reader.log_start_offset().cast_signed(),
+                    preferred_read_replica: broker(preferred),
                     records: Some(records.into()),
                     ..FetchResponsePartition::default()
                 }
             }
             Err(error) => FetchResponsePartition {
                 partition_index: index,
-                error_code: code(error.code),
+                error_code: if follower.is_some() { follower_code(error.code) } else { code(error.code) },
                 high_watermark: -1,
+                // Some clients return to the leader only if it is named. A follower that is about to commit the offset
+                // lets them retry.
+                preferred_read_replica: broker(follower.and_then(|follower| {
+                    let is_imminent =
+                        error.code == ErrorCode::OFFSET_NOT_AVAILABLE && offset <= follower.log_end_offset;
+                    follower.leader.filter(|_| !is_imminent)
+                })),
                 records: Some(Vec::new().into()),
                 ..FetchResponsePartition::default()
             },
@@ -248,6 +291,24 @@ impl Readable for PartitionFetch {
 
     fn keep(&mut self, batches: Vec<Bytes>) {
         self.records = batches;
+    }
+}
+
+/// Checks that a follower may serve a client that knows this leader epoch, or -1 for none.
+fn check_follower(follower: LocalFollower, leader_epoch: i32) -> Result<(), ErrorCode> {
+    match u64::try_from(leader_epoch).map_or(Ordering::Equal, |epoch| epoch.cmp(&follower.term)) {
+        _ if !follower.is_in_sync => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        Ordering::Less => Err(ErrorCode::FENCED_LEADER_EPOCH),
+        Ordering::Greater => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+        Ordering::Equal => Ok(()),
+    }
+}
+
+/// Like [`code`], for a follower. The leader decides about any offset that the follower cannot read.
+fn follower_code(code: ErrorCode) -> ErrorCode {
+    match code {
+        ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::UNKNOWN_LEADER_EPOCH => code,
+        _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }
 }
 

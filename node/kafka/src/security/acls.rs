@@ -55,6 +55,7 @@ impl Resource {
         name: &str,
     ) -> Result<Self, String> {
         let text = match pattern_type {
+            LITERAL | PREFIXED if resource_type == GROUP => return groups(pattern_type, name).map(Self::Groups),
             LITERAL => name.to_owned(),
             PREFIXED if name.is_empty() || name.contains('*') => {
                 return Err(format!(
@@ -74,7 +75,6 @@ impl Resource {
                 Ok(Self::Topics(TopicPattern { stream: NamePattern::Any, topic: NamePattern::Any }))
             }
             (TOPIC, None) => TopicPattern::parse(&text).map(Self::Topics).map_err(|error| error.to_string()),
-            (GROUP, _) => pattern(&text).map(Self::Groups),
             (CLUSTER, _) if text == CLUSTER_NAME => Ok(Self::Cluster),
             (CLUSTER, _) => Err(format!("the cluster resource must be named {CLUSTER_NAME}, not {name:?}")),
             (other, _) => {
@@ -103,6 +103,8 @@ impl Resource {
     fn to_kafka(&self, stream: Option<&Name>) -> Option<(i8, i8, String)> {
         let (resource_type, (pattern_type, name)) = match self {
             Self::Topics(topics) => (TOPIC, shown_topics(stream, topics)?),
+            // Kafka cannot express a permission on only the group `*`: it would read as one on all groups.
+            Self::Groups(NamePattern::Exactly(name)) if name.as_str() == "*" => return None,
             Self::Groups(groups) => (GROUP, shown_names(groups)),
             Self::Cluster => (CLUSTER, (LITERAL, CLUSTER_NAME.to_owned())),
         };
@@ -110,10 +112,21 @@ impl Resource {
     }
 }
 
+/// Parses a group pattern. As in Kafka, `*` is a wildcard only as the whole name of a literal pattern.
+fn groups(pattern_type: i8, name: &str) -> Result<NamePattern, String> {
+    let group = Name::parse_group(name).map_err(|error| error.to_string())?;
+    Ok(match pattern_type {
+        PREFIXED => NamePattern::Prefix(name.to_owned()),
+        _ if name == "*" => NamePattern::Any,
+        _ => NamePattern::Exactly(group),
+    })
+}
+
 fn shown_names(names: &NamePattern) -> (i8, String) {
     match names {
         NamePattern::Prefix(prefix) => (PREFIXED, prefix.clone()),
-        NamePattern::Exactly(_) | NamePattern::Any => (LITERAL, names.to_string()),
+        NamePattern::Exactly(name) => (LITERAL, name.as_str().to_owned()),
+        NamePattern::Any => (LITERAL, "*".to_owned()),
     }
 }
 
@@ -201,6 +214,9 @@ mod tests {
             "read group:billing",
             "manage group:bill*",
             "manage group:*",
+            "read group:shop::a b/$c",
+            r"read group:bill\*",
+            r"read group:\*\\\u{a}*",
             "monitor",
             "admin",
         ] {
@@ -218,6 +234,18 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn a_star_in_a_group_name_is_not_a_wildcard() {
+        let covers = |pattern_type, pattern, name| {
+            let group = Resource::Groups(NamePattern::Exactly(Name::parse_group(name).unwrap()));
+            Resource::parse(None, GROUP, pattern_type, pattern).unwrap().covers(&group)
+        };
+        assert!(covers(LITERAL, "bill*", "bill*") && !covers(LITERAL, "bill*", "billing"));
+        assert!(covers(PREFIXED, "*", "*a") && !covers(PREFIXED, "*", "a"));
+        assert!(covers(LITERAL, "*", "a"));
+        assert_eq!(acl(None, r"read group:\*"), None);
     }
 
     #[test]

@@ -74,6 +74,7 @@ impl Session {
     pub(super) fn allowed(&self) -> Result<&Arc<Member>, ApiError> {
         let member = self.client.member()?;
         self.client.access.check(&member.metadata.state(), Requirement::Known)?;
+        self.names.set_cluster(member.identity.cluster);
         Ok(member)
     }
 

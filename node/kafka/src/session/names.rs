@@ -1,9 +1,9 @@
 //! The mapping of topics and nodes to Kafka's topic names, topic ids and broker ids.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use quorate_cluster_config::{DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
-use quorate_coordinator::expand_quotes;
+use quorate_cluster_config::{ClusterId, DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
+use quorate_coordinator::{check_pattern, expand_quotes};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
 use quorate_node_broker::access::{self, Access, Requirement};
@@ -11,17 +11,8 @@ use quorate_node_broker::access::{self, Access, Requirement};
 use super::permissions;
 use crate::wire::error::KafkaError;
 
-/// The upper half of every topic UUID. The lower half is the topic's id. Kafka reserves UUIDs whose upper half is 0.
-const TOPIC_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
-
-pub(crate) fn uuid(topic: TopicId) -> u128 {
-    u128::from(TOPIC_UUID) << 64 | u128::from(topic.0)
-}
-
-/// Returns the topic id in a UUID, or `None` if it is not a Quorate topic UUID.
-pub(crate) fn topic_id(uuid: u128) -> Option<TopicId> {
-    (uuid >> 64 == u128::from(TOPIC_UUID)).then_some(TopicId(uuid as u64))
-}
+/// The upper half of the UUIDs of topics that were created before UUIDs depended on the cluster.
+const SHARED_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
 
 /// Returns the broker id of a node. Broker ids have 31 bits, which is more than any cluster needs.
 pub(crate) fn broker(node: NodeId) -> Option<i32> {
@@ -46,17 +37,41 @@ pub(crate) fn partition_of(topic: &TopicRow, number: i32) -> Result<PartitionId,
 pub(crate) struct Names {
     stream: Option<Name>,
     access: Arc<Access>,
+    /// Set before the first request is handled. A client may connect before the node has joined a cluster.
+    cluster: OnceLock<ClusterId>,
 }
 
 impl Names {
     /// Creates the mapping for a listener that may be bound to a stream.
     pub(crate) fn of(stream: Option<Name>) -> Self {
-        Self { stream, access: Arc::default() }
+        Self { stream, ..Self::default() }
     }
 
     /// Restricts the mapping to a client with these permissions.
     pub(super) fn with_access(self, access: Arc<Access>) -> Self {
         Self { access, ..self }
+    }
+
+    /// Sets the cluster to which the topics belong.
+    pub(super) fn set_cluster(&self, cluster: ClusterId) {
+        self.cluster.get_or_init(|| cluster);
+    }
+
+    /// Returns the UUID of a topic. The upper half comes from the cluster id, and the lower half is the topic's id.
+    pub(crate) fn uuid(&self, state: &MetadataState, topic: TopicId) -> u128 {
+        let cluster = self.cluster.get().map_or(0, |cluster| cluster.0);
+        let upper = match state.has_cluster_uuid(topic) {
+            // Kafka reserves UUIDs that start with zeros, and avoids those that start with a dash in Base64.
+            Some(true) => ((cluster >> 64) as u64 ^ cluster as u64) >> 2 | 1 << 62,
+            Some(false) | None => SHARED_UUID,
+        };
+        u128::from(upper) << 64 | u128::from(topic.0)
+    }
+
+    /// Returns the topic id in a UUID, or `None` if the UUID is not from this cluster.
+    pub(crate) fn topic_id(&self, state: &MetadataState, uuid: u128) -> Option<TopicId> {
+        let topic = TopicId(uuid as u64);
+        (state.has_cluster_uuid(topic).is_none() || self.uuid(state, topic) == uuid).then_some(topic)
     }
 
     /// Returns the client's permissions.
@@ -142,7 +157,7 @@ impl Names {
         api: ApiKey,
     ) -> Result<&'a TopicRow, ErrorCode> {
         if name.is_empty() {
-            let topic = topic_id(uuid).and_then(|id| state.topic(id));
+            let topic = self.topic_id(state, uuid).and_then(|id| state.topic(id));
             let topic =
                 topic.filter(|topic| self.visible_name(&topic.name).is_some()).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
             return self.allow(state, topic, api, ErrorCode::UNKNOWN_TOPIC_ID);
@@ -193,8 +208,11 @@ impl Names {
                                subscribe to topics by name";
                 Err(KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
             }
-            // An unterminated quote would otherwise include the closing parenthesis.
-            Some(stream) => Ok(format!("{}/(?:{})", stream.as_str().replace('.', "\\."), expand_quotes(&pattern))),
+            Some(stream) => {
+                // An unmatched parenthesis would otherwise end the group, and an unterminated quote would include its end.
+                check_pattern(&pattern)?;
+                Ok(format!("{}/(?:{})", stream.as_str().replace('.', "\\."), expand_quotes(&pattern)))
+            }
         }
     }
 
@@ -223,8 +241,12 @@ mod tests {
     #[test]
     fn topic_uuids_round_trip_and_foreign_uuids_are_rejected() {
         let id = TopicId(u64::MAX - 3);
-        assert_eq!(topic_id(uuid(id)), Some(id));
-        assert_eq!([0, 1, u128::MAX, uuid(id) ^ 1 << 64].map(topic_id), [None; 4]);
+        let (state, ours, theirs) = (MetadataState::default(), names(""), names(""));
+        ours.set_cluster(ClusterId(1 << 100));
+        theirs.set_cluster(ClusterId(2 << 100));
+        assert_eq!(ours.topic_id(&state, ours.uuid(&state, id)), Some(id));
+        let foreign = [0, 1, u128::MAX, theirs.uuid(&state, id), u128::from(SHARED_UUID) << 64 | 1];
+        assert_eq!(foreign.map(|uuid| ours.topic_id(&state, uuid)), [None; 5]);
     }
 
     fn names(stream: &str) -> Names {
@@ -273,6 +295,7 @@ mod tests {
         assert_eq!(names("").full_pattern("a|b".to_owned()).unwrap(), "a|b");
         assert_eq!(names("my.shop").full_pattern("a|b".to_owned()).unwrap(), "my\\.shop/(?:a|b)");
         assert_eq!(names("shop").full_pattern(r"\Qa.b".to_owned()).unwrap(), r"shop/(?:a\.b)");
+        assert!(names("shop").full_pattern("a)|(.*".to_owned()).is_err(), "it would match other streams");
         assert!(names("default").full_pattern("a|b".to_owned()).is_err());
         assert_eq!(names("shop").local_name("orders"), "default/orders");
         assert_eq!(names("shop").full_name("no name"), "no name");

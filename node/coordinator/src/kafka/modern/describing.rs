@@ -6,7 +6,7 @@ use quorate_cluster_config::{Name, PartitionId};
 use quorate_protocol::{GroupState, MemberId, MemberInfo, MemberSettings};
 
 use super::{ModernGroup, ModernGroupInfo, ModernMember, ModernMemberInfo, heartbeats::LEAVES_FOR_A_WHILE, sessions};
-use crate::kafka::{KafkaGroupInfo, KafkaMemberInfo, consumers};
+use crate::kafka::{KafkaGroupInfo, KafkaMemberInfo, consumers, describing::shown_client};
 
 impl ModernGroup {
     /// The state of the group.
@@ -56,7 +56,7 @@ impl ModernGroup {
             id: member_id(id),
             settings: MemberSettings {
                 instance: member.instance.as_deref().and_then(|instance| Name::parse(instance).ok()),
-                client: format!("{} (Kafka)", member.client),
+                client: shown_client(&member.client, member.instance.as_deref()),
                 topics: self.read_by(member),
                 session_timeout: sessions::SESSION_TIMEOUT,
                 rebalance_timeout: member.rebalance_timeout,

@@ -147,8 +147,8 @@ impl ModernGroup {
         })
     }
 
-    /// Checks that a member may commit offsets for these partitions: no other member may own any of them. With an
-    /// earlier epoch, the member must have owned them since that epoch.
+    /// Checks that a member may commit offsets for these partitions. As in Kafka, the current epoch allows any
+    /// partition. With an earlier epoch, the member must have owned them since that epoch.
     pub(crate) fn check_commit<'a>(
         &self,
         caller: &Caller,
@@ -157,11 +157,7 @@ impl ModernGroup {
         let member = self.members.get(&caller.member).ok_or(KafkaRefusal::UnknownMember)?;
         let has =
             |partition: &PartitionId| member.held.get(partition).is_some_and(|held| held.since <= caller.generation);
-        let is_anothers = |partition: &PartitionId| {
-            !member.held.contains_key(partition)
-                && self.members.values().any(|other| other.held.contains_key(partition))
-        };
-        let may = if caller.generation == member.epoch { !partitions.any(is_anothers) } else { partitions.all(has) };
+        let may = caller.generation == member.epoch || partitions.all(has);
         match member.has_known(caller.generation) && may {
             true => Ok(()),
             false => Err(KafkaRefusal::StaleEpoch),

@@ -11,6 +11,7 @@ use regex_automata::{
     util::syntax,
 };
 
+use super::re2;
 use crate::{Topics, kafka::KafkaRefusal};
 
 /// The longest expression, in bytes.
@@ -56,7 +57,10 @@ impl Patterns {
 }
 
 /// Validates an expression that a member sent.
-pub(super) fn check(pattern: &str) -> Result<(), KafkaRefusal> {
+///
+/// # Errors
+/// [`KafkaRefusal::Pattern`].
+pub fn check(pattern: &str) -> Result<(), KafkaRefusal> {
     if pattern.len() > PATTERN_BYTES_MAX {
         let message = format!("the regular expression has {} bytes, the maximum is {PATTERN_BYTES_MAX}", pattern.len());
         return Err(KafkaRefusal::Pattern(message));
@@ -66,39 +70,16 @@ pub(super) fn check(pattern: &str) -> Result<(), KafkaRefusal> {
 
 /// Names of topics are ASCII, so letters and digits are those of ASCII.
 fn compile(pattern: &str) -> Result<Regex, String> {
-    let pattern = expand_quotes(pattern);
+    let pattern = re2::translate(pattern)?;
     let size = Regex::config().nfa_size_limit(Some(COMPILED_BYTES_MAX));
     let syntax = syntax::Config::new().unicode(false).utf8(false);
     let compiled = Regex::builder().configure(size).syntax(syntax).build(&format!("^(?:{pattern})$"));
-    // The error itself only says which of several expressions is wrong.
-    let reason = |error: &BuildError| error.syntax_error().map_or_else(|| error.to_string(), ToString::to_string);
-    compiled.map_err(|error| reason(&error))
-}
-
-/// Replaces each `\Q…\E` in a regular expression with the escaped text. Kafka uses RE2, which has this syntax, and
-/// Java's `Pattern.quote` writes it. Without `\E`, the quote extends to the end.
-#[must_use]
-pub fn expand_quotes(pattern: &str) -> String {
-    let (mut expanded, mut rest) = (String::with_capacity(pattern.len()), pattern.chars());
-    while let Some(next) = rest.next() {
-        if next != '\\' {
-            expanded.push(next);
-        } else if let Some(quote) = rest.as_str().strip_prefix('Q') {
-            let (literal, after) = quote.split_once(r"\E").unwrap_or((quote, ""));
-            for character in literal.chars() {
-                if r"\.+*?()|[]{}^$#&-~".contains(character) {
-                    expanded.push('\\');
-                }
-                expanded.push(character);
-            }
-            rest = after.chars();
-        } else {
-            // The escaped character may be a backslash, which does not start a quote.
-            expanded.push(next);
-            expanded.extend(rest.next());
-        }
-    }
-    expanded
+    compiled.map_err(|error: BuildError| {
+        // The error itself only says which of several expressions is wrong. A syntax error first quotes the translated
+        // expression, which the user has not written.
+        let reason = error.syntax_error().map_or_else(|| error.to_string(), ToString::to_string);
+        reason.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
+    })
 }
 
 #[cfg(test)]
@@ -117,6 +98,42 @@ mod tests {
         ] {
             let found = compile(pattern).map(|regex| (regex.is_match(matching), regex.is_match(other)));
             assert_eq!(found, Ok((true, false)), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn expressions_have_the_meaning_that_they_have_in_re2() {
+        for (pattern, matching, other) in [
+            (r"\pL+", "Orders", "orders1"),
+            (r"\p{Lu}\p{Ll}\pN\p{Pd}\pP", "Ab1-_", "ab1-_"),
+            (r"(?i)\p{Lu}rders", "oRDERS", "1rders"),
+            (r"a\p{Greek}*", "a", "ab"),
+            (r"\P{Greek}\p{^Latin}\P{^Nd}", "a-1", "aa1"),
+            (r"[\pL\d]+[^\p{Han}\pL]", "a1-", "a1b"),
+            (r"[[:alpha:]]+[[:^alpha:]]", "ab1", "abc"),
+            (r"[\w-.]+", "a-b.c", "a/b"),
+            (r"[a-c-_]+", "a-_", "d"),
+            (r"[a&&b~~[]+", "ab", "c"),
+            (r"[+--]", "-", "."),
+            (r"[]a][^]b]", "aa", "ab"),
+            (r"[a-zäö]+|größe|\x{3b1}", "ab", "A"),
+            (r"[^ä]", "a", "ab"),
+            (r"a{|a{,2}|b{2,}", "bbb", "aa"),
+            (r"\141\x62\_\<?", "ab_", "ab"),
+            (r"(?P<1st>a)(?<x>b)(?i-s:c)", "abC", "Abc"),
+            (r"\Aa\b.\z", "a-", "ab"),
+        ] {
+            let found = compile(pattern).map(|regex| (regex.is_match(matching), regex.is_match(other)));
+            assert_eq!(found, Ok((true, false)), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn invalid_expressions_are_rejected_in_one_line() {
+        for pattern in
+            [r"\p{Klingon}", r"\p", "a)|(b", "(a", "[a", "[z-a]", r"(a)\1", "(?=a)", "*", r"a\", r"\x{", r"\y"]
+        {
+            assert!(compile(pattern).is_err_and(|reason| !reason.contains('\n')), "{pattern}");
         }
     }
 }

@@ -119,3 +119,17 @@ fn offsets_of_topics_that_are_read_stay() {
     assert_eq!(coordinator.call(KafkaRequest::Delete { group: group() }), Ok(KafkaAnswer::Done));
     assert_eq!(coordinator.call(delete()), Err(KafkaRefusal::UnknownGroup));
 }
+
+#[test]
+fn only_kafka_clients_see_a_negative_offset() {
+    for negative in [-1, -2, i64::MIN].map(i64::cast_unsigned) {
+        let mut coordinator = Coordinator::with_offset();
+        assert!(coordinator.commit(outside(), 0, offset(negative, "note")).is_ok());
+        coordinator.move_elsewhere();
+        assert_eq!(coordinator.committed(), [(0, offset(negative, "note"))]);
+        let state = &mut coordinator.state;
+        assert_eq!(state.describe(&group()).unwrap().committed, []);
+        assert_eq!((state.committed_offsets().count(), state.list()[0].committed_partition_count), (0, 0));
+        assert!(state.commit(&group(), Committer::Outside, &[(at(0), Some(negative))], 0).is_err());
+    }
+}

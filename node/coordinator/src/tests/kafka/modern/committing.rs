@@ -17,7 +17,7 @@ impl Client {
 }
 
 #[test]
-fn who_has_lost_a_partition_cannot_commit_it_any_more() {
+fn a_lost_partition_can_be_committed_only_at_the_current_epoch() {
     let mut coordinator = Coordinator::new();
     let (mut one, mut other) = (Client::new("one"), Client::new("other"));
     settle(&mut coordinator, &mut [&mut one]);
@@ -27,7 +27,7 @@ fn who_has_lost_a_partition_cannot_commit_it_any_more() {
     assert_eq!(before.commit(&mut coordinator, lost, 1), Err(KafkaRefusal::StaleEpoch));
     assert!(before.commit(&mut coordinator, kept, 1).is_ok(), "it has had this one since then");
     assert!(other.commit(&mut coordinator, lost, 2).is_ok());
-    assert_eq!(one.commit(&mut coordinator, lost, 1), Err(KafkaRefusal::StaleEpoch), "not with its new epoch either");
+    assert!(one.commit(&mut coordinator, lost, 1).is_ok(), "some applications commit all offsets that they know");
     let ahead = Client { epoch: one.epoch + 1, ..one.clone() };
     assert_eq!(ahead.commit(&mut coordinator, kept, 1), Err(KafkaRefusal::StaleEpoch));
     assert_eq!(ahead.committed(&mut coordinator), Err(KafkaRefusal::StaleEpoch));
