@@ -82,9 +82,9 @@ async fn any_text_names_a_group_of_each_protocol() {
 
 /// Connects as a client from before free-form names.
 async fn older_client(server: &Server) -> QuorateApiClient {
-    let version = (FREE_FORM_GROUPS_SINCE - 1).to_le_bytes();
+    let version = (FREE_FORM_GROUPS_SINCE - 1).to_be_bytes();
     let mut hello = [&b"QRTC"[..], &version, &version, &[0; 4]].concat();
-    hello.extend(crc32c::crc32c(&hello).to_le_bytes());
+    hello.extend(crc32c::crc32c(&hello).to_be_bytes());
     let mut stream = Client::connect(&server.address).await.stream;
     stream.write_all(&hello).await.unwrap();
     stream.read_exact(&mut hello).await.unwrap();

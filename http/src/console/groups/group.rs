@@ -44,7 +44,9 @@ struct Row<'a> {
 
 pub(super) async fn show(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
     let page = content(&caller, &group, &fields).await;
-    let page = page.map(|(name, content)| layout::page(&caller, Section::Groups, &quorate_cluster_config::visible(name.as_str(), ""), content));
+    let page = page.map(|(name, content)| {
+        layout::page(&caller, Section::Groups, &quorate_cluster_config::visible(name.as_str(), ""), content)
+    });
     layout::page_or_problem(&caller, Section::Groups, page)
 }
 
