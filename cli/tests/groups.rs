@@ -146,6 +146,10 @@ fn any_text_names_a_group_and_stays_text() {
     let (name, shown) = ("-$a/b *\x1b[2J\nforged", r"-$a/b *\x1b[2J\nforged");
     assert_eq!(text(&local, &["consume", "orders", &format!("--group={name}")]), "0\n");
     assert_eq!(json(&local, &["group", "list"])[0]["name"], name);
+    let refused = local.run(&["consume", "orders", "--group=-$a 'b'", "--from", "-1"], b"");
+    let command = support::recommended(&String::from_utf8(refused.stderr).unwrap(), "group reset").to_owned();
+    local.paste(&command.replace("reset", "reset --yes"), b"");
+    local.ok(&["group", "delete", "--yes", "--", "-$a 'b'"], b"");
     for command in [
         &["group", "list"][..],
         &["group", "describe", "--", name],

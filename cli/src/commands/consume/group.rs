@@ -105,10 +105,9 @@ impl GroupRead<'_> {
                     "other members may be slow"
                 };
                 return Err(Failure::message(format!(
-                    "no records received for {}, {why}, check `quorate group describe {}{}` or add --follow to wait",
+                    "no records received for {}, {why}, check `quorate group describe {}` or add --follow to wait",
                     humantime::format_duration(context.timeout()),
-                    if self.group.as_str().starts_with('-') { "-- " } else { "" },
-                    quorate_cluster_config::shell_quoted(self.group.as_str())
+                    crate::commands::group::last_argument(&self.group)
                 )));
             }
         }

@@ -161,7 +161,8 @@ fn check_positions(args: &ConsumeArgs) -> Result<(), Failure> {
     if let (From::Newest(count), Some(group)) = (args.from, &args.group) {
         return Err(Failure::Usage(format!(
             "--from -{count} cannot be combined with --group, omit one, or move the group there first with `quorate \
-             group reset {group} --topic {topic} --to -{count}`",
+             group reset --topic {topic} --to -{count} {group}`",
+            group = super::group::last_argument(group),
             topic = args.topic.topic
         )));
     }

@@ -10,6 +10,7 @@ use quorate::Name;
 
 use crate::context::Context;
 use crate::error::Failure;
+use crate::output::shell_quoted;
 
 /// The consumer group that a command works on.
 #[derive(Clone, Debug, Args)]
@@ -17,6 +18,12 @@ pub(crate) struct GroupArg {
     /// The consumer group; put -- before a name that starts with a dash
     #[arg(value_name = "GROUP", value_parser = Name::parse_group)]
     group: Name,
+}
+
+/// Returns a group as the last argument of a recommended command.
+pub(super) fn last_argument(group: &Name) -> String {
+    let end_of_options = if group.as_str().starts_with('-') { "-- " } else { "" };
+    format!("{end_of_options}{}", shell_quoted(group.as_str()))
 }
 
 #[derive(Debug, Subcommand)]
