@@ -58,7 +58,8 @@ pub fn visible_bytes<'a>(bytes: &'a [u8], allowed: &str) -> Cow<'a, [u8]> {
 /// Returns the text as one word of a shell command, quoted if necessary. The result has no control characters.
 #[must_use]
 pub fn shell_quoted(text: &str) -> String {
-    if !text.is_empty() && text.chars().all(|character| character.is_alphanumeric() || "/._-+,:@%".contains(character)) {
+    if !text.is_empty() && text.chars().all(|character| character.is_alphanumeric() || "/._-+,:@%".contains(character))
+    {
         return text.to_owned();
     }
     if !text.contains(is_control) {

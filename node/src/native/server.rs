@@ -21,11 +21,11 @@ use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
     ClientProtocol, ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
-    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
-    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
-    QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse,
-    TasksResponse, TimestampRequest, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
-    TopicsResponse, TrimRequest, TrimResponse,
+    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
+    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
+    QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
+    SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest,
+    TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
 };
 use tarpc::{
     context::Context,

@@ -46,8 +46,8 @@ pub use fetch::{
     OffsetsResponse, PARKED_FETCHES_MAX, ParkedAnswer, ParkedFetch, ServeFrom, TimestampRequest,
 };
 pub use handshake::{
-    FREE_FORM_GROUPS_SINCE, HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE, VERSION_MAX, VERSION_MIN,
-    Verdict, accept_client, answer_hello, connect_client, hear_hello,
+    FREE_FORM_GROUPS_SINCE, HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE,
+    VERSION_MAX, VERSION_MIN, Verdict, accept_client, answer_hello, connect_client, hear_hello,
 };
 pub use health::Problem;
 pub use idempotency::{is_key, stamp_of_key};

@@ -107,7 +107,7 @@ impl GroupRead<'_> {
                 return Err(Failure::message(format!(
                     "no records received for {}, {why}, check `quorate group describe {}` or add --follow to wait",
                     humantime::format_duration(context.timeout()),
-                    crate::commands::group::last_argument(&self.group)
+                    crate::commands::group::last_argument(self.group)
                 )));
             }
         }

@@ -1,6 +1,8 @@
 //! Audit events for client operations other than metadata changes.
 
-use quorate_cluster_config::{ClusterRight, Grant, GroupRight, Name, NamePattern, NodeId, PartitionId, TopicId, TopicRight};
+use quorate_cluster_config::{
+    ClusterRight, Grant, GroupRight, Name, NamePattern, NodeId, PartitionId, TopicId, TopicRight,
+};
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
 use quorate_node_cluster::peers::shortened;

@@ -22,11 +22,7 @@ use super::{
     describe_cluster::{brokers, cluster_view, controller},
 };
 use crate::{
-    session::{
-        Session,
-        names::broker,
-        operations,
-    },
+    session::{Session, names::broker, operations},
     wire::{EncodedResponse, frames::Frame, request_limits::distinct},
 };
 
@@ -81,7 +77,10 @@ async fn handle(
     let described = |topic: &TopicInfo, name: Option<String>| {
         let row = state.topic(topic.id).filter(|_| request.include_topic_authorized_operations);
         let allowed = row.map_or(operations::NOT_REQUESTED, |row| operations::on_topic(&state, names.access(), row));
-        MetadataResponseTopic { topic_authorized_operations: allowed, ..described(topic, name, names.uuid(&state, topic.id), &reachable) }
+        MetadataResponseTopic {
+            topic_authorized_operations: allowed,
+            ..described(topic, name, names.uuid(&state, topic.id), &reachable)
+        }
     };
     let topics = match (requested, found) {
         (Some(requested), Some(found)) => {

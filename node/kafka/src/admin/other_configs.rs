@@ -120,7 +120,8 @@ fn check_access(
     if resource_type != GROUP {
         return names.check_cluster(state, api);
     }
-    let group = Name::parse_group(name).map_err(|error| KafkaError::new(ErrorCode::INVALID_GROUP_ID, error.to_string()))?;
+    let group =
+        Name::parse_group(name).map_err(|error| KafkaError::new(ErrorCode::INVALID_GROUP_ID, error.to_string()))?;
     let needed = if api == ApiKey::DescribeConfigs { GroupAccess::See } else { GroupAccess::Manage };
     let allowed = names.access().check(state, Requirement::Group(&group, needed));
     allowed.map_err(|error| KafkaError { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, ..error.into() })

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use quorate_cluster_config::{ClusterId, DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
+use quorate_cluster_config::{
+    ClusterId, DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName,
+};
 use quorate_coordinator::{check_pattern, expand_quotes};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
