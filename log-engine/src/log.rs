@@ -173,7 +173,7 @@ impl Log {
         let mut position = state.active().extent.end;
         for frame in frames {
             let end = state.active().extent.end;
-            if end > SEGMENT_HEADER_SIZE as u64 && end + frame.disk_size() > self.shared.segment_bytes {
+            if end > SEGMENT_HEADER_SIZE as u64 && end + frame.disk_size() > self.shared.segment_bytes() {
                 self.write(&state, position, std::mem::take(&mut parts), None);
                 begun.push(self.roll(&mut state, Vec::new()));
                 position = state.active().extent.end;
@@ -181,7 +181,7 @@ impl Log {
             state.push(frame, &mut heads, &mut parts);
         }
         self.write(&state, position, parts, Some(done));
-        if !state.next_prepared && state.active().extent.end >= self.shared.segment_bytes / 2 {
+        if !state.next_prepared && state.active().extent.end >= self.shared.segment_bytes() / 2 {
             state.next_prepared = true;
             let (log, number) = (self.shared.clone(), state.next_number);
             self.shared.maintenance.push(MaintenanceJob::Prepare { log, number });

@@ -47,7 +47,7 @@ pub(crate) struct Shared {
     pub(crate) id: u64,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
-    pub(crate) segment_bytes: u64,
+    segment_bytes: AtomicU64,
     pub(crate) payload_bytes_max: u64,
     pub(crate) open_segments: Arc<OpenSegments>,
     pub(crate) maintenance: MaintenanceQueue,
@@ -87,7 +87,7 @@ impl Shared {
             id: IDS.fetch_add(1, Relaxed),
             vfs,
             directory: state.directory.clone(),
-            segment_bytes,
+            segment_bytes: AtomicU64::new(segment_bytes),
             payload_bytes_max,
             open_segments: common.open_segments,
             maintenance: common.maintenance,
@@ -101,6 +101,15 @@ impl Shared {
             troubles: common.troubles,
             journaled: Mutex::default(),
         }
+    }
+
+    /// The size beyond which the active segment must not grow. Existing segments may be larger.
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.segment_bytes.load(Relaxed)
+    }
+
+    pub(crate) fn set_segment_bytes(&self, bytes: u64) {
+        self.segment_bytes.store(bytes, Relaxed);
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {

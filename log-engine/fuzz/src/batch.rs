@@ -53,7 +53,9 @@ pub fn batch(data: &[u8]) -> Outcome {
         header_count_max: if small { 1 } else { 1 << 16 },
     };
     let header = BatchHeader::parse(&batch);
-    if let Ok(header) = &header {
+    if let Ok(header) = &header
+        && quorate_record::log_append_time(&batch).is_none()
+    {
         assert_eq!(header.encode(), batch[..HEADER_SIZE]);
     }
     let (state, possible) = match header.map(|header| header.compression) {

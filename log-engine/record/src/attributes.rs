@@ -1,18 +1,26 @@
-//! The attributes of a batch. Quorate uses only the codec. Kafka's other attributes change the meaning of a batch, so a
-//! batch that sets one of them is rejected.
+//! The attributes of a batch. A producer sets only the codec, and the leader may add the timestamp type. Kafka's other
+//! attributes change the meaning of a batch, so a batch that sets one of them is rejected.
 
+use crate::layout::ATTRIBUTES;
 use crate::{BatchError, Codec};
 
 /// Bits 0 to 2: the codec.
 const CODEC_MASK: i16 = 0b111;
+/// Bit 3: the greatest timestamp in the header is the timestamp of all records.
+pub(crate) const LOG_APPEND_TIME: i16 = 1 << 3;
 
-/// The other attributes that Kafka defines.
+/// The attributes that Kafka defines and a producer must not set.
 const REFUSED: [(i16, &str); 4] = [
-    (1 << 3, "log-append timestamps"),
+    (LOG_APPEND_TIME, "log-append timestamps from a producer"),
     (1 << 4, "transactional batches"),
     (1 << 5, "control batches"),
     (1 << 6, "delete horizons"),
 ];
+
+/// The attributes in the header at the start of `batch`; 0 if it ends before them.
+pub(crate) fn of(batch: &[u8]) -> i16 {
+    batch.get(ATTRIBUTES..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| i16::from_be_bytes(*bytes))
+}
 
 /// Attributes of a batch with this codec.
 pub(crate) fn encode(codec: Codec) -> i16 {

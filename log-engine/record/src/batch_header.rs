@@ -12,8 +12,8 @@ pub type BatchHeader = HeaderOf<Codec>;
 /// [`decode_batch`](crate::decode_batch) decompresses the records of all batches.
 pub type KnownBatchHeader = HeaderOf<Compression>;
 
-/// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec,
-/// because all others are rejected.
+/// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec.
+/// [`log_append_time`](crate::log_append_time) reads the timestamp type, and all others are rejected.
 ///
 /// Invariants of a parsed header: `batch_length >= 49`, `record_count >= 1`, `last_offset_delta == record_count - 1`,
 /// no offset exceeds `i64::MAX`, and the [producer](Self::producer) is valid.
@@ -36,7 +36,7 @@ pub struct HeaderOf<C> {
     /// Timestamp of the first record, milliseconds since the Unix epoch.
     pub base_timestamp: i64,
     /// Greatest timestamp, milliseconds since the Unix epoch, as declared by the producer. The records may contradict
-    /// it.
+    /// it. In a batch with a log-append time, it is that time.
     pub max_timestamp: i64,
     /// Producer id; -1 is none.
     pub producer_id: i64,
@@ -72,7 +72,7 @@ impl BatchHeader {
             batch_length,
             leader_epoch,
             crc: fields.get_u32(),
-            compression: attributes::decode(fields.get_i16())?,
+            compression: attributes::decode(fields.get_i16() & !attributes::LOG_APPEND_TIME)?,
             last_offset_delta: fields.get_i32(),
             base_timestamp: fields.get_i64(),
             max_timestamp: fields.get_i64(),
@@ -139,7 +139,7 @@ impl From<BatchHeader> for KnownBatchHeader {
 }
 
 impl<C: Copy + Into<Codec>> HeaderOf<C> {
-    /// The bytes of the header: the inverse of [`parse`](Self::parse).
+    /// The bytes of the header: the inverse of [`parse`](Self::parse), except for the timestamp type.
     pub fn encode(&self) -> [u8; HEADER_SIZE] {
         let mut bytes = [0; HEADER_SIZE];
         let mut fields = &mut bytes[..];

@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes};
 use crate::compression::Decompressor;
 use crate::cursor::Cursor;
 use crate::layout::HEADER_SIZE;
-use crate::record_decoding::read_timestamp_delta;
+use crate::record_decoding::{Body, read_timestamp_delta};
 use crate::validate::check_intact;
 use crate::{BatchError, BatchHeader, DecodeLimits, RecordError};
 
@@ -30,6 +30,7 @@ pub struct RecordHead {
 #[derive(Debug)]
 pub struct BatchReader {
     header: BatchHeader,
+    log_append_time: Option<i64>,
     /// `None` if no further piece follows.
     decompressor: Option<Decompressor>,
     /// The error that ended decompression. It is reported only once the bytes before it are used up.
@@ -52,11 +53,26 @@ impl BatchReader {
     pub fn new(batch: &Bytes, limits: &DecodeLimits) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(batch)?;
         check_intact(batch, &header)?;
+        Self::of_intact(batch, header, limits)
+    }
+
+    /// Like [`new`](Self::new), for a batch whose size and CRC are already checked.
+    pub(crate) fn of_intact(batch: &Bytes, header: BatchHeader, limits: &DecodeLimits) -> Result<Self, BatchError> {
         let records = batch.slice(HEADER_SIZE..);
         let decompressor = Decompressor::new(header.compression, records.clone(), limits.decompressed_bytes_max)?;
         let memory_size = decompressor.as_ref().map_or(0, Decompressor::memory_size);
         let pending = Cursor::new(if decompressor.is_some() { Bytes::new() } else { records });
-        Ok(Self { header, decompressor, failure: None, memory_size, pending, count: 0, unread_size: 0 })
+        let log_append_time = crate::log_append_time(batch);
+        Ok(Self {
+            header,
+            log_append_time,
+            decompressor,
+            failure: None,
+            memory_size,
+            pending,
+            count: 0,
+            unread_size: 0,
+        })
     }
 
     /// Returns the most memory that decompression takes at once, in bytes. Little of it is allocated before the first
@@ -75,6 +91,26 @@ impl BatchReader {
             self.consume(|part| body.extend_from_slice(part))?;
             body.into()
         };
+        self.check_end().map(|()| body)
+    }
+
+    /// Checks that the key, the value and the headers of the current record can be decoded. Copies them only if they span
+    /// several pieces.
+    pub(crate) fn check_body(&mut self, header_count_max: usize) -> Result<(), BatchError> {
+        let index = self.count - 1;
+        let check = |body: &[u8]| {
+            let checked = Body::parse(Cursor::new(body), header_count_max).and_then(Body::check);
+            checked.map_err(|source| BatchError::MalformedRecord { index, source })
+        };
+        let pending = self.pending.bytes_mut();
+        let Some(body) = pending.get(..self.unread_size) else { return check(&self.body(true)?) };
+        check(body)?;
+        pending.advance(std::mem::take(&mut self.unread_size));
+        self.check_end()
+    }
+
+    /// Checks that nothing follows the current record, if it is the last one.
+    fn check_end(&mut self) -> Result<(), BatchError> {
         if self.count == self.header.record_count {
             self.fill(1);
             match self.pending.remaining() {
@@ -82,7 +118,7 @@ impl BatchReader {
                 count => return Err(self.malformed(RecordError::TrailingBytes { count })),
             }
         }
-        Ok(body)
+        Ok(())
     }
 
     /// Passes the rest of the current record to `sink`.
@@ -134,9 +170,8 @@ impl BatchReader {
         let delta = read_timestamp_delta(&mut self.pending, index).map_err(|error| self.malformed(error))?;
         let size = length.checked_sub(remaining - self.pending.remaining()).ok_or_else(|| self.malformed(invalid))?;
         self.unread_size = size;
-        let (offset, timestamp_ms) =
-            (self.header.base_offset + i64::from(index), self.header.base_timestamp.wrapping_add(delta));
-        Ok(RecordHead { offset, timestamp_ms, size })
+        let timestamp_ms = self.log_append_time.unwrap_or(self.header.base_timestamp.wrapping_add(delta));
+        Ok(RecordHead { offset: self.header.base_offset + i64::from(index), timestamp_ms, size })
     }
 
     /// Returns the error for the current record. If decompression has failed, that is the cause.

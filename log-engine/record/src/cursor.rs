@@ -6,25 +6,45 @@ use crate::varint::{self, VarintError};
 /// Length that stands for null.
 const NULL: i32 = -1;
 
+/// A buffer from which fields are split off. A borrowed slice is faster, because it counts no references.
+pub(crate) trait Input: Buf + AsRef<[u8]> {
+    /// Removes and returns the first `size` bytes, which must exist.
+    fn split_front(&mut self, size: usize) -> Self;
+}
+
+impl Input for Bytes {
+    fn split_front(&mut self, size: usize) -> Self {
+        self.split_to(size)
+    }
+}
+
+impl Input for &[u8] {
+    fn split_front(&mut self, size: usize) -> Self {
+        let (front, rest) = self.split_at(size);
+        *self = rest;
+        front
+    }
+}
+
 /// Reads the fields of records, front to back, as slices of one buffer.
 ///
 /// Every length is checked against what remains before it is used. Each method takes the name of the field, for errors.
 #[derive(Clone, Debug)]
-pub(crate) struct Cursor {
-    remaining: Bytes,
+pub(crate) struct Cursor<B = Bytes> {
+    remaining: B,
 }
 
-impl Cursor {
-    pub(crate) fn new(bytes: Bytes) -> Self {
+impl<B: Input> Cursor<B> {
+    pub(crate) fn new(bytes: B) -> Self {
         Self { remaining: bytes }
     }
 
     pub(crate) fn remaining(&self) -> usize {
-        self.remaining.len()
+        self.remaining.remaining()
     }
 
     /// Returns the bytes that remain.
-    pub(crate) fn bytes_mut(&mut self) -> &mut Bytes {
+    pub(crate) fn bytes_mut(&mut self) -> &mut B {
         &mut self.remaining
     }
 
@@ -33,13 +53,15 @@ impl Cursor {
     }
 
     pub(crate) fn varint(&mut self, field: &'static str) -> Result<i32, RecordError> {
-        let (value, size) = varint::read_varint(&self.remaining).map_err(|error| named(error, field, i32::BITS))?;
+        let (value, size) =
+            varint::read_varint(self.remaining.as_ref()).map_err(|error| named(error, field, i32::BITS))?;
         self.remaining.advance(size);
         Ok(value)
     }
 
     pub(crate) fn varlong(&mut self, field: &'static str) -> Result<i64, RecordError> {
-        let (value, size) = varint::read_varlong(&self.remaining).map_err(|error| named(error, field, i64::BITS))?;
+        let (value, size) =
+            varint::read_varlong(self.remaining.as_ref()).map_err(|error| named(error, field, i64::BITS))?;
         self.remaining.advance(size);
         Ok(value)
     }
@@ -51,19 +73,19 @@ impl Cursor {
     }
 
     /// A length and that many bytes.
-    pub(crate) fn bytes(&mut self, field: &'static str) -> Result<Bytes, RecordError> {
+    pub(crate) fn bytes(&mut self, field: &'static str) -> Result<B, RecordError> {
         let length = self.count(field, 1)?;
-        Ok(self.remaining.split_to(length))
+        Ok(self.remaining.split_front(length))
     }
 
     /// A length and that many bytes, or the length for null.
-    pub(crate) fn nullable_bytes(&mut self, field: &'static str) -> Result<Option<Bytes>, RecordError> {
+    pub(crate) fn nullable_bytes(&mut self, field: &'static str) -> Result<Option<B>, RecordError> {
         let found = self.varint(field)?;
         if found == NULL {
             return Ok(None);
         }
         let length = self.checked(field, found, 1)?;
-        Ok(Some(self.remaining.split_to(length)))
+        Ok(Some(self.remaining.split_front(length)))
     }
 
     fn checked(&self, field: &'static str, found: i32, element_size_min: usize) -> Result<usize, RecordError> {

@@ -10,7 +10,7 @@ pub const LEADER_EPOCH: usize = BATCH_LENGTH + size_of::<i32>();
 pub const MAGIC: usize = LEADER_EPOCH + size_of::<i32>();
 /// CRC-32C (Castagnoli) of all bytes from [`ATTRIBUTES`] to the end of the batch, `u32`.
 pub const CRC: usize = MAGIC + size_of::<i8>();
-/// Flags, `i16`: the codec in the lowest three bits, everything else zero.
+/// Flags, `i16`: the codec in the lowest three bits, then the timestamp type, everything else zero.
 pub const ATTRIBUTES: usize = CRC + size_of::<u32>();
 /// Offset of the last record minus the base offset, `i32`.
 pub const LAST_OFFSET_DELTA: usize = ATTRIBUTES + size_of::<i16>();

@@ -2,7 +2,7 @@
 //!
 //! A batch keeps the same bytes end to end: the producer sends them, Raft replicates them, the disk stores them, and
 //! the consumer gets them. This crate builds batches ([`BatchBuilder`]), checks them where they enter the system
-//! ([`validate`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
+//! ([`validate`], [`RecordsCheck`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
 //! A [`RecordReader`] decodes them incrementally, within a memory limit.
 //!
 //! A batch is a 61-byte big-endian header ([`layout`]), followed by the records, which may be compressed. The CRC-32C
@@ -15,8 +15,8 @@
 //! Quorate's own clients write batches with LZ4, Zstandard or no compression. [`validate_of_kafka`] also accepts
 //! batches from Kafka clients, and [`decode_batch`] reads them.
 //!
-//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not support transactions, control batches,
-//! log-append timestamps or Kafka's older message formats.
+//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not support transactions, control batches
+//! or Kafka's older message formats.
 //!
 //! ```
 //! use quorate_record::{BatchBuilder, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
@@ -33,6 +33,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod append_time;
 mod attributes;
 mod batch_builder;
 mod batch_error;
@@ -50,11 +51,13 @@ mod record_decoding;
 mod record_encoding;
 mod record_error;
 mod record_reader;
+mod records_check;
 mod records_iter;
 mod stamp;
 mod validate;
 mod varint;
 
+pub use append_time::{log_append_time, with_log_append_time, without_log_append_time};
 pub use batch_builder::BatchBuilder;
 pub use batch_error::BatchError;
 pub use batch_header::{BatchHeader, HeaderOf, KnownBatchHeader};
@@ -68,6 +71,7 @@ pub use producer_stamp::{ProducerStamp, advance_sequence};
 pub use record::{Header, Record};
 pub use record_error::RecordError;
 pub use record_reader::{ReadStep, RecordReader, Undecodable};
+pub use records_check::RecordsCheck;
 pub use records_iter::{DecodeLimits, DecodedRecord, RecordsIter, decode_batch};
 pub use stamp::{UNSTAMPED_BASE_OFFSET, UNSTAMPED_LEADER_EPOCH, stamp};
 pub use validate::{BatchLimits, validate, validate_of_kafka, verify_crc};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::cursor::Cursor;
+use crate::cursor::{Cursor, Input};
 use crate::{Header, Record, RecordError};
 
 /// A header has a key length and a value length, one byte each.
@@ -22,16 +22,16 @@ pub(crate) fn read_timestamp_delta(record: &mut Cursor, index: i32) -> Result<i6
 }
 
 /// The key and the value of a record, and its headers, which are not decoded yet.
-pub(crate) struct Body {
-    key: Option<Bytes>,
-    value: Option<Bytes>,
+pub(crate) struct Body<B> {
+    key: Option<B>,
+    value: Option<B>,
     header_count: usize,
-    headers: Cursor,
+    headers: Cursor<B>,
 }
 
-impl Body {
+impl<B: Input> Body<B> {
     /// Parses the fields from the key on. Allocates nothing.
-    pub(crate) fn parse(mut body: Cursor, header_count_max: usize) -> Result<Self, RecordError> {
+    pub(crate) fn parse(mut body: Cursor<B>, header_count_max: usize) -> Result<Self, RecordError> {
         let (key, value) = (body.nullable_bytes("key length")?, body.nullable_bytes("value length")?);
         let header_count = body.count("header count", HEADER_SIZE_MIN)?;
         if header_count > header_count_max {
@@ -48,19 +48,30 @@ impl Body {
         }
     }
 
-    pub(crate) fn into_record(self, timestamp_ms: i64) -> Result<Record, RecordError> {
-        let Self { key, value, header_count, headers: mut remaining } = self;
-        let mut headers = Vec::with_capacity(header_count.min(HEADERS_TRUSTED));
-        for _ in 0..header_count {
-            let key = remaining.bytes("header key length")?;
-            let key = str::from_utf8(&key)
-                .map_err(|error| RecordError::HeaderKeyNotUtf8 { valid_up_to: error.valid_up_to() })?
-                .to_owned();
-            headers.push(Header { key, value: remaining.nullable_bytes("header value length")? });
+    /// Checks that the headers can be decoded. Allocates nothing.
+    pub(crate) fn check(mut self) -> Result<(), RecordError> {
+        self.read_headers(|_, _| {})
+    }
+
+    /// Passes the key and the value of each header to `sink`.
+    fn read_headers(&mut self, mut sink: impl FnMut(&str, Option<B>)) -> Result<(), RecordError> {
+        for _ in 0..self.header_count {
+            let key = self.headers.bytes("header key length")?;
+            let key = str::from_utf8(key.as_ref())
+                .map_err(|error| RecordError::HeaderKeyNotUtf8 { valid_up_to: error.valid_up_to() })?;
+            sink(key, self.headers.nullable_bytes("header value length")?);
         }
-        match remaining.remaining() {
-            0 => Ok(Record { key, value, headers, timestamp_ms }),
+        match self.headers.remaining() {
+            0 => Ok(()),
             count => Err(RecordError::TrailingBytes { count }),
         }
+    }
+}
+
+impl Body<Bytes> {
+    pub(crate) fn into_record(mut self, timestamp_ms: i64) -> Result<Record, RecordError> {
+        let mut headers = Vec::with_capacity(self.header_count.min(HEADERS_TRUSTED));
+        self.read_headers(|key, value| headers.push(Header { key: key.to_owned(), value }))?;
+        Ok(Record { key: self.key, value: self.value, headers, timestamp_ms })
     }
 }

@@ -48,6 +48,7 @@ pub struct DecodedRecord {
 #[derive(Clone, Debug)]
 pub struct RecordsIter {
     header: KnownBatchHeader,
+    log_append_time: Option<i64>,
     header_count_max: usize,
     records: Cursor,
     /// Position of the next record in the batch; equals the record count at the end.
@@ -63,15 +64,21 @@ pub struct RecordsIter {
 /// # Errors
 ///
 /// If the header, the size, the CRC or the compression is wrong, or a limit is exceeded. A malformed record only yields
-/// an error when the iteration reaches it. The leader does not validate individual records, so any producer can write a
-/// malformed one.
+/// an error when the iteration reaches it. Batches that older builds have appended may contain one.
 pub fn decode_batch(batch: Bytes, limits: &DecodeLimits) -> Result<RecordsIter, BatchError> {
     let header = BatchHeader::parse(&batch)?;
     check_intact(&batch, &header)?;
     let records =
         compression::decompress(header.compression, &batch.slice(HEADER_SIZE..), limits.decompressed_bytes_max)?;
     let header_count_max = limits.header_count_max;
-    Ok(RecordsIter { header: header.into(), header_count_max, records: Cursor::new(records), index: 0 })
+    let log_append_time = crate::log_append_time(&batch);
+    Ok(RecordsIter {
+        header: header.into(),
+        log_append_time,
+        header_count_max,
+        records: Cursor::new(records),
+        index: 0,
+    })
 }
 
 impl RecordsIter {
@@ -82,7 +89,8 @@ impl RecordsIter {
 
     fn decode_next(&mut self) -> Result<DecodedRecord, RecordError> {
         let mut body = Cursor::new(self.records.bytes("record length")?);
-        let timestamp_ms = self.header.base_timestamp.wrapping_add(read_timestamp_delta(&mut body, self.index)?);
+        let delta = read_timestamp_delta(&mut body, self.index)?;
+        let timestamp_ms = self.log_append_time.unwrap_or(self.header.base_timestamp.wrapping_add(delta));
         let record = Body::parse(body, self.header_count_max)?.into_record(timestamp_ms)?;
         if self.index == self.header.last_offset_delta && self.records.remaining() > 0 {
             return Err(RecordError::TrailingBytes { count: self.records.remaining() });

@@ -1,7 +1,7 @@
-//! Validation of a batch as a whole. Individual records are not checked.
+//! Validation of a batch as a whole. [`RecordsCheck`](crate::RecordsCheck) checks its records.
 
 use crate::layout::{ATTRIBUTES, CRC, HEADER_SIZE};
-use crate::{BatchError, BatchHeader};
+use crate::{BatchError, BatchHeader, attributes};
 
 /// The limits that the leader sets for producers' batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub fn validate_of_kafka(batch: &[u8], limits: &BatchLimits) -> Result<BatchHead
 }
 
 fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader) -> Result<BatchHeader, BatchError> {
+    // Parsing ignores the timestamp type, which only the leader may set.
+    attributes::decode(attributes::of(batch))?;
     let BatchLimits { batch_bytes_max, record_count_max } = *limits;
     if header.total_size() > batch_bytes_max {
         return Err(BatchError::TooLarge { size: header.total_size(), size_max: batch_bytes_max });

@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
+use std::ops::RangeInclusive;
+
 use bytes::{BufMut, Bytes};
 use quorate_record::{
-    BatchError, BatchLimits, Compression, DecodeLimits, DecodedRecord, RecordError, decode_batch, validate,
-    validate_of_kafka,
+    BatchBuilder, BatchError, BatchHeader, BatchLimits, Compression, DecodeLimits, DecodedRecord, ProducerStamp,
+    Record, RecordError, RecordsCheck, decode_batch, validate, validate_of_kafka,
 };
 
 const LIMITS: DecodeLimits = DecodeLimits { decompressed_bytes_max: 1 << 20, header_count_max: 3 };
@@ -43,7 +45,14 @@ fn batch_of(attributes: i16, record_count: i32, records: &[u8]) -> Bytes {
 }
 
 fn decode(batch: Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
-    decode_batch(batch, &LIMITS)?.collect()
+    let decoded: Result<Vec<_>, _> = decode_batch(batch.clone(), &LIMITS).and_then(Iterator::collect);
+    let checked = check(&batch, usize::MAX);
+    assert_eq!(checked.is_ok(), decoded.is_ok(), "a leader accepts exactly what readers decode: {checked:?}");
+    decoded
+}
+
+fn check(batch: &Bytes, record_size_max: usize) -> Result<Option<RangeInclusive<i64>>, BatchError> {
+    RecordsCheck::new(batch, BatchHeader::parse(batch)?, &LIMITS, record_size_max)?.run()
 }
 
 fn record_error(record_count: i32, records: &[u8]) -> (i32, RecordError) {
@@ -150,6 +159,26 @@ fn header_counts_are_bounded_by_the_bytes_and_by_the_limit() {
     assert_eq!(decode(batch_of(0, 1, &three)).unwrap()[0].record.headers.len(), 3);
     let four = [28, 0, 0, 0, 1, 1, 8, 0, 1, 0, 1, 0, 1, 0, 1];
     assert_eq!(record_error(1, &four), (0, RecordError::TooManyHeaders { header_count_max: 3, found: 4 }));
+}
+
+#[test]
+fn the_check_reads_records_that_span_pieces_and_reports_their_timestamps() {
+    for compression in [Compression::None, Compression::Lz4, Compression::Zstd] {
+        let build = |timestamps: &[i64], header_count: usize| {
+            let mut builder = BatchBuilder::new(compression);
+            for timestamp_ms in timestamps {
+                let record = Record::new(vec![7; 200_000], *timestamp_ms);
+                builder.push(&(0..header_count).fold(record, |record, _| record.with_header("é", "v")));
+            }
+            builder.build(ProducerStamp::NONE).unwrap()
+        };
+        assert_eq!(check(&build(&[50, -1, 90, 20], 3), 201_000), Ok(Some(20..=90)));
+        assert_eq!(check(&build(&[-1], 0), 201_000), Ok(None));
+        let source = RecordError::TooManyHeaders { header_count_max: 3, found: 4 };
+        assert_eq!(check(&build(&[1], 4), 201_000), Err(BatchError::MalformedRecord { index: 0, source }));
+        let source = RecordError::TooLargeToRead { size: 200_005, size_max: 200_004 };
+        assert_eq!(check(&build(&[1], 0), 200_004), Err(BatchError::MalformedRecord { index: 0, source }));
+    }
 }
 
 #[test]

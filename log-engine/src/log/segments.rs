@@ -43,6 +43,12 @@ impl Log {
         state.segments.iter().map(info).collect()
     }
 
+    /// Changes [`LogOptions::segment_bytes`](crate::LogOptions::segment_bytes). If the active segment is larger already,
+    /// the next append seals it.
+    pub fn set_segment_bytes(&self, bytes: u64) {
+        self.shared.set_segment_bytes(bytes);
+    }
+
     /// The greatest leader time of all entries, milliseconds since 1970; 0 if none has one.
     #[must_use]
     pub fn newest_time_ms(&self) -> i64 {

@@ -144,7 +144,9 @@ impl TimeLookup {
             match walk.find() {
                 Ok(Some(found)) => match greatest_of(&mut walk, &found) {
                     Ok(greatest_ms) => {
-                        times.observe(&found, walk.position, greatest_ms, self.log.segment_bytes);
+                        // The segment may have been written with a larger limit.
+                        let segment_bytes = self.log.segment_bytes().max(part.stretch.extent.end);
+                        times.observe(&found, walk.position, greatest_ms, segment_bytes);
                     }
                     Err(error) => break Err(failed(error)),
                 },

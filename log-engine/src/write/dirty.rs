@@ -90,7 +90,7 @@ impl Dirty {
             // No append waits for the sync of a journaled segment, and the zeros of a thousand mostly idle logs would
             // fill the memory.
             if is_small && !is_journaled && self.end > self.file.written_to() {
-                let zeros = zeros_to_step(self.end, self.log.segment_bytes);
+                let zeros = zeros_to_step(self.end, self.log.segment_bytes());
                 written_to += zeros.len() as u64;
                 slices.push(IoSlice::new(zeros));
             }

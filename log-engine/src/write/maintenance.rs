@@ -144,7 +144,7 @@ fn prepare(log: &Shared, number: u64) -> io::Result<()> {
         return Ok(());
     }
     drop(state);
-    match roll::create(&*log.vfs, &log.directory, number, log.segment_bytes) {
+    match roll::create(&*log.vfs, &log.directory, number, log.segment_bytes()) {
         Ok(prepared) => preparation.ready = Some(prepared),
         // The writer thread has created the file first.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}

@@ -22,6 +22,21 @@ fn numbers(fixture: &Fixture) -> Vec<u64> {
 }
 
 #[test]
+fn a_new_segment_size_applies_from_the_next_append() {
+    let mut fixture = ten();
+    let before = numbers(&fixture).len();
+    fixture.log().set_segment_bytes(1 << 20);
+    fixture.append_batches(1, 10);
+    assert_eq!(numbers(&fixture).len(), before);
+    fixture.log().set_segment_bytes(700);
+    fixture.append_batches(1, 1);
+    assert_eq!(numbers(&fixture).len(), before + 1);
+    fixture.barrier();
+    fixture.power_cut_and_open(PowerCut::LoseAll).unwrap();
+    assert_eq!((numbers(&fixture).len(), fixture.log().next_index()), (before + 1, 21));
+}
+
+#[test]
 fn the_segments_tell_where_they_begin_and_what_of_them_is_on_stable_storage() {
     let mut fixture = ten();
     let check = |segments: &[SegmentInfo]| {

@@ -10,6 +10,7 @@ use crate::{
     auth::Logins,
     coordinators::Coordinators,
     limits::{ConnectionTable, RequestMemory},
+    partitions::validation::VALIDATION_BYTES,
     quotas::Usage,
 };
 
@@ -36,6 +37,8 @@ pub struct Broker {
     pub(crate) request_memory: RequestMemory,
     /// Bytes of appends in flight.
     pub(crate) append_bytes: Arc<Budget>,
+    /// Bytes of memory for decompressing appended batches.
+    pub(crate) validation_bytes: Arc<Budget>,
     /// Bytes of fetched records that wait to be sent.
     pub(crate) fetch_bytes: Arc<Budget>,
     /// Slots for fetches that wait for records.
@@ -56,6 +59,7 @@ impl Broker {
             coordinators: Coordinators::default(),
             request_memory: RequestMemory::default(),
             append_bytes: Budget::new(limits.append_bytes_in_flight),
+            validation_bytes: Budget::new(VALIDATION_BYTES),
             fetch_bytes: Budget::new(limits.fetch_bytes_in_flight),
             parked_fetches: Budget::new(PARKED_FETCHES_MAX),
             cluster,

@@ -8,7 +8,7 @@ use quorate_metadata::MetadataRefusal;
 use quorate_node_cluster::{ExecuteError, InviteError};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::{AppendError, LookupError, Outcome, ProposeError};
-use quorate_record::BatchError;
+use quorate_record::{BatchError, RecordError};
 
 pub(crate) fn not_ready() -> ApiError {
     ApiError::new(ErrorCode::NotReady, "the node is not part of a cluster yet; try again")
@@ -96,10 +96,22 @@ pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError
 
 pub(crate) fn of_batch(error: &BatchError) -> ApiError {
     let code = match error {
-        BatchError::TooLarge { .. } | BatchError::TooManyRecords { .. } => ErrorCode::TooLarge,
+        BatchError::TooLarge { .. }
+        | BatchError::TooManyRecords { .. }
+        | BatchError::DecompressedTooLarge { .. }
+        | BatchError::ForeignTooLarge { .. }
+        | BatchError::MalformedRecord { source: RecordError::TooLargeToRead { .. }, .. } => ErrorCode::TooLarge,
         _ => ErrorCode::CorruptBatch,
     };
-    ApiError::new(code, format!("the record batch was rejected: {error}"))
+    let cause = match error {
+        BatchError::MalformedRecord { index, source: RecordError::TooLargeToRead { size, size_max } } => {
+            format!("record {index} has {size} bytes once decompressed, the limit is {size_max}")
+        }
+        BatchError::MalformedRecord { index, source } => format!("record {index} would be unreadable: {source}"),
+        error => error.to_string(),
+    };
+    let advice = if code == ErrorCode::TooLarge { "; send fewer or smaller records" } else { "" };
+    ApiError::new(code, format!("the record batch was rejected: {cause}{advice}"))
 }
 
 /// Returns the error for a feature that needs a higher metadata level.

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 /// Responds when enough records are visible or the wait time has elapsed.
 pub(super) async fn fetch(
     session: &ClientSession,
+    version: u16,
     request: FetchRequest,
     deadline: Instant,
 ) -> Result<FetchResponse, ApiError> {
@@ -29,7 +30,7 @@ pub(super) async fn fetch(
     let bytes_min = (request.min_bytes as usize).clamp(1, bytes_max);
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let reader = PartitionReader::open(member, id, request.offset, request.serve_from)?;
+    let reader = PartitionReader::open(member, id, request.offset, request.serve_from)?.for_version(version);
     let mut wanted = request.offset;
     loop {
         reader.check()?;

@@ -88,6 +88,7 @@ impl Parked {
 
 pub(super) async fn fetch_any(
     session: &ClientSession,
+    version: u16,
     parked: &Parked,
     request: FetchAnyRequest,
     deadline: Instant,
@@ -96,7 +97,7 @@ pub(super) async fn fetch_any(
     let (member, access, slots) = (session.member()?, &session.access, session.parking_budget());
     let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, fetch));
     match parked.wait(request.restart, new, until).await {
-        Some(completed) => Ok(respond(member, session, &completed)),
+        Some(completed) => Ok(respond(member, session, version, &completed)),
         None => {
             let message = format!("a connection can have at most {PARKED_FETCHES_MAX} parked fetches");
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -128,7 +129,7 @@ fn park(member: &Member, slots: &ClientBudget, access: &Access, fetch: ParkedFet
 }
 
 /// Builds the response for completed fetches, with as many batches as fit.
-fn respond(member: &Member, session: &ClientSession, completed: &[ParkedFetch]) -> FetchAnyResponse {
+fn respond(member: &Member, session: &ClientSession, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
     let mut response = FetchAnyResponse::without_batches(completed.iter().copied());
     let Some(claim) = session.fetch_budget().try_claim(RESPONSE_BYTES_MAX) else {
         // The client's next fetches wait for memory.
@@ -137,6 +138,7 @@ fn respond(member: &Member, session: &ClientSession, completed: &[ParkedFetch]) 
     let (mut batches, mut remaining) = (SharedBatches::default(), RESPONSE_BYTES_MAX);
     for (fetch, entry) in zip(completed, &mut response.answers) {
         let Ok(reader) = reader(member, &session.access, fetch) else { continue };
+        let reader = reader.for_version(version);
         let high_watermark = reader.visible_end();
         if let Some(size) = reader.read_cached(fetch.max_bytes as usize, remaining, &mut batches) {
             remaining -= size;

@@ -59,7 +59,7 @@ pub(crate) async fn serve(session: ClientSession, version: u16, stream: Stream) 
     let _seen = session.begin(ClientProtocol::Quorate(version));
     let session = Arc::new(session);
     let server = Server { session: session.clone(), version, connection: Connection::new(), parked: Arc::default() };
-    let mut serving = pin!(server.serve_requests(stream));
+    let mut serving = Box::pin(server.serve_requests(stream));
     tokio::select! {
         () = &mut serving => {}
         why = access::until_revoked(&session.broker.cluster, &session.access) => {
@@ -109,7 +109,7 @@ impl Server {
                 tokio::spawn(request.execute(serve_with(move |_, _| async move {
                     let result = match queued.taken().await {
                         Ok(admitted) => admitted.finish().await,
-                        Err(error) => Err(error),
+                        Err(rejection) => Err(rejection.into()),
                     };
                     drop(busy);
                     Ok(QuorateApiResponse::Produce(result))
@@ -140,9 +140,9 @@ impl Server {
         |state, topic| self.session.access.sees(state, topic)
     }
 
-    fn check(&self, append: ProduceRequest) -> Result<append::Checked, ApiError> {
+    fn check(&self, append: ProduceRequest) -> Result<append::Checked, append::AppendRejection> {
         let member = self.session.member()?;
-        Ok(append::check(member, &self.session.append_budget(), append, append::Author::Sdk(self.version), None)?)
+        append::check(member, &self.session, append, append::Author::Sdk(self.version), None)
     }
 }
 
@@ -251,12 +251,13 @@ impl QuorateApi for Server {
     }
 
     async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
-        let fetched = fetch::fetch(&self.session, request, work_until(context.deadline)).await;
+        let fetched = fetch::fetch(&self.session, self.version, request, work_until(context.deadline)).await;
         fetched.map_err(|error| error.for_version(self.version))
     }
 
     async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {
-        parked_fetches::fetch_any(&self.session, &self.parked, request, work_until(context.deadline)).await
+        parked_fetches::fetch_any(&self.session, self.version, &self.parked, request, work_until(context.deadline))
+            .await
     }
 
     async fn trim(self, context: Context, request: TrimRequest) -> Result<TrimResponse, ApiError> {

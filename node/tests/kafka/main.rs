@@ -26,4 +26,5 @@ mod server;
 mod streams;
 mod tools;
 mod topic_uuids;
+mod validation;
 mod versions;

@@ -11,7 +11,9 @@ use quorate_metadata::{KafkaBatches, KeyedBatches};
 use quorate_record::BatchHeader;
 
 use super::{
-    Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry, expiry::Departures, retain::FirstTimes,
+    Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry,
+    expiry::Departures,
+    retain::{FirstTimes, SegmentSpans},
 };
 use crate::{
     clock::WallClock,
@@ -65,6 +67,16 @@ pub enum AppendKind {
         /// Proof that all nodes can read such batches.
         supported: KafkaBatches,
     },
+}
+
+impl AppendKind {
+    pub(super) fn frame_kind(self) -> FrameKind {
+        match self {
+            Self::Native { .. } => FrameKind::Batch,
+            Self::Keyed { .. } => FrameKind::KeyedBatch,
+            Self::Kafka { .. } => FrameKind::KafkaBatch,
+        }
+    }
 }
 
 /// A batch that a majority has on stable storage.
@@ -142,6 +154,7 @@ pub struct PartitionReplica {
     /// Producers that are about to be forgotten.
     pub(super) departures: Departures,
     pub(super) first_times: Mutex<FirstTimes>,
+    pub(super) segment_spans: Mutex<SegmentSpans>,
 }
 
 impl PartitionReplica {
@@ -170,7 +183,7 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        Ok(Self { raft, machine, clock, cold_reads, queue, departures, first_times })
+        Ok(Self { raft, machine, clock, cold_reads, queue, departures, first_times, segment_spans: Mutex::default() })
     }
 
     /// The part that all replicas share, of partitions and of the metadata.
@@ -191,11 +204,31 @@ impl PartitionReplica {
         header: &BatchHeader,
         claim: impl Send + Sync + 'static,
     ) -> AppendTicket {
-        let (kind, expected_end_offset, term) = match kind {
-            AppendKind::Native { expected_end_offset } => (FrameKind::Batch, expected_end_offset, None),
-            AppendKind::Keyed { expected_end_offset, .. } => (FrameKind::KeyedBatch, expected_end_offset, None),
-            AppendKind::Kafka { term, .. } => (FrameKind::KafkaBatch, None, term),
+        self.append_at(self.now_ms(), kind, batch, header, claim).await
+    }
+
+    /// The leader time of an entry that is proposed now, milliseconds since 1970.
+    #[must_use]
+    pub fn now_ms(&self) -> i64 {
+        self.clock.now_ms()
+    }
+
+    /// As [`append`](Self::append), with a leader time that the caller has just read from [`now_ms`](Self::now_ms).
+    pub async fn append_at(
+        &self,
+        leader_time_ms: i64,
+        kind: AppendKind,
+        batch: Bytes,
+        header: &BatchHeader,
+        claim: impl Send + Sync + 'static,
+    ) -> AppendTicket {
+        let (expected_end_offset, term) = match kind {
+            AppendKind::Native { expected_end_offset } | AppendKind::Keyed { expected_end_offset, .. } => {
+                (expected_end_offset, None)
+            }
+            AppendKind::Kafka { term, .. } => (None, term),
         };
+        let kind = kind.frame_kind();
         let is_keyed = kind == FrameKind::KeyedBatch;
         let known = if is_keyed { self.known_by_key(header) } else { self.known(header) };
         if let Some(known) = known {
@@ -204,7 +237,6 @@ impl PartitionReplica {
         if !is_keyed {
             self.make_room(header, kind == FrameKind::KafkaBatch).await;
         }
-        let leader_time_ms = self.clock.now_ms();
         let append = Append { index: 0, batch: header, kind, expected_end_offset, leader_time_ms };
         if self.refusal(&append).is_some() {
             // Only the leader may reject, and a later leader must not accept the same batch. So confirm leadership first.

@@ -1,4 +1,4 @@
-//! Deletes records that a topic no longer retains.
+//! Deletes records that a topic no longer retains, and seals the segments in which they are deleted.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,14 +15,33 @@ const LOOK_BYTES: usize = 16 << 10;
 /// `None` if none was found.
 pub(super) type FirstTimes = BTreeMap<u64, Option<i64>>;
 
+/// The limits on the time that one segment spans. The shorter one applies.
+#[derive(Debug, Default)]
+pub(super) struct SegmentSpans {
+    of_retention: Option<Duration>,
+    of_topic: Option<Duration>,
+}
+
 impl PartitionReplica {
+    /// Limits the size of the active and all later segments, and the time that each spans. Call this on all replicas.
+    pub fn limit_segments(&self, bytes: u64, span: Option<Duration>) {
+        self.raft.store().log().set_segment_bytes(bytes);
+        self.limit_spans(|spans| spans.of_topic = span);
+    }
+
+    fn limit_spans(&self, change: impl FnOnce(&mut SegmentSpans)) {
+        let mut spans = self.segment_spans.lock();
+        change(&mut spans);
+        self.raft.store().finish_by_age(spans.of_retention.into_iter().chain(spans.of_topic).min(), self.seed());
+    }
+
     /// As the leader, deletes the records that the retention does not keep; returns the new log start offset if it has
     /// moved. Call this on all replicas, twice per `interval`: it also makes them seal their segments in time.
     ///
     /// # Errors
     /// As [`PartitionReplica::trim`].
     pub async fn retain(&self, retention: &Retention, interval: Duration) -> Result<Option<u64>, AppendError> {
-        self.raft.store().finish_by_age(retention.stretch(interval), self.seed());
+        self.limit_spans(|spans| spans.of_retention = retention.stretch(interval));
         if self.check_leader().is_err() {
             return Ok(None);
         }

@@ -1,11 +1,49 @@
 //! The leader's fast path for batches that need no log entry: duplicates, and batches that are certain to be rejected.
 
+use std::time::Duration;
+
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
 
-use super::{Append, Appended, Outcome, PartitionReplica, ProducerEntry};
+use super::{Append, AppendKind, Appended, Outcome, PartitionReplica, ProducerEntry};
+use crate::replica::ProposeError;
+
+/// The interval between checks whether a producer's proposed batches have reached the log.
+const QUEUE_INTERVAL: Duration = Duration::from_millis(2);
 
 impl PartitionReplica {
+    /// Returns the result of an earlier attempt that appended this batch, or `None` if there is none. Call this before
+    /// rejecting a batch by a rule that can change between attempts. Waits for an attempt that is not committed yet, so
+    /// the caller needs a deadline.
+    ///
+    /// # Errors
+    /// When this replica does not lead, or no majority responds.
+    pub async fn earlier_attempt(
+        &self,
+        kind: AppendKind,
+        batch: &BatchHeader,
+    ) -> Result<Option<Appended>, ProposeError> {
+        if batch.producer_id < 0 {
+            return Ok(None);
+        }
+        let append = Append { index: 0, batch, kind: kind.frame_kind(), expected_end_offset: None, leader_time_ms: 0 };
+        loop {
+            // Afterward, the log has every batch that an earlier leader has committed.
+            self.raft.linearize().await?;
+            // Read in this order: a batch moves from the queue into the log, and is then committed.
+            let (is_queued, high_watermark) = (self.queue.has(batch.producer_id), self.high_watermark());
+            let outcome = self.machine.tracker().state().refusal(&append);
+            match outcome {
+                Some(Outcome::Duplicate { base_offset }) if base_offset < high_watermark => {
+                    return Ok(Some(Appended { base_offset, leader_epoch: self.term(), duplicate: true }));
+                }
+                Some(Outcome::Duplicate { base_offset }) => self.wait_for(base_offset).await,
+                _ if is_queued => tokio::time::sleep(QUEUE_INTERVAL).await,
+                _ => return Ok(None),
+            }
+        }
+    }
+
     /// Returns the rejection of the batch if committed entries alone determine it, regardless of entries in flight.
     pub(super) fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
         let committed = *self.machine.committed().borrow();

@@ -101,6 +101,18 @@ impl Writer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_segment_spans_at_most_the_time_that_its_topic_allows() {
+    let mut writer = Writer::start().await;
+    writer.cluster.partition(writer.leader).limit_segments(1 << 20, Some(Duration::from_millis(100)));
+    for _ in 0..5 {
+        // Retention alone would allow ten seconds.
+        writer.pass(SECOND / 10).await;
+        writer.write(writer.clock.now_ms()).await;
+    }
+    eventually("a segment for each record", async || (writer.segments() >= 5).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_record_is_gone_a_tenth_after_its_retention_at_the_latest() {
     let mut writer = Writer::start().await;
     for _ in 0..60 {

@@ -56,7 +56,7 @@ pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};
 pub use moves::{LeavingInfo, MoveInfo, MoveState, TasksResponse};
 pub use pace::Pace;
 pub use payload::{Carrier, Payload};
-pub use produce::{ProduceRequest, ProduceResponse, ReleaseRequest};
+pub use produce::{APPEND_TIMES_SINCE, ProduceRequest, ProduceResponse, ReleaseRequest};
 pub use recovery::{MetadataRecoveryInfo, MissingInfo, OutlookInfo, RecoverRequest, RecoveryInfo, SurvivorInfo};
 pub use security::{
     CredentialInfo, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest, SecurityResponse, UserInfo,

@@ -6,6 +6,9 @@ use bytes::Bytes;
 use quorate_cluster_config::{PartitionIndex, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 
+/// The first protocol version whose clients can read batches with a log-append time.
+pub const APPEND_TIMES_SINCE: u16 = 12;
+
 /// Appends one record batch to a partition. Sent to the partition's leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProduceRequest {

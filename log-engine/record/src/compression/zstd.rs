@@ -70,7 +70,8 @@ pub(super) fn open(frame: Bytes, size_max: usize) -> Opened {
         }
         _ => {
             let (window_log_min, window_log_max) = WINDOW_LOG_BOUNDS;
-            let wanted = size_max.checked_next_power_of_two().map_or(window_log_max, usize::ilog2);
+            // The first power of two above the limit, so that the default limit admits frames of the highest level.
+            let wanted = usize::BITS - size_max.leading_zeros();
             let window_log = wanted.clamp(window_log_min, window_log_max);
             // The decoder rejects a larger window, and writes to no more of it than the frame can fill.
             let used = window_size.min(1 << window_log).min(frame.len() as u64 * EXPANSION_MAX);

@@ -9,11 +9,13 @@ use quorate_node_cluster::{
     budget::{Claim, ClientBudget},
 };
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, is_key};
-use quorate_raft::{AppendKind, AppendTicket, PartitionReplica, ProposeError};
-use quorate_record::{BatchError, BatchHeader, BatchLimits, validate, validate_of_kafka};
-use tokio::time::{Instant, sleep, timeout_at};
+use quorate_raft::{AppendKind, AppendTicket, Appended, PartitionReplica, ProposeError};
+use quorate_record::{BatchHeader, BatchLimits, log_append_time, validate, validate_of_kafka, with_log_append_time};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
+pub use super::validation::AppendRejection;
+use super::validation::{self, TopicRules};
+use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change, session::ClientSession};
 
 /// The maximum number of records in a batch, in addition to the limit on its size.
 const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
@@ -38,31 +40,7 @@ pub enum Author {
     Kafka(KafkaBatches),
 }
 
-/// The reason why a batch was rejected.
-#[derive(Debug)]
-pub enum AppendRejection {
-    /// The batch is invalid.
-    Batch(BatchError),
-    /// Any other error.
-    Refused(ApiError),
-}
-
-impl From<ApiError> for AppendRejection {
-    fn from(error: ApiError) -> Self {
-        Self::Refused(error)
-    }
-}
-
-impl From<AppendRejection> for ApiError {
-    fn from(rejection: AppendRejection) -> Self {
-        match rejection {
-            AppendRejection::Batch(error) => errors::of_batch(&error),
-            AppendRejection::Refused(error) => error,
-        }
-    }
-}
-
-/// A validated append, with its claim on the node's memory.
+/// An append of an intact batch, with its claim on the node's memory. Its records are not validated yet.
 pub struct Checked {
     /// The target partition.
     pub partition: PartitionId,
@@ -70,7 +48,9 @@ pub struct Checked {
     request: ProduceRequest,
     header: BatchHeader,
     author: Author,
+    rules: TopicRules,
     bytes: Claim,
+    validation_memory: ClientBudget,
     arrived: Instant,
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
@@ -83,6 +63,15 @@ pub struct Admitted {
     timeout: Duration,
     batch_bytes: u64,
     arrived: Instant,
+    /// Present if the topic has log-append times.
+    append_time: Option<AppendTime>,
+}
+
+/// The log-append time of a batch, and the means to look up that of an earlier attempt.
+struct AppendTime {
+    time_ms: i64,
+    replica: Arc<PartitionReplica>,
+    memory: ClientBudget,
 }
 
 /// Waits for memory for batches that must not be rejected for lack of it. Returns `None` as soon as `is_led` returns
@@ -125,11 +114,11 @@ pub fn leads(member: &Member, partition: PartitionId) -> bool {
     find_leader(member, partition).is_ok()
 }
 
-/// Validates a batch and reserves its memory, from `claimed` if given and otherwise from `budget`. All checks that need
-/// no waiting happen here.
+/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's budget.
+/// All checks that need no waiting happen here.
 pub fn check(
     member: &Member,
-    budget: &ClientBudget,
+    client: &ClientSession,
     request: ProduceRequest,
     author: Author,
     claimed: Option<&mut Claim>,
@@ -160,7 +149,7 @@ pub fn check(
     let size = request.batch.len();
     let bytes = match claimed {
         Some(claimed) => claimed.split(size),
-        None => budget.try_claim(size),
+        None => client.append_budget().try_claim(size),
     };
     let bytes = bytes.ok_or_else(|| {
         let message = format!(
@@ -170,7 +159,9 @@ pub fn check(
         ApiError::new(ErrorCode::Overloaded, message)
     })?;
     member.space.take(size as u64);
-    Ok(Checked { partition, replica, request, header, author, bytes, arrived: Instant::now(), term: None })
+    let rules = TopicRules::of(member.metadata.state().topic_options(partition.topic));
+    let (validation_memory, arrived) = (client.validation_budget(), Instant::now());
+    Ok(Checked { partition, replica, request, header, author, rules, bytes, validation_memory, arrived, term: None })
 }
 
 /// Checks that a client with this protocol version may append batches with idempotency keys.
@@ -224,25 +215,71 @@ impl Checked {
         Self { term, ..self }
     }
 
-    /// Submits the batch to Raft, which may apply backpressure. When this returns, the batch is either ordered or
-    /// rejected.
-    pub async fn append(self) -> Result<Admitted, ApiError> {
-        let Self { partition, replica, request, header, author, bytes, arrived, term } = self;
-        let ProduceRequest { batch, expected_end_offset, .. } = request;
-        let batch_bytes = batch.len() as u64;
-        let bytes = Arc::new(bytes);
-        let holders = Arc::downgrade(&bytes);
-        let kind = match author {
+    /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch is
+    /// either ordered or rejected.
+    pub async fn append(self) -> Result<Admitted, AppendRejection> {
+        let (mut until, batch_bytes) = (self.arrived + ADMISSION_MAX, self.request.batch.len() as u64);
+        let validated = self.validate(&mut until).await;
+        let time_ms = self.replica.now_ms();
+        let append_time = self.rules.has_append_times.then(|| AppendTime {
+            time_ms,
+            replica: self.replica.clone(),
+            memory: self.validation_memory.clone(),
+        });
+        let (partition, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
+        let ticket = match validated {
+            Ok(()) => self.submit(time_ms, until).await?,
+            // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
+            Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt().await?.ok_or(rejection)?)),
+        };
+        Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, append_time })
+    }
+
+    fn kind(&self) -> AppendKind {
+        let expected_end_offset = self.request.expected_end_offset;
+        match self.author {
             Author::Sdk(_) => AppendKind::Native { expected_end_offset },
             Author::Keyed(supported) => AppendKind::Keyed { expected_end_offset, supported },
-            Author::Kafka(supported) => AppendKind::Kafka { term, supported },
+            Author::Kafka(supported) => AppendKind::Kafka { term: self.term, supported },
+        }
+    }
+
+    /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout after
+    /// a wait for decompression.
+    async fn validate(&self, admit_until: &mut Instant) -> Result<(), AppendRejection> {
+        let batch = &self.request.batch;
+        self.rules.check_size(batch.len())?;
+        let timestamps = match validation::records_at_once(batch, self.header) {
+            Some(checked) => checked?,
+            None => {
+                let wait = (self.arrived + CLAIM_MAX).saturating_duration_since(Instant::now());
+                let checked = validation::records_on_thread(batch, self.header, &self.validation_memory, wait).await;
+                *admit_until = Instant::now() + ADMISSION_MAX;
+                checked?
+            }
         };
-        let append = replica.append(kind, batch, &header, bytes);
+        timestamps.map_or(Ok(()), |timestamps| self.rules.check_timestamps(&timestamps, self.replica.now_ms()))
+    }
+
+    async fn earlier_attempt(&self) -> Result<Option<Appended>, ApiError> {
+        let found = timeout(ADMISSION_MAX, self.replica.earlier_attempt(self.kind(), &self.header)).await;
+        found.map_err(|_| errors::timeout("the append"))?.map_err(|error| errors::of_proposal(self.partition, &error))
+    }
+
+    async fn submit(self, time_ms: i64, until: Instant) -> Result<AppendTicket, ApiError> {
+        let kind = self.kind();
+        let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, .. } = self;
+        if rules.has_append_times {
+            batch = with_log_append_time(&batch, time_ms);
+        }
+        let bytes = Arc::new(bytes);
+        let holders = Arc::downgrade(&bytes);
+        let append = replica.append_at(time_ms, kind, batch, &header, bytes);
         let ticket = {
             let append = pin!(append);
             // Count the holders before the append is canceled: a batch that was already processed has released its
             // claim.
-            timeout_at(arrived + ADMISSION_MAX, append).await.map_err(|_| holders.strong_count() > 0)
+            timeout_at(until, append).await.map_err(|_| holders.strong_count() > 0)
         };
         let ticket = ticket.map_err(|had_claim| {
             // Raft may have accepted the batch at the last moment. In that case it holds the claim, or has held it.
@@ -256,14 +293,14 @@ impl Checked {
         if let AppendTicket::Known(Err(error)) = &ticket {
             return Err(errors::of_append(partition, error));
         }
-        Ok(Admitted { partition, ticket, timeout: request.timeout.min(RESPONSE_WAIT_MAX), batch_bytes, arrived })
+        Ok(ticket)
     }
 }
 
 impl Admitted {
     /// Waits until a majority has the batch on stable storage.
     pub async fn finish(self) -> Result<ProduceResponse, ApiError> {
-        match tokio::time::timeout(self.timeout, self.ticket.finish()).await {
+        match timeout(self.timeout, self.ticket.finish()).await {
             Ok(Ok(appended)) => {
                 COUNTERS.count_append(self.batch_bytes, self.arrived.elapsed());
                 Ok(ProduceResponse {
@@ -275,5 +312,26 @@ impl Admitted {
             Ok(Err(error)) => Err(errors::of_append(self.partition, &error)),
             Err(_) => Err(errors::timeout("the append")),
         }
+    }
+
+    /// As [`finish`](Self::finish). Also returns the log-append time of the records, if they have one and are retained.
+    pub async fn finish_with_time(mut self) -> Result<(ProduceResponse, Option<i64>), ApiError> {
+        let (append_time, wait) = (self.append_time.take(), self.timeout);
+        let response = self.finish().await?;
+        let time_ms = match append_time {
+            Some(time) if response.duplicate => {
+                timeout(wait, time.stored_at(response.base_offset)).await.ok().flatten()
+            }
+            time => time.map(|time| time.time_ms),
+        };
+        Ok((response, time_ms))
+    }
+}
+
+impl AppendTime {
+    /// Reads the log-append time of the committed batch at this offset.
+    async fn stored_at(&self, base_offset: u64) -> Option<i64> {
+        let _claim = self.memory.claim(limits::BATCH_BYTES_MAX).await;
+        log_append_time(&self.replica.read(base_offset, 1).await.ok()?.first()?.payload)
     }
 }

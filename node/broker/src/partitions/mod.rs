@@ -9,3 +9,4 @@ pub mod read;
 pub mod read_many;
 pub mod release_producer;
 pub mod trim;
+pub(crate) mod validation;

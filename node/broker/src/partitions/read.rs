@@ -12,9 +12,9 @@ use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{ApiError, ErrorCode, ServeFrom};
+use quorate_protocol::{APPEND_TIMES_SINCE, ApiError, ErrorCode, ServeFrom};
 use quorate_raft::{PartitionReplica, ProposeError};
-use quorate_record::UNPROTECTED_SIZE;
+use quorate_record::{UNPROTECTED_SIZE, without_log_append_time};
 use tokio::time::Instant;
 
 use super::lookups;
@@ -35,6 +35,8 @@ pub struct PartitionReader {
     id: PartitionId,
     offset: u64,
     serve_from: ServeFrom,
+    /// False if the client rejects batches with a log-append time.
+    has_append_times: bool,
 }
 
 /// Record batches in their wire format, with offsets and leader epochs filled in.
@@ -64,7 +66,14 @@ impl PartitionReader {
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
     pub fn open(member: &Member, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        Ok(Self { replica: find(member, id)?, id, offset, serve_from })
+        Ok(Self { replica: find(member, id)?, id, offset, serve_from, has_append_times: true })
+    }
+
+    /// Adapts the batches to a native client of this protocol version. Clients that do not support log-append times get
+    /// the producer's timestamps.
+    #[must_use]
+    pub fn for_version(self, version: u16) -> Self {
+        Self { has_append_times: version >= APPEND_TIMES_SINCE, ..self }
     }
 
     /// The first offset that is retained.
@@ -135,13 +144,13 @@ impl PartitionReader {
             ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {offset}: {error}"))
         })?;
         let end = frames.last().map_or(offset, |last| last.next_offset);
-        Ok(Batches { parts: parts(visible_batches(&frames)), is_cut: end < visible_end })
+        Ok(Batches { parts: parts(self.visible_batches(frames)), is_cut: end < visible_end })
     }
 
     /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their
     /// size, or `None` if nothing was added. Includes the check of [`finish`](Self::finish).
     pub fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
-        let batches = visible_batches(&self.replica.read_recent(self.offset, bytes_max.min(space)));
+        let batches = self.visible_batches(self.replica.read_recent(self.offset, bytes_max.min(space)));
         self.finish(false).ok()?;
         let size = batches.iter().map(|(head, rest)| head.len() + rest.len()).sum();
         (1..=space).contains(&size).then(|| {
@@ -171,11 +180,14 @@ impl PartitionReader {
             }
         }
     }
-}
 
-/// Selects the frames that clients see, as the rewritten start and the stored rest of each batch.
-fn visible_batches(frames: &[Frame]) -> Vec<([u8; UNPROTECTED_SIZE], Bytes)> {
-    frames.iter().filter_map(Frame::stamped_batch).collect()
+    /// Selects the frames that clients see, as the rewritten start and the stored rest of each batch.
+    fn visible_batches(&self, mut frames: Vec<Frame>) -> Vec<([u8; UNPROTECTED_SIZE], Bytes)> {
+        if !self.has_append_times {
+            frames.iter_mut().for_each(|frame| frame.payload = without_log_append_time(&frame.payload));
+        }
+        frames.iter().filter_map(Frame::stamped_batch).collect()
+    }
 }
 
 /// Claims memory for the maximum size of a fetch. Returns `None` on timeout.

@@ -101,6 +101,11 @@ impl ClientSession {
         self.broker.append_bytes.of(self.origin)
     }
 
+    /// The client's share of the memory for decompressing appended batches.
+    pub(crate) fn validation_budget(&self) -> ClientBudget {
+        self.broker.validation_bytes.of(self.origin)
+    }
+
     /// The client's share of the bytes of fetched records that wait to be sent.
     #[must_use]
     pub fn fetch_budget(&self) -> ClientBudget {

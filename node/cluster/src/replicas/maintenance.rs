@@ -6,6 +6,7 @@ use std::{
 };
 
 use quorate_cluster_config::GroupId;
+use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Retention};
 use tokio::runtime::Handle;
 
@@ -38,11 +39,22 @@ pub(crate) async fn delete_old_records(member: Arc<Member>) {
     }
 }
 
+/// Applies the segment size and the segment time of its topic to a replica.
+pub(super) fn limit_segments(state: &MetadataState, replica: &PartitionReplica) {
+    if let GroupId::Partition(partition) = replica.raft().group_id()
+        && let Some(topic) = state.topic(partition.topic)
+    {
+        replica.limit_segments(topic.config.segment_bytes, state.topic_options(topic.id).segment_time());
+    }
+}
+
 async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) {
     let GroupId::Partition(partition) = replica.raft().group_id() else { return };
     let state = member.metadata.state();
     // The topic was deleted, or this node does not know it yet.
     let Some(topic) = state.topic(partition.topic) else { return };
+    // A replica that was restarted has the segment size with which it was created.
+    limit_segments(&state, replica);
     let retention = Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes };
     match replica.retain(&retention, member.config.retention.check_interval).await {
         Ok(Some(log_start_offset)) => {

@@ -139,6 +139,8 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
         }
     };
     stream::iter(missing).for_each_concurrent(CREATED_AT_ONCE, start_wanted).await;
+    let now = member.metadata.state();
+    member.replicas.all_running().iter().for_each(|replica| super::maintenance::limit_segments(&now, replica));
     // Each applied metadata entry causes a pass, so the records are read again only if there are tombstones to forget.
     if done && state.tombstones_of(member.identity.node).next().is_some() {
         let known = member.replicas.records().clone();

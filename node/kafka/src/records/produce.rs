@@ -109,7 +109,7 @@ pub(crate) async fn begin(
                 let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
-                Ok::<_, KafkaError>(append::check(member, &budget, append, author, claimed.as_mut())?)
+                Ok::<_, KafkaError>(append::check(member, &session.client, append, author, claimed.as_mut())?)
             };
             let started = match check() {
                 Ok(checked) => {
@@ -207,16 +207,17 @@ async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> Produ
         let (admitted, in_flight) = queued.taken().await?;
         // The outcome may be unknown. The client then retries, and the batch is deduplicated if it was written.
         let outcome = admitted
-            .finish()
+            .finish_with_time()
             .await
             .map_err(|error| record_rejection(error.into(), sequenced.as_ref(), in_flight.as_ref()));
         drop(in_flight);
         outcome
     };
     match appended.await {
-        Ok(appended) => ProduceResponsePartition {
+        Ok((appended, time_ms)) => ProduceResponsePartition {
             index,
             base_offset: appended.base_offset.cast_signed(),
+            log_append_time_ms: time_ms.unwrap_or(-1),
             ..ProduceResponsePartition::default()
         },
         Err(KafkaError { code, message }) => ProduceResponsePartition {

@@ -48,6 +48,7 @@ impl From<AppendRejection> for KafkaError {
             AppendRejection::Batch(BatchError::UnsupportedCompression { .. }) => {
                 Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
             }
+            AppendRejection::Timestamp(_) => Some(ErrorCode::INVALID_TIMESTAMP),
             _ => None,
         };
         let error = Self::from(ApiError::from(rejection));

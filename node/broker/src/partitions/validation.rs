@@ -1,0 +1,173 @@
+//! Validation of the records of a batch, against the limits of readers and the options of the topic.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use bytes::Bytes;
+use quorate_cluster_config::{TopicOptions, limits::BATCH_BYTES_MAX};
+use quorate_node_cluster::budget::ClientBudget;
+use quorate_protocol::{ApiError, ErrorCode};
+use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordsCheck};
+use tokio::time::timeout;
+
+/// The memory for batches that are being decompressed on blocking threads.
+pub(crate) const VALIDATION_BYTES: u64 = 64 << 20;
+/// The maximum size of a record after decompression: that of the largest uncompressed batch, which all readers handle.
+/// Each thread claims this much for a copy of one record, which also limits the number of threads.
+const RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
+/// The size up to which a compressed batch is first tried on the async worker: a change of threads would cost more.
+const INLINE_BATCH_BYTES_MAX: usize = 16 << 10;
+/// The decompressed size at which that attempt ends.
+const INLINE_DECOMPRESSED_BYTES_MAX: usize = 128 << 10;
+
+/// The reason why a batch was rejected.
+#[derive(Debug)]
+pub enum AppendRejection {
+    /// The batch is invalid.
+    Batch(BatchError),
+    /// A record's timestamp is outside the bounds of the topic. The text explains it.
+    Timestamp(String),
+    /// Any other error.
+    Refused(ApiError),
+}
+
+impl From<ApiError> for AppendRejection {
+    fn from(error: ApiError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<AppendRejection> for ApiError {
+    fn from(rejection: AppendRejection) -> Self {
+        match rejection {
+            AppendRejection::Batch(error) => crate::errors::of_batch(&error),
+            AppendRejection::Timestamp(message) => Self::new(ErrorCode::InvalidRequest, message),
+            AppendRejection::Refused(error) => error,
+        }
+    }
+}
+
+/// The options of a topic that apply to appends.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TopicRules {
+    batch_bytes_max: usize,
+    pub(super) has_append_times: bool,
+    before_max: Option<Duration>,
+    after_max: Option<Duration>,
+}
+
+impl TopicRules {
+    pub(super) fn of(options: &TopicOptions) -> Self {
+        Self {
+            batch_bytes_max: options.max_message_bytes().map_or(BATCH_BYTES_MAX, |bytes| bytes as usize),
+            has_append_times: options.log_append_time(),
+            before_max: options.timestamp_before_max(),
+            after_max: options.timestamp_after_max(),
+        }
+    }
+
+    /// Checks the size of a batch as it was sent.
+    pub(super) fn check_size(&self, size: usize) -> Result<(), AppendRejection> {
+        if size <= self.batch_bytes_max {
+            return Ok(());
+        }
+        let message = format!(
+            "the record batch has {size} bytes, but the topic's max.message.bytes is {}; send fewer or smaller \
+             records, or raise that option",
+            self.batch_bytes_max
+        );
+        Err(ApiError::new(ErrorCode::TooLarge, message).into())
+    }
+
+    /// Checks the earliest and the latest timestamp of a batch. As in Kafka, the bounds do not apply to timestamps that
+    /// the leader replaces.
+    pub(super) fn check_timestamps(
+        &self,
+        timestamps: &RangeInclusive<i64>,
+        now_ms: i64,
+    ) -> Result<(), AppendRejection> {
+        if self.has_append_times {
+            return Ok(());
+        }
+        let (earliest, latest) = (*timestamps.start(), *timestamps.end());
+        let sides = [
+            ("before", earliest, earliest < now_ms, self.before_max),
+            ("after", latest, latest > now_ms, self.after_max),
+        ];
+        for (side, time_ms, is_on_side, max) in sides {
+            let distance_ms = time_ms.abs_diff(now_ms);
+            if let Some(max_ms) = max.map(|max| max.as_millis())
+                && is_on_side
+                && u128::from(distance_ms) > max_ms
+            {
+                return Err(AppendRejection::Timestamp(format!(
+                    "a record has the timestamp {time_ms}, which is {distance_ms} ms {side} the cluster's time, but the \
+                     topic's message.timestamp.{side}.max.ms is {max_ms}; correct the timestamp or the producer's \
+                     clock, or raise that option"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The earliest and the latest timestamp of the records of a batch, or `None` if no record has one.
+type Timestamps = Option<RangeInclusive<i64>>;
+
+/// Checks that readers can decode the records of a batch, if that takes little time. Otherwise returns `None`.
+pub(super) fn records_at_once(batch: &Bytes, header: BatchHeader) -> Option<Result<Timestamps, AppendRejection>> {
+    if header.compression != Codec::None && batch.len() > INLINE_BATCH_BYTES_MAX {
+        return None;
+    }
+    let limits = DecodeLimits { decompressed_bytes_max: INLINE_DECOMPRESSED_BYTES_MAX, ..DecodeLimits::default() };
+    match RecordsCheck::new(batch, header, &limits, RECORD_BYTES_MAX).and_then(RecordsCheck::run) {
+        // Any error may be a consequence of the lower limit.
+        Err(_) if header.compression != Codec::None => None,
+        checked => Some(checked.map_err(AppendRejection::Batch)),
+    }
+}
+
+/// Checks that readers can decode the records of a batch, on a blocking thread. Waits up to `wait` for memory.
+pub(super) async fn records_on_thread(
+    batch: &Bytes,
+    header: BatchHeader,
+    memory: &ClientBudget,
+    wait: Duration,
+) -> Result<Timestamps, AppendRejection> {
+    let check =
+        RecordsCheck::new(batch, header, &DecodeLimits::default(), RECORD_BYTES_MAX).map_err(AppendRejection::Batch)?;
+    let claim = timeout(wait, memory.claim(check.memory_size())).await.map_err(|_| {
+        ApiError::new(ErrorCode::Overloaded, "the node is validating too many compressed batches; try again")
+    })?;
+    let checked = tokio::task::spawn_blocking(move || {
+        // Released by the thread itself, which keeps running even if the caller stops waiting.
+        let _claim = claim;
+        check.run()
+    });
+    let stopped = |_| ApiError::new(ErrorCode::NotReady, "the node stopped while it validated the batch; try again");
+    checked.await.map_err(stopped)?.map_err(AppendRejection::Batch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: i64 = 1_000_000;
+    const BOUNDED: TopicRules = TopicRules {
+        batch_bytes_max: 100,
+        has_append_times: false,
+        before_max: Some(Duration::from_millis(500)),
+        after_max: Some(Duration::ZERO),
+    };
+
+    #[test]
+    fn the_bounds_of_a_topic_are_inclusive_and_hold_for_any_timestamp() {
+        assert!(BOUNDED.check_size(100).is_ok() && BOUNDED.check_size(101).is_err());
+        assert!(BOUNDED.check_timestamps(&(NOW - 500..=NOW), NOW).is_ok());
+        for outside in [NOW - 501..=NOW, NOW..=NOW + 1, i64::MIN..=NOW, NOW..=i64::MAX] {
+            assert!(matches!(BOUNDED.check_timestamps(&outside, NOW), Err(AppendRejection::Timestamp(_))));
+            assert!(TopicRules { has_append_times: true, ..BOUNDED }.check_timestamps(&outside, NOW).is_ok());
+        }
+        let only_after = TopicRules { before_max: None, ..BOUNDED };
+        assert!(only_after.check_timestamps(&(i64::MIN..=0), NOW).is_ok());
+    }
+}
