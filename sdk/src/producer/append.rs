@@ -16,6 +16,7 @@ use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 use super::{
     partitioner::{partition_of_all, partition_of_key},
     producer_state::ProducerState,
+    record_limits::check_headers,
     sent_batch::may_be_forgotten,
 };
 use crate::{
@@ -106,7 +107,7 @@ impl Append {
     /// starts if one of them is invalid.
     ///
     /// # Errors
-    /// Fails if there are no records, a record is too large, or the records exceed the batch size limit.
+    /// Fails if there are no records, a record is too large or has too many headers, or the records exceed the batch size limit.
     pub fn check(&self) -> Result<(), Error> {
         self.gather().map(drop)
     }
@@ -146,6 +147,7 @@ impl Append {
     fn gather(&self) -> Result<BatchBuilder, Error> {
         let mut batch = BatchBuilder::new(Compression::None);
         for record in &self.records {
+            check_headers(record).map_err(|message| self.refused(ErrorCode::TooLarge, message))?;
             let before = batch.estimated_size();
             let size = batch.push(record);
             if size - before > RECORD_BYTES_MAX {

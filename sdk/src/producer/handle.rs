@@ -21,6 +21,7 @@ use super::{
     error::ProduceError,
     partition_task::{PartitionTask, RELEASE_TIMEOUT},
     partitioner::{Choice, Partitioner},
+    record_limits::check_headers,
 };
 use crate::{active_clock, client::Client, place::Place};
 
@@ -130,7 +131,8 @@ impl Producer {
     /// Adds a record to the buffer, waiting for space if necessary, and returns a future for its delivery.
     ///
     /// # Errors
-    /// [`ProduceError::RecordTooLarge`] or [`ProduceError::UnknownPartition`] before anything is sent;
+    /// [`ProduceError::RecordTooLarge`], [`ProduceError::UnknownPartition`] or, for more than 65,536 headers,
+    /// [`ProduceError::Encode`] before anything is sent;
     /// [`ProduceError::BufferFull`] if no buffer space became available within the delivery timeout;
     /// [`ProduceError::Closed`].
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
@@ -220,6 +222,7 @@ impl Producer {
 
     /// The encoded size of a record, or an error if the record is too large.
     fn checked_size(&self, record: &Record) -> Result<usize, ProduceError> {
+        check_headers(record).map_err(ProduceError::Encode)?;
         let empty = &self.handle.empty;
         let size = empty.size_after(record) - empty.estimated_size();
         if size > RECORD_BYTES_MAX {

@@ -14,6 +14,7 @@ mod handle;
 mod partition_task;
 mod partitioner;
 mod producer_state;
+mod record_limits;
 mod sent_batch;
 mod spare_producers;
 mod window;
