@@ -41,6 +41,35 @@ fn what_a_topic_keeps_is_set_and_shown() {
 }
 
 #[test]
+fn bad_topic_options_are_usage_errors() {
+    let local = Local::start();
+    for (arguments, part) in [
+        (["--config", "cleanup.policy=compact"].as_slice(), "compaction is not implemented"),
+        (&["--config", "segment.ms"], "expected NAME=VALUE"),
+        (&["--config", "retention.ms=1", "--retention-time", "1d"], "are the same setting"),
+    ] {
+        for command in ["create", "alter"] {
+            let output = local.run(&[&["topic", command, "orders"], arguments].concat(), b"");
+            let stderr = String::from_utf8(output.stderr).unwrap();
+            assert!(output.status.code() == Some(2) && stderr.contains(part), "{stderr}");
+        }
+    }
+}
+
+#[test]
+fn unlimited_time_with_the_default_size_limit_gets_a_warning_whose_command_lifts_the_limit() {
+    let local = Local::start();
+    let stderr = |arguments: &[&str]| String::from_utf8(local.run(arguments, b"").stderr).unwrap();
+    assert_eq!(stderr(&["topic", "create", "chosen", "--retention-time=unlimited", "--retention-size=10GiB"]), "");
+    let warning = stderr(&["topic", "create", "events", "--retention-time", "unlimited"]);
+    assert!(warning.contains("default size limit"), "{warning}");
+    assert_eq!(stderr(&["topic", "describe", "events"]), warning);
+    let command: Vec<_> = warning.split('`').nth(1).unwrap().split(' ').skip(1).collect();
+    assert_eq!(stderr(&command), "");
+    assert_eq!(json(&local, &["topic", "describe", "events"])["retention_bytes"], Value::Null);
+}
+
+#[test]
 fn a_trim_deletes_what_is_before_an_offset_for_every_reader() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");

@@ -1,11 +1,14 @@
-//! Checks that `docs/configuration.md` matches the documentation and defaults of the settings types.
-//! `make expectations` regenerates the file.
+//! Checks that `docs/configuration.md` matches the documentation and defaults of the settings types, and
+//! `docs/topic-options.md` the table of topic options. `make expectations` regenerates both.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{collections::BTreeMap, fmt::Write, fs, path::Path};
 
-use quorate_cluster_config::{Loaded, NodeConfig, Sources};
+use quorate_cluster_config::{
+    Loaded, NodeConfig, Sources,
+    topic_options::{OptionClass, TOPIC_OPTIONS},
+};
 
 /// The files that declare settings, and the prefix of their keys.
 const DECLARED: [(&str, &str); 8] = [
@@ -81,4 +84,21 @@ fn the_reference_says_what_the_types_say() {
     let reference = reference();
     assert!(reference.lines().count() > 25, "{reference}");
     snapbox::assert_data_eq!(reference, snapbox::Data::read_from(&path, None).raw());
+}
+
+#[test]
+fn the_reference_of_topic_options_ends_with_their_table() {
+    const HEADER: &str = "| option | class | default | values | description |\n|---|---|---|---|---|\n";
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/topic-options.md");
+    let mut page = fs::read_to_string(&path).unwrap().split_once(HEADER).unwrap().0.to_owned() + HEADER;
+    for option in TOPIC_OPTIONS {
+        let default = option.default.filter(|value| !value.is_empty()).map(|value| format!("`{value}`"));
+        let values = match option.class {
+            OptionClass::Rejected(reason) => format!("any other is rejected: {reason}"),
+            _ => option.value_type.to_string(),
+        };
+        let (name, class, default) = (option.name, option.class.name(), default.unwrap_or_default());
+        writeln!(page, "| `{name}` | {class} | {default} | {values} | {} |", option.description).unwrap();
+    }
+    snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path, None).raw());
 }

@@ -1,6 +1,8 @@
 //! The commands of the metadata group and their replies.
 
-use quorate_cluster_config::{NodeId, NodeKey, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName};
+use quorate_cluster_config::{
+    NodeId, NodeKey, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -189,6 +191,30 @@ pub enum MetadataCommand {
     },
     /// Lets the planner place the pinned partitions again, except those that are still being reassigned.
     ReleasePins,
+    /// Creates a topic with options. See [`MetadataState::topic_creation`](crate::MetadataState::topic_creation).
+    CreateTopicWithOptions {
+        /// Its name.
+        name: TopicName,
+        /// Its configuration. The options take precedence.
+        config: TopicConfig,
+        /// Its options.
+        options: TopicOptionChanges,
+        /// The nodes that recently responded to the proposer. They are preferred as leaders.
+        live: Vec<NodeId>,
+    },
+    /// Changes a topic and its options. See [`MetadataState::topic_alteration`](crate::MetadataState::topic_alteration).
+    AlterTopicWithOptions {
+        /// Its id, so that a topic that was re-created under the same name is not affected.
+        topic: TopicId,
+        /// Its name.
+        name: TopicName,
+        /// The changes of its configuration.
+        alteration: TopicAlteration,
+        /// The changes of its options.
+        options: TopicOptionChanges,
+        /// The nodes that recently responded to the proposer. They are preferred as leaders of new partitions.
+        live: Vec<NodeId>,
+    },
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested

@@ -8,7 +8,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_cluster_config::{
-    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptions,
+    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges,
+    TopicOptions,
 };
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,7 @@ pub use peers::{PeerSecurity, PeersRow};
 pub use pins::{PinRow, Reassignment, Targets};
 pub use recoveries::{MetadataRecoveryRow, RecoverMetadata, RecoverPartition, RecoveryRow};
 use replica_counts::ReplicaCounts;
+pub use topic_commands::TopicCommandError;
 pub use topics::TopicAlteration;
 use users::Users;
 pub use users::{ChangeUsers, ClientKeyRow, Credential, QuotaRow, UserChange, UserRow};
@@ -262,9 +264,17 @@ impl MetadataState {
             MetadataCommand::ResumeMove { row } => self.resume_move(row),
             MetadataCommand::Reassign { topic, name, targets } => self.reassign(*topic, name, targets),
             MetadataCommand::ReleasePins => Ok(self.release_pins()),
-            MetadataCommand::CreateTopic { name, config, live } => self.create_topic(name, config, live, index),
+            MetadataCommand::CreateTopic { name, config, live } => {
+                self.create_topic(name, config, &TopicOptionChanges::new(), live, index)
+            }
+            MetadataCommand::CreateTopicWithOptions { name, config, options, live } => {
+                self.create_topic(name, config, options, live, index)
+            }
             MetadataCommand::AlterTopic { topic, name, alteration, live } => {
-                self.alter_topic(*topic, name, alteration, live)
+                self.alter_topic(*topic, name, alteration, &TopicOptionChanges::new(), live)
+            }
+            MetadataCommand::AlterTopicWithOptions { topic, name, alteration, options, live } => {
+                self.alter_topic(*topic, name, alteration, options, live)
             }
             MetadataCommand::DeleteTopic { topic, name } => self.delete_topic(*topic, name),
             MetadataCommand::ReserveProducerIds { count } => self.reserve_producers(*count),
@@ -429,5 +439,6 @@ mod recoveries;
 mod replica_counts;
 #[cfg(test)]
 mod tests;
+mod topic_commands;
 mod topics;
 mod users;

@@ -2,23 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, ProducerId, TopicConfig, TopicName};
+use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, ProducerId, TopicName};
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ApiError, ClusterInfo, Condition, CreateTopicRequest, DeleteTopicRequest,
-    Departure, DrainRequest, ErrorCode, OffsetQuery, OffsetsRequest, OutlookInfo, RecoverRequest, RemoveNodeRequest,
-    SurvivorInfo, TasksResponse as Tasks, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
-    TopicsResponse, TrimRequest,
+    AddNodeRequest, ApiError, ClusterInfo, Condition, DeleteTopicRequest, Departure, DrainRequest, ErrorCode,
+    OffsetQuery, OffsetsRequest, OutlookInfo, RecoverRequest, RemoveNodeRequest, SurvivorInfo, TasksResponse as Tasks,
+    TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest,
 };
 use tarpc::{client::RpcError, context::Context};
 
-use crate::{TopicAlteration, client::Client, connection::NodeApi, error::Error, place::Place, routing::Call};
+use crate::{client::Client, connection::NodeApi, error::Error, place::Place, routing::Call};
 
 /// The first version of the client protocol with the `conditions` call.
 const CONDITIONS_SINCE: u16 = 8;
 /// The first version of the client protocol that lists topics in pages.
 const PAGES_SINCE: u16 = 8;
-/// The polling interval while waiting for the partitions of a new topic to elect leaders.
-const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Client {
     /// Returns the cluster's nodes and health, as seen by the responding node.
@@ -98,73 +95,6 @@ impl Client {
     pub async fn topic(&self, name: &TopicName) -> Result<TopicInfo, Error> {
         let call = self.call(format!("look up topic {name}")).about(Place::of_topic(name));
         self.one_topic(call, TopicSelector::Name(name.clone())).await
-    }
-
-    /// Creates a topic and waits, up to the client's timeout, until every partition has a leader. If the timeout
-    /// expires after the topic was created, returns the topic in its current state, with some leaders missing.
-    ///
-    /// If the response is lost, the request is retried. A *topic exists* error on the retry counts as success if the
-    /// existing topic has the same configuration.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::TopicExists`], [`ErrorCode::NotEnoughNodes`] or
-    /// [`ErrorCode::InvalidRequest`]; [`Error::InvalidArgument`] if a setting is out of range.
-    pub async fn create_topic(&self, name: &TopicName, config: TopicConfig) -> Result<TopicInfo, Error> {
-        config.validate().map_err(|error| Error::InvalidArgument(format!("cannot create topic {name}: {error}")))?;
-        let deadline = Instant::now() + self.timeout();
-        let request = CreateTopicRequest { name: name.clone(), config };
-        let call = self.call(format!("create topic {name}")).about(Place::of_topic(name));
-        let created = self.router().call_any_tracked(call, |api, context| {
-            let request = request.clone();
-            async move { api.create_topic(context, request).await }
-        });
-        let topic = match created.await {
-            Ok(topic) => topic,
-            Err((error, true)) if error.code() == Some(ErrorCode::TopicExists) => {
-                match self.created_topic(name, deadline).await? {
-                    Some(topic) if topic.config == request.config => topic,
-                    _ => return Err(error),
-                }
-            }
-            Err((error, _)) => return Err(error),
-        };
-        self.router().topology_mut().merge_topic(&topic);
-        Ok(self.wait_for_leaders(topic, deadline).await)
-    }
-
-    /// Looks up an existing topic, retrying until the queried node has it too. Returns `None` on timeout.
-    async fn created_topic(&self, name: &TopicName, deadline: Instant) -> Result<Option<TopicInfo>, Error> {
-        loop {
-            match self.topic(name).await {
-                Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
-                    if Instant::now() + LEADER_POLL_INTERVAL >= deadline {
-                        return Ok(None);
-                    }
-                    tokio::time::sleep(LEADER_POLL_INTERVAL).await;
-                }
-                found => return found.map(Some),
-            }
-        }
-    }
-
-    async fn wait_for_leaders(&self, mut topic: TopicInfo, deadline: Instant) -> TopicInfo {
-        while topic.partitions.is_empty() || topic.partitions.iter().any(|partition| partition.leader.is_none()) {
-            let now = Instant::now();
-            if now + LEADER_POLL_INTERVAL >= deadline {
-                break;
-            }
-            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
-            let call = Call::new(format!("look up topic {}", topic.name), deadline.saturating_duration_since(now))
-                .about(Place::of_topic(&topic.name));
-            match self.one_topic(call, TopicSelector::Id(topic.id)).await {
-                Ok(newer) => topic = newer,
-                Err(error) => {
-                    tracing::debug!(%error, "failed to look up the new topic");
-                    break;
-                }
-            }
-        }
-        topic
     }
 
     /// Drains a node for maintenance so that it leads no partitions, or undrains it. Returns once the change is
@@ -250,27 +180,6 @@ impl Client {
         let call = self.call("list the background tasks");
         let index = self.router().topology().metadata_index();
         self.router().call_any(call, |api, context| async move { api.tasks(context, index).await }).await
-    }
-
-    /// Changes the settings of a topic. Returns once the change is committed. New replicas catch up in the background;
-    /// see [`tasks`](Self::tasks).
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownTopic`], [`ErrorCode::NotEnoughNodes`], or
-    /// [`ErrorCode::InvalidRequest`] if a setting is out of range or the partition count would decrease;
-    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time. In that case the change may still
-    /// have been committed, and it is safe to retry.
-    pub async fn alter_topic(&self, name: &TopicName, alteration: &TopicAlteration) -> Result<(), Error> {
-        let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration.clone();
-        let id = self.topic(name).await?.id;
-        let name = name.clone();
-        let call = self.call(format!("alter topic {name}")).about(Place::of_topic(&name));
-        let request = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
-        self.change(call, |api, context| {
-            let request = request.clone();
-            async move { api.alter_topic(context, request).await }
-        })
-        .await
     }
 
     /// Previews an unsafe recovery: returns what would remain of each partition of a topic without its missing
@@ -463,3 +372,4 @@ pub(crate) fn require_partition(topic: &TopicInfo, partition: PartitionIndex) ->
 
 #[cfg(test)]
 mod tests;
+mod topic_settings;

@@ -47,8 +47,8 @@ pub use connector::{ByteStream, Dialer};
 pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,
-    ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, TopicConfig, TopicId, TopicName, TopicNameError, TopicPattern,
-    TopicRight, limits,
+    ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, TopicConfig, TopicId, TopicName, TopicNameError,
+    TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, limits, topic_options,
 };
 pub use quorate_protocol::scram::{Secret, SecretError};
 pub use quorate_protocol::tls::{CertificateProblem, client_key};

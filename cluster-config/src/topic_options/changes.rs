@@ -85,6 +85,13 @@ impl TopicOptionChanges {
     }
 }
 
+/// Adds names with their new values; `None` resets an option.
+impl Extend<(String, Option<String>)> for TopicOptionChanges {
+    fn extend<I: IntoIterator<Item = (String, Option<String>)>>(&mut self, values: I) {
+        self.values.extend(values);
+    }
+}
+
 /// Collects names with their new values; `None` resets an option.
 impl FromIterator<(String, Option<String>)> for TopicOptionChanges {
     fn from_iter<I: IntoIterator<Item = (String, Option<String>)>>(values: I) -> Self {

@@ -101,6 +101,20 @@ impl TopicOptions {
         Some(OptionValue { option, is_set: own.is_some(), value: own.unwrap_or_else(|| default.clone()), default })
     }
 
+    /// Returns the first option that `changes` set or reset, and that has another value for a topic with these options
+    /// and `config`. The changes must be [`checked`](TopicOptionChanges::checked).
+    #[must_use]
+    pub fn first_difference<'a>(&self, changes: &'a TopicOptionChanges, config: &TopicConfig) -> Option<&'a str> {
+        let differs = |(name, wanted): &(&str, Option<&str>)| match TopicOption::named(name)
+            .ok()
+            .and_then(|option| self.value(option, config))
+        {
+            Some(found) => found.value != wanted.unwrap_or(&found.default),
+            None => self.get(name) != *wanted,
+        };
+        changes.iter().find(differs).map(|(name, _)| name)
+    }
+
     /// Records that the field of `config` for which the option `name` stands was set directly.
     pub fn record(&mut self, name: &str, config: &TopicConfig) {
         if let Some(value) = linked::read(config, name) {

@@ -56,7 +56,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         TIMESTAMP_AFTER_MAX_MS,
         Long(0),
         "How far a record's timestamp may be ahead of the cluster's time, in milliseconds. Ignored with \
-         LogAppendTime.",
+             LogAppendTime.",
         Implemented,
     )
     .default(LONG_MAX)
@@ -65,7 +65,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         TIMESTAMP_BEFORE_MAX_MS,
         Long(0),
         "How far a record's timestamp may be behind the cluster's time, in milliseconds. Ignored with \
-         LogAppendTime.",
+             LogAppendTime.",
         Implemented,
     )
     .default(LONG_MAX)
@@ -90,7 +90,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         RETENTION_MS,
         Long(-1),
         "The minimum time for which a record is kept in milliseconds, or -1 for unlimited. Records are kept for at \
-         least 1 s.",
+             least 1 s.",
         Implemented,
     )
     .default("604800000")
@@ -183,7 +183,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         "Old records are deleted by retention.",
         Rejected(
             "compaction is not implemented, and old records are always deleted by retention; use delete, with \
-         retention.ms=-1 and retention.bytes=-1 to keep all records",
+             retention.ms=-1 and retention.bytes=-1 to keep all records",
         ),
     )
     .default("delete")
@@ -223,8 +223,8 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         Boolean,
         "Only a replica that has all acknowledged records becomes the leader.",
         Rejected(
-            "a replica that lacks acknowledged records is never elected; omit the option, and see `quorate partition \
-         recover` for the loss of a majority",
+            "a replica that lacks acknowledged records is never elected; omit the option, and see `quorate topic \
+             recover` for the loss of a majority",
         ),
     )
     .default("false")

@@ -62,6 +62,11 @@ impl<T: PartialSchema> Fields<T> {
         self.given.keys().map(String::as_str)
     }
 
+    /// Removes a field, and returns its value if it is given.
+    pub(super) fn take(&mut self, name: &str) -> Option<Value> {
+        self.given.remove(name)
+    }
+
     /// Returns a copy in which the named size, such as `64MiB`, is converted to bytes.
     pub(super) fn in_bytes(&self, name: &str) -> Result<Self, Problem> {
         let mut given = self.given.clone();

@@ -13,6 +13,7 @@ mod groups;
 mod lag;
 mod nodes;
 mod offsets;
+mod options;
 mod page;
 mod partitions;
 mod path_params;

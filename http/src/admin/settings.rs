@@ -1,6 +1,8 @@
 //! Topic settings in request bodies, and their conversion to a topic configuration or an alteration.
 
-use quorate::{TopicAlteration, TopicConfig, TopicInfo};
+use std::collections::BTreeMap;
+
+use quorate::{TopicAlteration, TopicConfig, TopicInfo, TopicOptionChanges};
 use utoipa::ToSchema;
 
 use super::fields::Fields;
@@ -26,6 +28,9 @@ pub(super) struct TopicSettings {
     /// The retention size of each partition, on each of its replicas: a size or `unlimited`. Default: `10GiB`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(MiB|GiB|TiB)|unlimited)$", example = "10GiB")]
     retention_bytes: String,
+    /// Topic options, which have the names and values of Kafka's topic configs.
+    #[schema(required = false, example = json!({"max.message.bytes": "1048576"}))]
+    options: BTreeMap<String, String>,
 }
 
 /// Changes to the settings of a topic. Omitted settings are unchanged.
@@ -46,6 +51,12 @@ pub(super) struct TopicChange {
     /// The retention size of each partition, on each of its replicas: a size or `unlimited`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(MiB|GiB|TiB)|unlimited)$", example = "10GiB")]
     retention_bytes: String,
+    /// The size at which the active segment is sealed, between 1 MiB and 4 GiB.
+    #[schema(required = false, pattern = "^([1-9][0-9]{0,2}MiB|[1-4]GiB)$", example = "256MiB")]
+    segment_bytes: String,
+    /// Topic options, which have the names and values of Kafka's topic configs. `null` resets an option to its default.
+    #[schema(required = false, example = json!({"max.message.bytes": "1048576"}))]
+    options: BTreeMap<String, Option<String>>,
 }
 
 /// Returns the configuration of a new topic in a cluster of `nodes` nodes.
@@ -74,28 +85,31 @@ pub(super) fn agree(given: &Fields<TopicSettings>, topic: &TopicInfo) -> Result<
             other => return Err(unhandled(other)),
         };
         if !is_equal {
-            return Err(Problem::new(
-                axum::http::StatusCode::CONFLICT,
-                "topic-exists",
-                format!(
-                    "topic {} already exists with a different value for {name}: change it with PATCH, or choose another name",
-                    topic.name
-                ),
-            ));
+            return Err(differs(topic, name));
         }
     }
     Ok(())
 }
 
-/// Converts the given settings to an alteration.
-pub(super) fn change(given: &Fields<TopicChange>) -> Result<TopicAlteration, Problem> {
-    let to: TopicConfig = given.parsed()?;
+/// The error for an existing topic whose setting or option `name` is not as requested.
+pub(super) fn differs(topic: &TopicInfo, name: &str) -> Problem {
+    let detail = format!(
+        "topic {} already exists with a different value for {name}: change it with PATCH, or choose another name",
+        topic.name
+    );
+    Problem::new(axum::http::StatusCode::CONFLICT, "topic-exists", detail)
+}
+
+/// Converts the given settings and options to an alteration.
+pub(super) fn change(given: &Fields<TopicChange>, options: &TopicOptionChanges) -> Result<TopicAlteration, Problem> {
+    let to: TopicConfig = given.in_bytes("segment_bytes")?.parsed()?;
     to.validate().map_err(|error| Problem::malformed(error.to_string()))?;
-    // No `..` in the pattern, as in `agree`. The segment size cannot be changed.
-    let TopicConfig { partitions, replication_factor, segment_bytes: _, retention_time, retention_bytes } = to;
-    let change = given.names().try_fold(TopicAlteration::default(), |change, name| match name {
+    // No `..` in the pattern, as in `agree`.
+    let TopicConfig { partitions, replication_factor, segment_bytes, retention_time, retention_bytes } = to;
+    let change = given.names().try_fold(TopicAlteration::default().options(options), |change, name| match name {
         "partitions" => Ok(change.partitions(partitions)),
         "replication_factor" => Ok(change.replication_factor(replication_factor)),
+        "segment_bytes" => Ok(change.segment_bytes(segment_bytes)),
         "retention_time" => Ok(change.retention_time(retention_time)),
         "retention_bytes" => Ok(change.retention_bytes(retention_bytes)),
         other => Err(unhandled(other)),
@@ -161,6 +175,7 @@ mod tests {
 
     #[test]
     fn a_change_is_what_is_given() {
+        let change = |given: &Fields<TopicChange>| change(given, &TopicOptionChanges::new());
         let days = |days: u64| Some(Duration::from_secs(days * 86_400));
         assert_eq!(
             change(&given(r#"{"retention_time": "30d"}"#)),

@@ -4,13 +4,13 @@ use axum::{
     http::{HeaderMap, StatusCode, Uri, header::IF_NONE_MATCH},
     response::{IntoResponse, Response},
 };
-use quorate::{Client, ErrorCode, TopicInfo};
+use quorate::{Client, ErrorCode, TopicInfo, TopicOptions};
 use quorate_views::{AlteredView, CreatedView, TopicDeletedView, TopicSummaryView, TopicView};
 
 use super::{
     Line,
     fields::Fields,
-    page,
+    options, page,
     path_params::OfTopic,
     settings::{self, TopicChange, TopicSettings},
 };
@@ -66,15 +66,16 @@ pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Ve
     get,
     path = "/v1/topics/{topic}",
     tag = "topics",
-    params(OfTopic),
+    params(OfTopic, ("all_options" = Option<bool>, Query, description = "List all options, including those that are not set")),
     responses(
         (status = 200, description = "The topic", body = TopicView),
         (status = 404, description = "The topic does not exist"),
     ),
 )]
 pub(super) async fn get(caller: Caller, InPath(topic): InPath<OfTopic>, uri: Uri) -> Result<Line<TopicView>, Problem> {
-    Query::read(&uri, &[])?;
-    Ok(Line(TopicView::new(&caller.client.topic(&topic.name()?).await?)))
+    let all_options = Query::read(&uri, &["all_options"])?.flag("all_options")?;
+    let topic = caller.client.topic(&topic.name()?).await?;
+    Ok(Line(TopicView::with_options(&topic, &caller.client.topic_options(&topic).await?, all_options)))
 }
 
 /// Create a topic
@@ -99,31 +100,44 @@ pub(super) async fn put(
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
     headers: HeaderMap,
-    given: Fields<TopicSettings>,
+    mut given: Fields<TopicSettings>,
 ) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
     let client = &caller.client;
-    let found = |topic: TopicInfo| {
+    let changes = options::take(&mut given)?;
+    let view = |topic: &TopicInfo, options: &TopicOptions| {
+        let mut view = CreatedView::with_options(topic, options);
+        view.warning.take_if(|_| given.names().any(|name| name == "retention_bytes"));
+        Line(view)
+    };
+    let found = async |topic: TopicInfo| {
         // Any value other than `*` has already been rejected.
         if headers.contains_key(IF_NONE_MATCH) {
             return Err(conditions::failed(format!(
                 "topic {name} already exists: choose another name, or omit If-None-Match to accept an existing topic"
             )));
         }
-        settings::agree(&given, &topic).map(|()| Line(CreatedView::new(&topic)).into_response())
+        settings::agree(&given, &topic)?;
+        let options = client.topic_options(&topic).await?;
+        match options.first_difference(&changes, &topic.config) {
+            Some(name) => Err(settings::differs(&topic, name)),
+            None => Ok(view(&topic, &options).into_response()),
+        }
     };
     match client.topic(&name).await {
-        Ok(topic) => return found(topic),
+        Ok(topic) => return found(topic).await,
         Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
         Err(error) => return Err(error.into()),
     }
     let nodes = client.cluster_info().await?.nodes.iter().filter(|node| node.leaving.is_none()).count();
-    match client.create_topic(&name, settings::new(&given, nodes)?).await {
-        Ok(topic) => Ok((StatusCode::CREATED, Line(CreatedView::new(&topic))).into_response()),
+    let (mut config, mut options) = (settings::new(&given, nodes)?, TopicOptions::default());
+    options.apply(&changes, &mut config).map_err(|error| Problem::malformed(error.to_string()))?;
+    match client.create_topic_with_options(&name, config, changes.clone()).await {
+        Ok(topic) => Ok((StatusCode::CREATED, view(&topic, &options)).into_response()),
         // The topic was created concurrently. If the user may not see it, the original error is more useful.
         Err(error) if error.code() == Some(ErrorCode::TopicExists) => match client.topic(&name).await {
-            Ok(topic) => found(topic),
+            Ok(topic) => found(topic).await,
             Err(_) => Err(error.into()),
         },
         Err(error) => Err(error.into()),
@@ -150,14 +164,15 @@ pub(super) async fn patch(
     caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
-    given: Fields<TopicChange>,
+    mut given: Fields<TopicChange>,
 ) -> Result<Line<AlteredView>, Problem> {
     Query::read(&uri, &[])?;
     let name = topic.name()?;
-    caller.client.alter_topic(&name, &settings::change(&given)?).await?;
+    let changes = options::take(&mut given)?;
+    caller.client.alter_topic(&name, &settings::change(&given, &changes)?).await?;
     let topic = caller.client.topic(&name).await?;
     let done = has_all_replicas(&caller.client, &topic).await;
-    Ok(Line(AlteredView::new(&topic, done)))
+    Ok(Line(AlteredView::with_options(&topic, &caller.client.topic_options(&topic).await?, done)))
 }
 
 async fn has_all_replicas(client: &Client, topic: &TopicInfo) -> bool {

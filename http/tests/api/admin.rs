@@ -94,7 +94,7 @@ async fn topics_are_changed_trimmed_listed_and_deleted() {
     assert_eq!((&altered["partitions"], &altered["retention_bytes"]), (&json!(3), &json!(1 << 30)));
     assert_eq!(altered["retention_time_ms"], 129_600_000, "what is not given stays");
     assert_refused(&api.call("PATCH", path, &[], r#"{"partitions": 1}"#).await, 400, "partition");
-    assert_refused(&api.call("PATCH", path, &[], r#"{"segment_bytes": "1MiB"}"#).await, 400, "segment_bytes");
+    assert_refused(&api.call("PATCH", path, &[], r#"{"segment_bytes": "1KiB"}"#).await, 400, "segment_bytes");
     assert_refused(&api.call("PATCH", path, &[], "{}").await, 400, "no settings to change");
 
     append(&api, "a", 5).await;

@@ -32,7 +32,7 @@ async fn create_orders(client: &Client, partitions: u32, replication_factor: u32
 }
 
 /// Submits a form as a browser does.
-async fn post(api: &Api, path: &str, fields: &str) -> Answer {
+pub(crate) async fn post(api: &Api, path: &str, fields: &str) -> Answer {
     let headers = [("content-type", "application/x-www-form-urlencoded"), ("origin", "http://localhost:7301")];
     api.call("POST", path, &headers, fields.to_owned()).await
 }

@@ -13,3 +13,4 @@ mod outages;
 mod records;
 mod sockets;
 mod support;
+mod topic_options;

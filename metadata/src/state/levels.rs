@@ -35,6 +35,7 @@ pub struct Levels {
 /// | 6 | disabling authentication keeps the other permissions of `anonymous` |
 /// | 7 | partitions that are pinned to named nodes |
 /// | 7 | free-form group names, also in permissions; negative committed offsets; topic UUIDs that differ between clusters |
+/// | 7 | topic options, each of which names its own level (see [`MetadataState::topic_creation`]) |
 pub const LEVELS: Levels = Levels { min: 1, max: 7 };
 
 /// The level that introduces batches from Kafka clients.

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicId, TopicName, limits};
+use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicId, TopicName, TopicOptionChanges, limits};
 use serde::{Deserialize, Serialize};
 
 use super::{MetadataState, Row, TopicAlteration, TopicRow, moves::nodes_after};
@@ -122,7 +122,7 @@ impl MetadataState {
                 return Err(invalid(why));
             }
             let alteration = TopicAlteration { replication_factor: Some(factor), ..TopicAlteration::default() };
-            rows = self.alter_topic(id, name, &alteration, &[])?.1;
+            rows = self.alter_topic(id, name, &alteration, &TopicOptionChanges::new(), &[])?.1;
             // The store applies deletions last, so a pin that is set below must not also be removed.
             rows.retain(|row| !matches!(row, Row::PinGone(partition) if pins.contains_key(partition)));
         }

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_cluster_config::{NodeId, ReplicaId, TopicConfig, TopicId, TopicName, limits};
+use quorate_cluster_config::{
+    NodeId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions, limits,
+    topic_options::{RETENTION_BYTES, RETENTION_MS, TopicOptionError},
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Assignment, Counters, MetadataState, Row, TopicRow, moves::tombstone};
@@ -12,6 +15,9 @@ use crate::{
 };
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
+
+/// The level that introduces topic options.
+pub(super) const TOPIC_OPTIONS: u32 = 7;
 
 /// A change of a topic's settings. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +33,12 @@ pub struct TopicAlteration {
 }
 
 impl TopicAlteration {
-    fn of(&self, config: &TopicConfig) -> TopicConfig {
+    /// Returns the options that stand for the fields that this changes.
+    pub(super) fn option_names(&self) -> impl Iterator<Item = &'static str> {
+        self.retention_time.map(|_| RETENTION_MS).into_iter().chain(self.retention_bytes.map(|_| RETENTION_BYTES))
+    }
+
+    pub(super) fn of(&self, config: &TopicConfig) -> TopicConfig {
         TopicConfig {
             partitions: self.partitions.unwrap_or(config.partitions),
             replication_factor: self.replication_factor.unwrap_or(config.replication_factor),
@@ -38,7 +49,17 @@ impl TopicAlteration {
     }
 }
 
+fn invalid_option(error: TopicOptionError) -> MetadataRefusal {
+    MetadataRefusal::InvalidConfig(error.to_string())
+}
+
 impl MetadataState {
+    /// Returns the row that gives a topic these options, unless it has them or the cluster cannot store options yet.
+    fn options_row(&self, topic: TopicId, options: TopicOptions) -> Option<Row> {
+        let is_needed = self.level() >= TOPIC_OPTIONS && options != *self.topic_options(topic);
+        is_needed.then_some(Row::TopicOptions { topic, options })
+    }
+
     pub(super) fn known_topic(&self, id: TopicId, name: &TopicName) -> Result<&TopicRow, MetadataRefusal> {
         let topic = self.topic_named(name).filter(|topic| topic.id == id);
         topic.ok_or_else(|| MetadataRefusal::UnknownTopic(name.clone()))
@@ -73,6 +94,7 @@ impl MetadataState {
         &mut self,
         name: &TopicName,
         config: &TopicConfig,
+        changes: &TopicOptionChanges,
         live: &[NodeId],
         index: u64,
     ) -> Applied {
@@ -82,20 +104,17 @@ impl MetadataState {
         if self.topics.size() >= limits::TOPICS_MAX {
             return Err(MetadataRefusal::TooManyTopics(limits::TOPICS_MAX));
         }
+        let (mut config, mut options) = (config.clone(), TopicOptions::default());
+        options.apply(changes, &mut config).map_err(invalid_option)?;
         config.validate().map_err(|error| MetadataRefusal::InvalidConfig(error.to_string()))?;
         let mut counters = Counters { topic: self.counters.topic + 1, ..self.counters };
         let partitions =
             self.place_new_partitions(config.partitions, config.replication_factor, live, &mut counters)?;
         let topic = TopicId(self.counters.topic);
-        let row = TopicRow {
-            id: topic,
-            name: name.clone(),
-            config: config.clone(),
-            created_at: index,
-            partitions,
-            moved: BTreeSet::new(),
-        };
-        let rows = vec![Row::Counters(counters), Row::Stream(name.stream.clone()), Row::Topic(row)];
+        let row =
+            TopicRow { id: topic, name: name.clone(), config, created_at: index, partitions, moved: BTreeSet::new() };
+        let mut rows = vec![Row::Counters(counters), Row::Stream(name.stream.clone()), Row::Topic(row)];
+        rows.extend(self.options_row(topic, options));
         self.load(rows.clone());
         Ok((MetadataReply::TopicCreated { topic }, rows))
     }
@@ -104,7 +123,8 @@ impl MetadataState {
         let topic = self.known_topic(id, name)?;
         let placed = topic.partitions.iter().flatten().copied();
         let replicas = placed.chain(self.outdated_survivors(id)).map(tombstone);
-        let rows: Vec<Row> = replicas.chain(self.end_moves(topic)).chain([Row::TopicGone(id)]).collect();
+        let mut rows: Vec<Row> = replicas.chain(self.end_moves(topic)).chain([Row::TopicGone(id)]).collect();
+        rows.extend(self.options_row(id, TopicOptions::default()));
         self.load(rows.clone());
         Ok((MetadataReply::TopicDeleted { topic: id }, rows))
     }
@@ -115,10 +135,15 @@ impl MetadataState {
         id: TopicId,
         name: &TopicName,
         alteration: &TopicAlteration,
+        changes: &TopicOptionChanges,
         live: &[NodeId],
     ) -> Applied {
         let mut topic = self.known_topic(id, name)?.clone();
-        let config = alteration.of(&topic.config);
+        let (mut config, mut options) = (alteration.of(&topic.config), self.topic_options(id).clone());
+        options.apply(changes, &mut config).map_err(invalid_option)?;
+        // A reset of all options does not affect what the same command sets.
+        let config = alteration.of(&config);
+        alteration.option_names().for_each(|name| options.record(name, &config));
         config.validate().map_err(|error| MetadataRefusal::InvalidConfig(error.to_string()))?;
         let Some(added) = config.partitions.checked_sub(topic.config.partitions) else {
             let now = topic.config.partitions;
@@ -134,6 +159,7 @@ impl MetadataState {
         let mut rows = if factor == topic.config.replication_factor { Vec::new() } else { self.unpin_topic(id) };
         topic.config = config;
         rows.extend([Row::Counters(counters), Row::Topic(topic)]);
+        rows.extend(self.options_row(id, options));
         self.load(rows.clone());
         Ok((MetadataReply::TopicAltered { topic: id }, rows))
     }

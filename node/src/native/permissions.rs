@@ -7,7 +7,7 @@ use quorate_cluster_config::ClusterRight;
 use quorate_metadata::{GroupAccess, TopicAccess};
 use quorate_node_broker::access::Requirement;
 use quorate_protocol::{
-    ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest,
+    ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest, WithOptions,
 };
 
 /// Calls `require` for each requirement of a request, in order.
@@ -27,16 +27,20 @@ pub(crate) fn check<E>(
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
         Call::PartitionCount { request } => topic(request.topic, TopicAccess::See),
+        Call::TopicOptions { request } => topic(request.topic, TopicAccess::See),
         Call::Outlook { topic: id } => topic(*id, TopicAccess::See),
         Call::ReleaseProducer { request } => topic(request.topic, TopicAccess::Write),
         Call::Trim { request } => topic(request.topic, TopicAccess::Manage),
         Call::DeleteTopic { request } => {
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
-        Call::AlterTopic { request } => {
+        Call::AlterTopic { request } | Call::AlterTopicWithOptions { request: WithOptions { topic: request, .. } } => {
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
-        Call::CreateTopic { request } => require(Requirement::TopicNamed(&request.name, TopicAccess::Manage)),
+        Call::CreateTopic { request }
+        | Call::CreateTopicWithOptions { request: WithOptions { topic: request, .. } } => {
+            require(Requirement::TopicNamed(&request.name, TopicAccess::Manage))
+        }
         // Each fetch of `FetchAny` is checked when it is parked, and again when it completes.
         Call::FetchAny { .. }
         | Call::ClusterInfo {}
@@ -119,7 +123,8 @@ macro_rules! with_all_calls {
             ClusterInfo Topics CreateTopic DeleteTopic AllocateProducerId Produce Fetch Offsets Trim Drain AddNode RemoveNode Rebalance
             OffsetAtTimestamp ArrivalTime
             CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate TopicsPage Conditions PartitionCount
-            ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority)
+            ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
+            CreateTopicWithOptions AlterTopicWithOptions TopicOptions)
     };
 }
 

@@ -3,7 +3,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicName, limits};
+use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicName, TopicOptions, limits};
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
     access,
@@ -24,8 +24,8 @@ use quorate_protocol::{
     FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
     OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
     QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
-    SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicSelector, TopicsPage, TopicsPageRequest,
-    TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
+    SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
+    TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -177,6 +177,14 @@ impl QuorateApi for Server {
     }
 
     async fn create_topic(self, context: Context, request: CreateTopicRequest) -> Result<TopicInfo, ApiError> {
+        self.create_topic_with_options(context, request.into()).await
+    }
+
+    async fn create_topic_with_options(
+        self,
+        context: Context,
+        request: WithOptions<CreateTopicRequest>,
+    ) -> Result<TopicInfo, ApiError> {
         admin::create_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
@@ -197,6 +205,18 @@ impl QuorateApi for Server {
     }
 
     async fn alter_topic(self, context: Context, request: AlterTopicRequest) -> Result<u64, ApiError> {
+        self.alter_topic_with_options(context, request.into()).await
+    }
+
+    async fn topic_options(self, _: Context, request: TopicOptionsRequest) -> Result<TopicOptions, ApiError> {
+        self.session.member()?.topic_options(request).await
+    }
+
+    async fn alter_topic_with_options(
+        self,
+        context: Context,
+        request: WithOptions<AlterTopicRequest>,
+    ) -> Result<u64, ApiError> {
         admin::alter_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
     }
 

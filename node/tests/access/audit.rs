@@ -160,6 +160,10 @@ async fn nobody_writes_to_the_audit_or_deletes_it_and_an_open_cluster_without_us
     let keep =
         |days: u64| TopicAlteration::default().retention_time(Some(Duration::from_secs(1 + days * 24 * 60 * 60)));
     client.alter_topic(&audit, &keep(0)).await.unwrap_err();
+    let option = |name, value| TopicAlteration::default().option(name, value);
+    client.alter_topic(&audit, &option("retention.ms", 1_000)).await.unwrap_err();
+    client.alter_topic(&audit, &option("max.message.bytes", 0)).await.unwrap_err();
+    client.alter_topic(&audit, &option("retention.bytes", -1)).await.unwrap();
     client.alter_topic(&audit, &keep(365)).await.unwrap();
     records.wait_for(&[["anonymous", "topic.alter", "topic:_quorate/audit", "done"]]).await;
     assert!(

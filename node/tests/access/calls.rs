@@ -14,7 +14,8 @@ use quorate_protocol::{
     CreateTopicRequest, DeleteTopicRequest, DrainRequest, FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat,
     MemberId, MemberSettings, OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest,
     QuorateApiRequest as Call, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom,
-    TimestampRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TrimRequest, coordinator_of,
+    TimestampRequest, TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TrimRequest,
+    coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -112,6 +113,7 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         retention_time: None,
         retention_bytes: None,
     };
+    let create = CreateTopicRequest { name: name(), config: TopicConfig::default() };
     let release = ReleaseRequest { topic, partition, producer: ProducerId(1), producer_epoch: 0, next_sequence: 0 };
     vec![
         sample(Call::Offsets { request: OffsetsRequest { topic, partition, query: OffsetQuery::Last } }, MONITOR, &[]),
@@ -123,12 +125,11 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::Produce { request: produce }, WRITE, READ),
         sample(Call::ReleaseProducer { request: release }, WRITE, READ),
         sample(Call::Trim { request: TrimRequest { topic, partition, before: 0 } }, MANAGE, WRITE),
+        sample(Call::TopicOptions { request: TopicOptionsRequest { topic, min_metadata_index: 0 } }, READ, &[]),
+        sample(Call::AlterTopicWithOptions { request: alter.clone().into() }, MANAGE, WRITE),
+        sample(Call::CreateTopicWithOptions { request: create.clone().into() }, MANAGE, WRITE),
         sample(Call::AlterTopic { request: alter }, MANAGE, WRITE),
-        sample(
-            Call::CreateTopic { request: CreateTopicRequest { name: name(), config: TopicConfig::default() } },
-            MANAGE,
-            WRITE,
-        ),
+        sample(Call::CreateTopic { request: create }, MANAGE, WRITE),
     ]
 }
 

@@ -96,7 +96,7 @@ async fn everything_advertised_is_answered_in_every_version() {
     server.stop().await;
 }
 
-fn topic(name: &str, num_partitions: i32, configs: &[(&str, &str)]) -> CreateTopicsRequestTopic {
+pub(crate) fn topic(name: &str, num_partitions: i32, configs: &[(&str, &str)]) -> CreateTopicsRequestTopic {
     let config = |(name, value): &(&str, &str)| CreateTopicsRequestConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -309,7 +309,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
     assert_eq!(described(&mut client, 2, "configured").await, Ok(vec![limit]));
     assert_eq!(described(&mut client, 2, "unknown").await, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let own = client.call(12, &MetadataRequest::default()).await.controller_id;
-    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(9));
+    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(8));
     assert_eq!(described(&mut client, 4, "77").await, Err(ErrorCode::INVALID_REQUEST));
 
     let change = |name: &str, config_operation, value: Option<&str>| IncrementalAlterConfigsRequestConfig {
@@ -321,9 +321,9 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
         (change("retention.bytes", 0, Some("5000000")), ErrorCode::NONE),
         (change("retention.ms", 0, Some("60000")), ErrorCode::NONE),
         (change("retention.ms", 1, None), ErrorCode::NONE),
-        (change("retention.ms", 0, Some("1")), ErrorCode::INVALID_CONFIG),
+        (change("retention.ms", 0, Some("-2")), ErrorCode::INVALID_CONFIG),
         (change("retention.ms", 0, None), ErrorCode::INVALID_CONFIG),
-        (change("segment.bytes", 0, Some("5000000")), ErrorCode::INVALID_CONFIG),
+        (change("segment.bytes", 0, Some("5000")), ErrorCode::INVALID_CONFIG),
         (change("cleanup.policy", 2, Some("compact")), ErrorCode::INVALID_CONFIG),
         (change("min.insync.replicas", 0, Some("1")), ErrorCode::NONE),
         (change("min.insync.replicas", 0, Some("2")), ErrorCode::INVALID_CONFIG),

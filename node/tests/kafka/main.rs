@@ -25,6 +25,7 @@ mod scram_users;
 mod server;
 mod streams;
 mod tools;
+mod topic_configs;
 mod topic_uuids;
 mod validation;
 mod versions;

@@ -27,6 +27,7 @@ mod security;
 mod service;
 mod socket_path;
 pub mod tls;
+mod topic_options;
 mod topology;
 mod transport;
 mod trim;
@@ -64,6 +65,7 @@ pub use security::{
 pub use service::{QuorateApi, QuorateApiClient, QuorateApiRequest, QuorateApiResponse, ServeQuorateApi, Served};
 pub use socket_path::SocketPath;
 pub use tls::{Fingerprint, FingerprintError, Tls};
+pub use topic_options::{TOPIC_OPTIONS_SINCE, TopicOptionsRequest, WithOptions};
 pub use topology::{
     AlterTopicRequest, ClusterInfo, CreateTopicRequest, DeleteTopicRequest, DrainRequest, NodeInfo, NodeState,
     PartitionCountRequest, PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo, TopicSelector, TopicsPage,

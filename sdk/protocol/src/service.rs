@@ -5,7 +5,7 @@
 //! of one enum, [`QuorateApiRequest`], so new methods must be added at the end. A client sends a request only if the
 //! connection's version supports it.
 
-use quorate_cluster_config::{NodeId, ProducerId, TopicId};
+use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicOptions};
 use tarpc::context::Context;
 
 use crate::{
@@ -13,8 +13,9 @@ use crate::{
     ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErrorCode,
     FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
     OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, SecurityRequest, SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicSelector,
-    TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
+    RemoveNodeRequest, SecurityRequest, SecurityResponse, TasksResponse, TimestampRequest, TopicInfo,
+    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest,
+    TrimResponse, WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -66,6 +67,10 @@ macro_rules! service {
 
 fn no_certificates() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support certificates")
+}
+
+fn no_options() -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, "the node does not support topic options")
 }
 
 /// An implementation of [`QuorateApi`] as tarpc serves it.
@@ -176,6 +181,21 @@ service! {
         fn arrival_time(_api, _context, request: ArrivalRequest) -> Option<i64> {
             let ArrivalRequest { .. } = request;
             Ok(None)
+        }
+        /// Since version 12: like `create_topic`, with options.
+        fn create_topic_with_options(_api, _context, request: WithOptions<CreateTopicRequest>) -> TopicInfo {
+            drop(request);
+            Err(no_options())
+        }
+        /// Since version 12: like `alter_topic`, with changes of options.
+        fn alter_topic_with_options(_api, _context, request: WithOptions<AlterTopicRequest>) -> u64 {
+            drop(request);
+            Err(no_options())
+        }
+        /// Since version 12: the options that are set on a topic.
+        fn topic_options(_api, _context, request: TopicOptionsRequest) -> TopicOptions {
+            let TopicOptionsRequest { .. } = request;
+            Ok(TopicOptions::default())
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_cluster_config::{TopicId, limits};
+use quorate_cluster_config::{TopicConfig, TopicId, limits};
 use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
 use super::*;

@@ -20,6 +20,7 @@ mod reset;
 mod suggestion;
 mod tasks;
 mod topic;
+mod topic_options;
 
 use std::time::Duration;
 
@@ -44,6 +45,7 @@ pub use tasks::{CancelledView, LeavingView, MoveView, RebalanceView, TasksView};
 pub use topic::{
     AlteredView, CreatedView, PartitionView, RecoveryView, TopicDeletedView, TopicSummaryView, TopicView, TrimmedView,
 };
+pub use topic_options::{OptionView, size_limit_warning};
 
 /// Formats a number with a noun: `1 record`, `2 records`.
 #[must_use]

@@ -1,10 +1,12 @@
 //! The views for `quorate topic …`, except for `topic recover`.
 
-use quorate::{PartitionInfo, RecoveryInfo, TopicInfo};
+use std::collections::BTreeMap;
+
+use quorate::{PartitionInfo, RecoveryInfo, TopicInfo, TopicOptions};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::{ReplicaView, milliseconds};
+use crate::{OptionView, ReplicaView, milliseconds, size_limit_warning, topic_options::by_name};
 
 /// A topic in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -48,6 +50,15 @@ pub struct TopicView {
     pub partitions: Vec<PartitionView>,
     /// Past partition recoveries.
     pub recoveries: Vec<RecoveryView>,
+    /// The options that were set explicitly, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
+    /// A warning if the retention time is unlimited, but the default size limit still deletes records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// All options, including those that are not set. Present only on request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub all_options: Option<Vec<OptionView>>,
 }
 
 /// A partition with its replicas.
@@ -104,6 +115,12 @@ pub struct CreatedView {
     pub retention_bytes: Option<u64>,
     /// The number of partitions that have no leader yet and therefore accept no writes.
     pub leaderless_partitions: usize,
+    /// The options that were set explicitly, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
+    /// A warning if the retention time is unlimited, but the default size limit still deletes records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// A topic whose settings were changed.
@@ -122,6 +139,12 @@ pub struct AlteredView {
     pub retention_bytes: Option<u64>,
     /// True if all replica additions and removals have completed.
     pub done: bool,
+    /// The options that were set explicitly, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
+    /// A warning if the retention time is unlimited, but the default size limit still deletes records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// A partition whose oldest records were deleted.
@@ -158,9 +181,15 @@ impl TopicSummaryView {
 }
 
 impl TopicView {
-    /// Creates the view of a topic.
+    /// Creates the view of a topic without options.
     #[must_use]
     pub fn new(info: &TopicInfo) -> Self {
+        Self::with_options(info, TopicOptions::EMPTY, false)
+    }
+
+    /// Creates the view of a topic. With `all`, it also lists the options that are not set.
+    #[must_use]
+    pub fn with_options(info: &TopicInfo, options: &TopicOptions, all: bool) -> Self {
         Self {
             name: info.name.to_string(),
             id: info.id.0,
@@ -172,6 +201,9 @@ impl TopicView {
             created_at_metadata_index: info.created_at,
             partitions: info.partitions.iter().map(PartitionView::new).collect(),
             recoveries: info.recoveries.iter().map(RecoveryView::new).collect(),
+            options: by_name(options),
+            warning: size_limit_warning(&info.name, &info.config, options),
+            all_options: all.then(|| OptionView::all(&info.config, options)),
         }
     }
 }
@@ -203,9 +235,15 @@ impl RecoveryView {
 }
 
 impl CreatedView {
-    /// Creates the view of a new topic.
+    /// Creates the view of a new topic without options.
     #[must_use]
     pub fn new(info: &TopicInfo) -> Self {
+        Self::with_options(info, TopicOptions::EMPTY)
+    }
+
+    /// Creates the view of a new topic.
+    #[must_use]
+    pub fn with_options(info: &TopicInfo, options: &TopicOptions) -> Self {
         Self {
             name: info.name.to_string(),
             id: info.id.0,
@@ -215,14 +253,22 @@ impl CreatedView {
             retention_time_ms: info.config.retention_time.map(milliseconds),
             retention_bytes: info.config.retention_bytes,
             leaderless_partitions: leaderless(info),
+            options: by_name(options),
+            warning: size_limit_warning(&info.name, &info.config, options),
         }
     }
 }
 
 impl AlteredView {
-    /// Creates the view of a topic after a change.
+    /// Creates the view of a topic without options after a change.
     #[must_use]
     pub fn new(info: &TopicInfo, done: bool) -> Self {
+        Self::with_options(info, TopicOptions::EMPTY, done)
+    }
+
+    /// Creates the view of a topic after a change.
+    #[must_use]
+    pub fn with_options(info: &TopicInfo, options: &TopicOptions, done: bool) -> Self {
         Self {
             name: info.name.to_string(),
             partitions: info.config.partitions,
@@ -230,6 +276,8 @@ impl AlteredView {
             retention_time_ms: info.config.retention_time.map(milliseconds),
             retention_bytes: info.config.retention_bytes,
             done,
+            options: by_name(options),
+            warning: size_limit_warning(&info.name, &info.config, options),
         }
     }
 }

@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate::{Client, ClusterInfo, ConsumedRecord, Position, Tasks, TopicAlteration, TopicId, TopicInfo};
+use quorate::topic_options::{RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate::{Client, ClusterInfo, ConsumedRecord, Position, Tasks, TopicAlteration, TopicConfig, TopicId, TopicInfo};
 use quorate_views::AlteredView;
 
+use super::options;
 use crate::args::{self, Limit, TopicArg};
 use crate::confirm;
 use crate::context::Context;
@@ -29,6 +31,7 @@ running. The command waits for that to finish; if it is interrupted, the change 
 Examples:
   quorate topic alter orders --retention-time 30d --retention-size unlimited
   quorate topic alter orders --replication-factor 5
+  quorate topic alter orders --config segment.ms=3600000 --reset-config max.message.bytes
   quorate topic alter orders --partitions 12 --yes")]
 pub(crate) struct AlterArgs {
     #[command(flatten)]
@@ -45,6 +48,15 @@ pub(crate) struct AlterArgs {
     /// How much data each replica of a partition retains
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
+    /// The size at which a new segment file is started
+    #[arg(long, value_name = "SIZE", value_parser = args::size)]
+    segment_size: Option<ByteSize>,
+    /// Set a topic option, named like the topic config in Kafka; repeatable
+    #[arg(long = "config", value_name = "NAME=VALUE", value_parser = options::assignment)]
+    options: Vec<(String, String)>,
+    /// Reset a topic option to its default; repeatable
+    #[arg(long = "reset-config", value_name = "NAME")]
+    reset_options: Vec<String>,
     /// Do not ask for confirmation; required to add partitions if records have keys and stdin is not a terminal
     #[arg(long)]
     yes: bool,
@@ -76,7 +88,10 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
         None => true,
     };
     let after = context.renewed().within("looking up the topic", client.topic(name)).await?;
-    context.show(&AlteredView::new(&after, done))
+    let options = context.renewed().within("looking up the topic", client.topic_options(&after)).await?;
+    let altered = AlteredView::with_options(&after, &options, done);
+    options::warn_of_size_limit(name, altered.warning.as_ref());
+    context.show(&altered)
 }
 
 /// Waits until each partition has `factor` replicas. Returns false if it has not and `--wait` is 0.
@@ -124,7 +139,18 @@ async fn has_keys(client: &Client, topic: &TopicInfo) -> Result<bool, quorate::E
 
 impl AlterArgs {
     fn alteration(&self) -> Result<TopicAlteration, Failure> {
-        let mut alteration = TopicAlteration::default();
+        let flags = [
+            (RETENTION_MS, "--retention-time", self.retention_time.is_some()),
+            (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
+            (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
+        ];
+        let changes = options::changes(&self.options, &self.reset_options, flags)?;
+        let mut alteration = TopicAlteration::default().options(&changes);
+        if let Some(size) = self.segment_size {
+            let config = TopicConfig { segment_bytes: size.as_u64(), ..TopicConfig::default() };
+            config.validate().map_err(|error| Failure::Usage(error.to_string()))?;
+            alteration = alteration.segment_bytes(config.segment_bytes);
+        }
         if let Some(partitions) = self.partitions {
             alteration = alteration.partitions(partitions);
         }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate_cluster_config::{TopicConfig, limits};
+use quorate::topic_options::{RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits};
 use quorate_views::CreatedView;
 
+use super::options;
 use crate::args::{self, Limit, TopicArg};
 use crate::context::Context;
 use crate::error::{Failure, warn};
@@ -23,7 +25,8 @@ the active one, so a partition may exceed these limits; smaller segments make re
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
   quorate topic create audit --retention-time unlimited --retention-size 500GiB
-  quorate topic create metrics --retention-time 36h --retention-size unlimited --segment-size 64MiB")]
+  quorate topic create metrics --retention-time 36h --retention-size unlimited --segment-size 64MiB
+  quorate topic create clicks --config max.message.bytes=65536 --config message.timestamp.type=LogAppendTime")]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     topic: TopicArg,
@@ -33,20 +36,26 @@ pub(crate) struct CreateArgs {
     /// The number of replicas of each partition; 3 tolerates the loss of one node, 5 of two
     #[arg(long, value_name = "N", default_value_t = limits::REPLICATION_FACTOR_DEFAULT)]
     replication_factor: u32,
-    /// The size at which a new segment file is started
-    #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "256MiB")]
-    segment_size: ByteSize,
-    /// How long records are retained
-    #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit, default_value = "7d")]
-    retention_time: Limit<Duration>,
-    /// How much data each replica of a partition retains
-    #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit, default_value = "10GiB")]
-    retention_size: Limit<ByteSize>,
+    /// The size at which a new segment file is started [default: 256MiB]
+    #[arg(long, value_name = "SIZE", value_parser = args::size)]
+    segment_size: Option<ByteSize>,
+    /// How long records are retained [default: 7d]
+    #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
+    retention_time: Option<Limit<Duration>>,
+    /// How much data each replica of a partition retains [default: 10GiB]
+    #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
+    retention_size: Option<Limit<ByteSize>>,
+    /// Set a topic option, named like the topic config in Kafka; repeatable
+    #[arg(long = "config", value_name = "NAME=VALUE", value_parser = options::assignment)]
+    options: Vec<(String, String)>,
 }
 
 pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failure> {
     let config = args.config();
     config.validate().map_err(|error| Failure::Usage(format!("cannot create topic {}, {error}", args.topic.topic)))?;
+    let changes = args.option_changes()?;
+    let mut options = TopicOptions::default();
+    options.apply(&changes, &mut config.clone()).map_err(|error| Failure::Usage(error.to_string()))?;
     if config.replication_factor == 2 {
         warn(
             "a replication factor of 2 tolerates no failure: \
@@ -55,8 +64,10 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     }
     let client = context.connect().await?;
     let name = args.topic.topic;
-    let info = context.within("creating the topic", client.create_topic(&name, config)).await?;
-    let created = CreatedView::new(&info);
+    let info = context.within("creating the topic", client.create_topic_with_options(&name, config, changes)).await?;
+    let mut created = CreatedView::with_options(&info, &options);
+    created.warning.take_if(|_| args.retention_size.is_some());
+    options::warn_of_size_limit(&name, created.warning.as_ref());
     if created.leaderless_partitions > 0 {
         let leaderless = count(created.leaderless_partitions as u64, "partition");
         warn(&format!("topic {name} was created, but has {leaderless} without a leader"));
@@ -66,13 +77,25 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
 
 impl CreateArgs {
     fn config(&self) -> TopicConfig {
+        let default = TopicConfig::default();
         TopicConfig {
             partitions: self.partitions,
             replication_factor: self.replication_factor,
-            segment_bytes: self.segment_size.as_u64(),
-            retention_time: self.retention_time.0,
-            retention_bytes: self.retention_size.0.map(|size| size.as_u64()),
+            segment_bytes: self.segment_size.map_or(default.segment_bytes, |size| size.as_u64()),
+            retention_time: self.retention_time.map_or(default.retention_time, |Limit(time)| time),
+            retention_bytes: self
+                .retention_size
+                .map_or(default.retention_bytes, |Limit(size)| size.map(|size| size.as_u64())),
         }
+    }
+
+    fn option_changes(&self) -> Result<TopicOptionChanges, Failure> {
+        let flags = [
+            (RETENTION_MS, "--retention-time", self.retention_time.is_some()),
+            (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
+            (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
+        ];
+        options::changes(&self.options, &[], flags)
     }
 }
 

@@ -6,6 +6,7 @@ use bytesize::ByteSize;
 use clap::Args;
 use quorate_views::{RecoveryView, ReplicaState, ReplicaView, TopicView};
 
+use super::options;
 use crate::args::{TopicArg, UNLIMITED};
 use crate::context::Context;
 use crate::error::Failure;
@@ -19,16 +20,40 @@ reported by the nodes, up to one second old. During writes, an in-sync replica m
 
 Examples:
   quorate topic describe orders
+  quorate topic describe orders --all-configs
   quorate topic describe orders --output json | jq '.partitions[].replicas[] | select(.state != \"in_sync\")'")]
 pub(crate) struct DescribeArgs {
     #[command(flatten)]
     topic: TopicArg,
+    /// List all topic options, including those that are not set
+    #[arg(long)]
+    all_configs: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     let info = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
-    context.show(&TopicView::new(&info))
+    let options = context.within("fetching the topic", client.topic_options(&info)).await?;
+    let view = TopicView::with_options(&info, &options, args.all_configs);
+    options::warn_of_size_limit(&info.name, view.warning.as_ref());
+    context.show(&view)
+}
+
+/// Returns the table of the options that are set, or of all options if the view has them.
+fn option_table(view: &TopicView) -> String {
+    if let Some(all) = &view.all_options {
+        let mut columns = Columns::new(&["OPTION", "VALUE", "SOURCE", "CLASS"]);
+        for option in all {
+            let source = if option.is_set { "topic" } else { "default" };
+            columns.row([option.name, option.value.as_str(), source, option.class].map(str::to_owned));
+        }
+        return columns.text();
+    }
+    let mut columns = Columns::new(&["OPTION", "VALUE"]);
+    for (name, value) in &view.options {
+        columns.row([name.clone(), value.clone()]);
+    }
+    if view.options.is_empty() { String::new() } else { columns.text() }
 }
 
 fn recovery(view: &RecoveryView) -> String {
@@ -105,7 +130,7 @@ impl View for TopicView {
             }
         }
         let recoveries: Vec<String> = self.recoveries.iter().map(recovery).collect();
-        let parts = [head, columns.text(), recoveries.join("\n")];
+        let parts = [head, option_table(self), columns.text(), recoveries.join("\n")];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
     }
 }

@@ -2,9 +2,10 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
-use quorate::{TopicConfig, TopicName};
+use quorate::{TopicConfig, TopicName, TopicOptions};
+use quorate_views::size_limit_warning;
 
-use super::{address, config};
+use super::{address, config, options};
 use crate::{
     caller::Caller,
     console::{
@@ -20,7 +21,7 @@ const TITLE: &str = "Create a topic";
 pub(in crate::console) async fn show(caller: Caller, fields: Fields) -> Response {
     let page = match defaults(&caller).await {
         Ok(defaults) if fields.is_posted => match create(&caller, &fields, &defaults).await {
-            Ok(topic) => Ok(layout::go_to(&address(&topic))),
+            Ok(next) => Ok(layout::go_to(&next)),
             Err(why) => Ok(layout::page(&caller, Section::Topics, TITLE, form(&fields, &defaults, Some(&why)))),
         },
         Ok(defaults) => Ok(layout::page(&caller, Section::Topics, TITLE, form(&fields, &defaults, None))),
@@ -38,11 +39,15 @@ async fn defaults(caller: &Caller) -> Result<TopicConfig, Problem> {
     Ok(TopicConfig { replication_factor, ..config })
 }
 
-async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Result<TopicName, String> {
+/// Creates the topic, and returns the address of the page to show next.
+async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Result<String, String> {
     let name = TopicName::parse(fields.get("name")).map_err(|error| error.to_string())?;
-    let config = config::read(fields, defaults)?;
-    caller.client.create_topic(&name, config).await.map_err(|error| error.to_string())?;
-    Ok(name)
+    let changes = options::read(fields)?;
+    let config = options::result(defaults, &config::read(fields, defaults)?, &changes)?;
+    // The settings show the warning.
+    let tab = if size_limit_warning(&name, &config, TopicOptions::EMPTY).is_some() { "/settings" } else { "" };
+    caller.client.create_topic_with_options(&name, config, changes).await.map_err(|error| error.to_string())?;
+    Ok(format!("{}{tab}", address(&name)))
 }
 
 fn form(fields: &Fields, defaults: &TopicConfig, problem: Option<&str>) -> Markup {
@@ -56,6 +61,7 @@ fn form(fields: &Fields, defaults: &TopicConfig, problem: Option<&str>) -> Marku
                 small { "For example orders, or shop/orders to group a team's topics in a stream." }
             }
             (config::inputs(fields, defaults))
+            (options::input(fields, TopicOptions::EMPTY))
             p.actions { button { "Create" } a href="/console/topics" { "Cancel" } }
         }
     }

@@ -3,6 +3,7 @@
 mod config;
 mod create;
 mod list;
+mod options;
 mod partitions;
 mod settings;
 mod state;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
-use quorate::{OffsetQuery, PartitionIndex, TopicAlteration, TopicConfig, TopicInfo, TopicRight};
+use quorate::{OffsetQuery, PartitionIndex, TopicAlteration, TopicConfig, TopicInfo, TopicOptions, TopicRight};
 
-use super::{Tab, address, config, named};
+use super::{Tab, address, config, named, options};
 use crate::{
     caller::Caller,
     console::{
@@ -28,17 +28,22 @@ pub(in crate::console) async fn show(caller: Caller, Path(topic): Path<String>, 
 
 async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
     let topic = caller.client.topic(&named(topic)?).await?;
+    let options = caller.client.topic_options(&topic).await?;
     let rights = Rights::of(caller).await?;
     let may_manage = rights.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
     let show = |problem: Option<&str>| {
-        let content = content(&topic, fields, may_manage, problem);
+        let content = content(&topic, &options, fields, may_manage, problem);
         Ok(super::page(caller, &topic.name, Tab::Settings, content))
     };
     if !fields.is_posted {
         return show(None);
     }
-    let wanted = match config::read(fields, &topic.config) {
-        Ok(wanted) => wanted,
+    let read = config::read(fields, &topic.config).and_then(|wanted| {
+        let changes = options::read(fields)?;
+        Ok((options::result(&topic.config, &wanted, &changes)?, alteration(&topic.config, &wanted).options(&changes)))
+    });
+    let (wanted, alteration) = match read {
+        Ok(read) => read,
         Err(why) => return show(Some(&why)),
     };
     if let Some(danger) = danger(caller, &topic, &wanted, fields).await? {
@@ -49,7 +54,6 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
             return Ok(page);
         }
     }
-    let alteration = alteration(&topic.config, &wanted);
     if alteration != TopicAlteration::default()
         && let Err(error) = caller.client.alter_topic(&topic.name, &alteration).await
     {
@@ -135,17 +139,26 @@ async fn older_than(caller: &Caller, topic: &TopicInfo, time: Duration) -> (u64,
     (records, silent)
 }
 
-fn content(topic: &TopicInfo, fields: &Fields, may_manage: bool, problem: Option<&str>) -> Markup {
+fn content(
+    topic: &TopicInfo,
+    options: &TopicOptions,
+    fields: &Fields,
+    may_manage: bool,
+    problem: Option<&str>,
+) -> Markup {
     let config = &topic.config;
     html! {
         @if let Some(problem) = problem { p.problem role="alert" { "No changes were made. " (text(problem)) } }
+        (options::warning(topic, options))
         @if may_manage {
             form.fields method="post" action=(format!("{}/settings", address(&topic.name))) {
                 (config::as_they_were(fields, config))
                 (config::inputs(fields, config))
                 p.muted { "After partitions are added, a key may map to a different partition, so order is not preserved between its old and new records." }
+                (options::input(fields, options))
                 p.actions { button { "Save" } }
             }
+            (options::table(config, options))
             section {
                 h2 { "Delete" }
                 p { a href=(format!("{}/delete", address(&topic.name))) data-dialog { "Delete this topic with all of its records…" } }
@@ -157,6 +170,7 @@ fn content(topic: &TopicInfo, fields: &Fields, may_manage: bool, problem: Option
                 dt { "Retention time" } dd { (config::kept(config)) }
                 dt { "Retention size per partition" } dd { (config.retention_bytes.map_or_else(|| "unlimited".to_owned(), size)) }
             }
+            (options::table(config, options))
         }
     }
 }

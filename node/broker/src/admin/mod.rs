@@ -5,15 +5,15 @@ pub mod placement;
 pub mod recovery;
 pub mod security;
 mod system_topics;
+mod topics;
 
 use std::sync::Arc;
 
 use quorate_cluster_config::{NodeId, ProducerId, limits};
-use quorate_metadata::{Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep, TopicAlteration};
+use quorate_metadata::{Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep};
 use quorate_node_cluster::{ExecuteError, Member, invite, metadata::audited_command::with_audit_record, set_leaving};
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ApiError, CreateTopicRequest, DeleteTopicRequest, Departure, DrainRequest,
-    ErrorCode, RemoveNodeRequest, TopicInfo, TopicSelector, TopicsRequest,
+    AddNodeRequest, ApiError, DeleteTopicRequest, Departure, DrainRequest, ErrorCode, RemoveNodeRequest,
 };
 use tokio::time::Instant;
 
@@ -21,6 +21,8 @@ use crate::{
     access::{self, Access},
     errors,
 };
+
+pub use topics::{alter_topic, create_topic, topic_alteration, wait_for_options};
 
 /// Executes a metadata command on behalf of a client, together with its audit record.
 pub(super) async fn execute(
@@ -45,27 +47,6 @@ async fn into_response(
         MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
         reply => Ok((reply, index)),
     }
-}
-
-/// Creates a topic and returns its description.
-pub async fn create_topic(
-    member: &Arc<Member>,
-    access: &Access,
-    request: CreateTopicRequest,
-    deadline: Instant,
-) -> Result<TopicInfo, ApiError> {
-    if request.name.is_system() {
-        return Err(errors::system_topic(&request.name));
-    }
-    let live = member.nodes_for_new_partitions().await;
-    let command = MetadataCommand::CreateTopic { name: request.name, config: request.config, live };
-    let (reply, min_metadata_index) = execute(member, access, command, deadline).await?;
-    let MetadataReply::TopicCreated { topic } = reply else {
-        return Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}")));
-    };
-    let request = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index };
-    let mut response = member.topics(&request, |_, _| true).await?;
-    response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted concurrently"))
 }
 
 /// Deletes a topic. Returns the metadata index of the change.
@@ -197,29 +178,6 @@ pub async fn remove_node(
         cancel(member, away, deadline).await?;
     }
     Ok(index)
-}
-
-/// Rejects changes to a system topic that the client is not allowed to make.
-pub fn check_alteration(member: &Member, access: &Access, request: &AlterTopicRequest) -> Result<(), ApiError> {
-    match request.name.is_system() {
-        true => system_topics::check(request, access.is_admin(&member.metadata.state())),
-        false => Ok(()),
-    }
-}
-
-/// Changes the partition count, replication factor or retention of a topic. Returns the metadata index of the change.
-pub async fn alter_topic(
-    member: &Arc<Member>,
-    access: &Access,
-    request: AlterTopicRequest,
-    deadline: Instant,
-) -> Result<u64, ApiError> {
-    check_alteration(member, access, &request)?;
-    let AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes } = request;
-    let alteration = TopicAlteration { partitions, replication_factor, retention_time, retention_bytes };
-    let live = member.nodes_for_new_partitions().await;
-    let command = MetadataCommand::AlterTopic { topic: id, name, alteration, live };
-    Ok(execute(member, access, command, deadline).await?.1)
 }
 
 /// Allocates a producer id that is unique in the cluster.

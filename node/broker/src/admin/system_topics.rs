@@ -7,13 +7,14 @@ use quorate_cluster_config::{
     TopicName,
     limits::{AUDIT_RETENTION_BYTES_MIN, AUDIT_RETENTION_TIME_MIN},
 };
-use quorate_protocol::{AlterTopicRequest, ApiError, ErrorCode};
+use quorate_metadata::TopicAlteration;
+use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::errors;
 
 /// Validates a change to a system topic.
-pub(super) fn check(request: &AlterTopicRequest, is_admin: bool) -> Result<(), ApiError> {
-    let AlterTopicRequest { name, partitions, retention_time, retention_bytes, .. } = request;
+pub(super) fn check(name: &TopicName, alteration: &TopicAlteration, is_admin: bool) -> Result<(), ApiError> {
+    let TopicAlteration { partitions, retention_time, retention_bytes, .. } = alteration;
     let changes_retention = retention_time.is_some() || retention_bytes.is_some();
     if partitions.is_some() || changes_retention && *name != TopicName::audit() {
         return Err(errors::system_topic(name));
@@ -40,29 +41,20 @@ pub(super) fn check(request: &AlterTopicRequest, is_admin: bool) -> Result<(), A
 mod tests {
     use std::time::Duration;
 
-    use quorate_cluster_config::TopicId;
-
     use super::*;
 
     /// Returns the error code if the change is rejected.
-    fn error_code(name: TopicName, change: impl FnOnce(&mut AlterTopicRequest), is_admin: bool) -> Option<ErrorCode> {
-        let mut request = AlterTopicRequest {
-            id: TopicId(1),
-            name,
-            partitions: None,
-            replication_factor: Some(3),
-            retention_time: None,
-            retention_bytes: None,
-        };
+    fn error_code(name: TopicName, change: impl FnOnce(&mut TopicAlteration), is_admin: bool) -> Option<ErrorCode> {
+        let mut request = TopicAlteration { replication_factor: Some(3), ..TopicAlteration::default() };
         change(&mut request);
-        check(&request, is_admin).err().map(|error| error.code)
+        check(&name, &request, is_admin).err().map(|error| error.code)
     }
 
     #[test]
     fn only_administrators_change_audit_retention_and_nothing_else_can_be_changed() {
         let (audit, groups) = (TopicName::audit, TopicName::consumer_groups);
         let keep = |days: u64| {
-            move |request: &mut AlterTopicRequest| {
+            move |request: &mut TopicAlteration| {
                 request.retention_time = Some(Some(Duration::from_secs(days * 24 * 60 * 60)));
             }
         };

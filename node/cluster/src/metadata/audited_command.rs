@@ -1,6 +1,8 @@
 //! Determines which metadata commands are audited, and builds their audit records.
 
-use quorate_cluster_config::{Grant, Name, NodeId, QuotaKind, QuotaOf};
+use quorate_cluster_config::{
+    Grant, Name, NodeId, QuotaKind, QuotaOf, TopicConfig, TopicOptionChanges, topic_options::TOPIC_OPTIONS,
+};
 use quorate_metadata::{
     AuditOutcome, AuditRecord, ChangeUsers, Identity, Leaving, MetadataCommand, MetadataState, PeerSecurity,
     RecordedCommand, Targets, TopicAlteration, UserChange,
@@ -58,8 +60,13 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
             Some(("cluster.rebalance", "cluster".to_owned(), cancelled(!evening)))
         }
         MetadataCommand::CreateTopic { name, config, .. } => {
-            let detail = format!("partitions={} replication_factor={}", config.partitions, config.replication_factor);
-            Some(("topic.create", format!("topic:{name}"), detail))
+            Some(("topic.create", format!("topic:{name}"), created(config)))
+        }
+        MetadataCommand::CreateTopicWithOptions { name, config, options, .. } => {
+            Some(("topic.create", format!("topic:{name}"), with_options(created(config), options)))
+        }
+        MetadataCommand::AlterTopicWithOptions { name, alteration, options, .. } => {
+            Some(("topic.alter", format!("topic:{name}"), with_options(altered(alteration), options)))
         }
         MetadataCommand::AlterTopic { name, alteration, .. } => {
             Some(("topic.alter", format!("topic:{name}"), altered(alteration)))
@@ -120,6 +127,21 @@ fn reassigned(targets: &Targets) -> String {
     let described =
         |(index, nodes): (_, &Option<_>)| format!("{index}={}", nodes.as_ref().map_or(cancelled(true), list));
     targets.iter().map(described).collect::<Vec<_>>().join(" ")
+}
+
+fn created(config: &TopicConfig) -> String {
+    format!("partitions={} replication_factor={}", config.partitions, config.replication_factor)
+}
+
+/// Appends changes of options to a detail. They are in the order of the table, which begins with those that have an
+/// effect, so that padding a request with others cannot push these out of a shortened detail.
+fn with_options(detail: String, options: &TopicOptionChanges) -> String {
+    let mut changes: Vec<_> = options.iter().collect();
+    changes.sort_by_key(|(name, _)| TOPIC_OPTIONS.iter().position(|option| option.name == *name));
+    let changes = changes.into_iter().map(|(name, value)| format!("{name}={}", value.unwrap_or("default")));
+    let others = options.resets_others().then(|| "other_options=default".to_owned());
+    let words = Some(detail).filter(|detail| !detail.is_empty()).into_iter().chain(others).chain(changes);
+    words.collect::<Vec<_>>().join(" ")
 }
 
 fn altered(alteration: &TopicAlteration) -> String {
@@ -189,6 +211,10 @@ mod tests {
         let alter = MetadataCommand::AlterTopic { topic, name, alteration, live: Vec::new() };
         let expected = ("topic.alter", "topic:shop/orders", "partitions=3 retention_bytes=unlimited");
         assert_eq!(words(alter), Some((expected.0, expected.1.to_owned(), expected.2.to_owned())));
+        let (name, alteration) = (TopicName::parse("orders").unwrap(), TopicAlteration::default());
+        let options = TopicOptionChanges::new().reset("flush.ms").set("retention.ms", 5);
+        let alter = MetadataCommand::AlterTopicWithOptions { topic, name, alteration, options, live: Vec::new() };
+        assert_eq!(words(alter).unwrap().2, "retention.ms=5 flush.ms=default");
         let undrain = MetadataCommand::SetDrained { node: NodeId(3), drained: false };
         assert_eq!(words(undrain), Some(("node.drain", "node:3".to_owned(), "cancelled".to_owned())));
         assert_eq!(words(MetadataCommand::RaiseLevel { level: 9 }), None);

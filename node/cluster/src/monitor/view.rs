@@ -8,14 +8,14 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use quorate_cluster_config::{NodeId, PartitionId, TopicId, TopicName, limits};
+use quorate_cluster_config::{NodeId, PartitionId, TopicId, TopicName, TopicOptions, limits};
 use quorate_metadata::{
     Assignment, Leaving, MetadataRecoveryRow, MetadataState, MoveRow, MoveStep, NodeRow, Placed, RecoveryRow, TopicRow,
 };
 use quorate_protocol::{
     ApiError, ClusterInfo, Departure, ErrorCode, LeavingInfo, MetadataRecoveryInfo, MoveInfo, MoveState, NodeInfo,
-    NodeState, PartitionInfo, RecoveryInfo, ReplicaInfo, ReplicaRole, TasksResponse, TopicInfo, TopicSelector,
-    TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    NodeState, PartitionInfo, RecoveryInfo, ReplicaInfo, ReplicaRole, TasksResponse, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
 };
 
 use crate::{
@@ -312,6 +312,12 @@ impl Member {
     }
 
     /// Waits until this node has applied the metadata that a client has seen.
+    /// Returns the options that are set on a topic.
+    pub async fn topic_options(&self, request: TopicOptionsRequest) -> Result<TopicOptions, ApiError> {
+        self.wait_for_metadata(request.min_metadata_index).await?;
+        Ok(self.metadata.state().topic_options(request.topic).clone())
+    }
+
     async fn wait_for_metadata(&self, index: u64) -> Result<(), ApiError> {
         if index > 0 && !self.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await {
             let message =

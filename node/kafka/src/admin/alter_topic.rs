@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use quorate_metadata::{MetadataCommand, TopicAlteration, TopicRow};
+use quorate_cluster_config::TopicOptionChanges;
+use quorate_metadata::{TopicAlteration, TopicRow};
 use quorate_node_broker::{access::Access, admin};
 use quorate_node_cluster::Member;
-use quorate_protocol::AlterTopicRequest;
+use quorate_protocol::{AlterTopicRequest, WithOptions};
 use tokio::time::Instant;
 
 use super::validate_only::dry_run;
@@ -17,16 +18,16 @@ pub(super) async fn alter(
     access: &Access,
     topic: &TopicRow,
     alteration: TopicAlteration,
+    options: TopicOptionChanges,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
     let (id, name) = (topic.id, topic.name.clone());
-    let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration.clone();
-    let request = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
+    let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration;
+    let topic = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
+    let request = WithOptions { topic, options };
     if validate_only {
-        admin::check_alteration(member, access, &request)?;
-        let (name, live) = (request.name, member.responsive_nodes());
-        let command = MetadataCommand::AlterTopic { topic: id, name, alteration, live };
+        let command = admin::topic_alteration(member, access, request, member.responsive_nodes()).await?;
         return dry_run(&member.metadata.state(), &command, deadline).await;
     }
     admin::alter_topic(member, access, request, deadline).await?;

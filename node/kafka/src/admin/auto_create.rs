@@ -6,7 +6,7 @@ use quorate_cluster_config::{TopicConfig, TopicId, TopicName, limits::PARTITIONS
 use quorate_metadata::TopicAccess;
 use quorate_node_broker::{access::Access, admin};
 use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
-use quorate_protocol::{ApiError, CreateTopicRequest, ErrorCode, TopicInfo};
+use quorate_protocol::{ApiError, CreateTopicRequest, ErrorCode, TopicInfo, WithOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::topic_configs;
@@ -40,8 +40,13 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
             replication_factor: own_replication_factor(state.staying()),
             ..topic_configs::defaults()
         };
-        match create_with_leaders(member, names.access(), CreateTopicRequest { name: name.clone(), config }, deadline)
-            .await
+        match create_with_leaders(
+            member,
+            names.access(),
+            CreateTopicRequest { name: name.clone(), config }.into(),
+            deadline,
+        )
+        .await
         {
             Ok(_) => {
                 tracing::info!(target: log::TARGET, topic = %name, "automatically created a topic for a Kafka client")
@@ -57,7 +62,7 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
 pub(super) async fn create_with_leaders(
     member: &Arc<Member>,
     access: &Access,
-    request: CreateTopicRequest,
+    request: WithOptions<CreateTopicRequest>,
     deadline: Instant,
 ) -> Result<TopicInfo, ApiError> {
     let topic = admin::create_topic(member, access, request, deadline).await?;

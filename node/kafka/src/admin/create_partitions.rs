@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_cluster_config::TopicOptionChanges;
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{
@@ -57,8 +58,10 @@ async fn create(
         return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let alteration = TopicAlteration { partitions: Some(wanted), ..TopicAlteration::default() };
-    alter(member, names.access(), topic, alteration, validate_only, deadline).await.map_err(|error| match error.code {
-        ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..error },
-        _ => error,
-    })
+    alter(member, names.access(), topic, alteration, TopicOptionChanges::new(), validate_only, deadline).await.map_err(
+        |error| match error.code {
+            ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..error },
+            _ => error,
+        },
+    )
 }

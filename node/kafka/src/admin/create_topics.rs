@@ -1,9 +1,9 @@
 //! CreateTopics: creates topics, or only validates the request.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{StreamExt, stream};
-use quorate_cluster_config::{TopicConfig, limits::PARTITIONS_ON_FIRST_USE};
+use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits::PARTITIONS_ON_FIRST_USE};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{
@@ -11,15 +11,15 @@ use quorate_kafka_protocol::{
         CreateTopicsResponseTopic,
     },
 };
-use quorate_metadata::{MetadataCommand, MetadataRefusal};
-use quorate_node_broker::errors;
+use quorate_metadata::MetadataRefusal;
+use quorate_node_broker::{admin, errors};
 use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
-use quorate_protocol::CreateTopicRequest;
+use quorate_protocol::{CreateTopicRequest, WithOptions};
 use tokio::time::Instant;
 
 use super::{
     auto_create::create_with_leaders,
-    topic_configs::{self, Setting},
+    topic_configs::{self, invalid_config},
     validate_only::dry_run,
 };
 use crate::{
@@ -30,18 +30,21 @@ use crate::{
 /// The number of topics of one request that are created concurrently. Most of the time is spent waiting for leader
 /// elections.
 const CONCURRENT_CREATIONS_MAX: usize = 32;
+/// The number of topics of one request for which the response also lists the configs that are not set. These make a
+/// response hundreds of times as large as its request.
+const TOPICS_WITH_DEFAULTS_MAX: usize = 1_000;
 
 pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let validate_only = request.validate_only;
-    let responses = stream::iter(request.topics).map(|topic| async move {
+    let responses = stream::iter(request.topics).enumerate().map(|(position, topic)| async move {
         match create(member, names, &topic, validate_only, deadline).await {
-            Ok((topic_id, config)) => CreateTopicsResponseTopic {
+            Ok((topic_id, config, options)) => CreateTopicsResponseTopic {
                 name: topic.name,
                 topic_id,
                 num_partitions: config.partitions.cast_signed(),
                 replication_factor: config.replication_factor as i16,
-                configs: Some(configs(&config)),
+                configs: Some(configs(&config, &options, position < TOPICS_WITH_DEFAULTS_MAX)),
                 ..CreateTopicsResponseTopic::default()
             },
             Err(KafkaError { code, message }) => CreateTopicsResponseTopic {
@@ -58,29 +61,45 @@ pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateT
     }
 }
 
-/// Creates a topic and returns its UUID and configuration. With `validate_only`, only checks that it could be created.
+/// Creates a topic and returns its UUID and settings. With `validate_only`, only checks that it could be created.
 async fn create(
     member: &Arc<Member>,
     names: &Names,
     topic: &CreateTopicsRequestTopic,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(u128, TopicConfig), KafkaError> {
+) -> Result<(u128, TopicConfig, TopicOptions), KafkaError> {
     let name = names.parse(&topic.name)?;
+    names.check_name(&member.metadata.state(), &name, ApiKey::CreateTopics)?;
+    let changes = changes(topic);
+    admin::wait_for_options(member, &changes).await;
     let state = member.metadata.state();
-    names.check_name(&state, &name, ApiKey::CreateTopics)?;
+    let checked = config(topic, state.staying()).and_then(|mut config| {
+        let command = state.topic_creation(name.clone(), config.clone(), &changes, member.responsive_nodes());
+        let command = command.map_err(invalid_config)?;
+        let mut options = TopicOptions::default();
+        changes.checked().and_then(|changes| options.apply(&changes, &mut config)).map_err(invalid_config)?;
+        Ok((command, config, options))
+    });
     // As in Kafka, an existing topic takes precedence over invalid settings. With valid settings the metadata leader
     // decides, because this node may not have seen a recent deletion yet.
-    let config = config(topic, state.staying()).map_err(|invalid| match state.topic_named(&name) {
+    let (command, config, options) = checked.map_err(|invalid| match state.topic_named(&name) {
         Some(_) => errors::of_refusal(&MetadataRefusal::TopicExists(name.clone())).into(),
         None => invalid,
     })?;
     if validate_only {
-        let command = MetadataCommand::CreateTopic { name, config: config.clone(), live: member.responsive_nodes() };
-        return dry_run(&state, &command, deadline).await.map(|()| (0, config));
+        return dry_run(&state, &command, deadline).await.map(|()| (0, config, options));
     }
-    let created = create_with_leaders(member, names.access(), CreateTopicRequest { name, config }, deadline).await?;
-    Ok((names.uuid(&member.metadata.state(), created.id), created.config))
+    let request = WithOptions { topic: CreateTopicRequest { name, config }, options: changes };
+    let created = create_with_leaders(member, names.access(), request, deadline).await?;
+    Ok((names.uuid(&member.metadata.state(), created.id), created.config, options))
+}
+
+/// Returns the options of a new topic. As in Kafka, the last of several values counts.
+fn changes(topic: &CreateTopicsRequestTopic) -> TopicOptionChanges {
+    let given = topic.configs.iter().filter_map(|config| Some((&config.name, config.value.as_ref()?)));
+    let last: BTreeMap<_, _> = given.collect();
+    last.into_iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect()
 }
 
 fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {
@@ -100,11 +119,6 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
     if topic.replication_factor != -1 {
         config.replication_factor = u32::try_from(topic.replication_factor).unwrap_or(0);
     }
-    for setting in &topic.configs {
-        if let Some(value) = &setting.value {
-            topic_configs::set(&mut config, &setting.name, value)?;
-        }
-    }
     config.validate().map_err(|error| {
         let code = match error.key {
             "partitions" => ErrorCode::INVALID_PARTITIONS,
@@ -116,13 +130,13 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
     Ok(config)
 }
 
-fn configs(config: &TopicConfig) -> Vec<CreateTopicsResponseConfig> {
-    let described = |(setting, default): (Setting, Setting)| CreateTopicsResponseConfig {
-        config_source: setting.source(&default),
-        name: setting.name.to_owned(),
-        value: Some(setting.value),
-        read_only: setting.read_only,
-        ..CreateTopicsResponseConfig::default()
-    };
-    topic_configs::list(config).into_iter().zip(topic_configs::list_defaults(config)).map(described).collect()
+fn configs(config: &TopicConfig, options: &TopicOptions, with_defaults: bool) -> Vec<CreateTopicsResponseConfig> {
+    let described =
+        options.values(config).filter(|value| with_defaults || value.is_set).map(|value| CreateTopicsResponseConfig {
+            config_source: topic_configs::source(&value),
+            name: value.option.name.to_owned(),
+            value: Some(value.value),
+            ..CreateTopicsResponseConfig::default()
+        });
+    described.collect()
 }

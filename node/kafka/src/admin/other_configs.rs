@@ -16,7 +16,7 @@ use quorate_node_broker::access::Requirement;
 use quorate_node_cluster::{Member, replication_factor};
 use tracing::level_filters::LevelFilter;
 
-use super::log_dirs;
+use super::{log_dirs, topic_configs};
 use crate::{
     session::names::{Names, broker},
     wire::error::KafkaError,
@@ -39,7 +39,6 @@ const LOGGER: i8 = 6;
 const BOOLEAN: i8 = 1;
 const STRING: i8 = 2;
 const INT: i8 = 3;
-const LONG: i8 = 5;
 const LIST: i8 = 7;
 
 /// The name, type and value of a configuration.
@@ -146,7 +145,6 @@ fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
         ("auto.create.topics.enable", BOOLEAN, config.kafka.create_topics.to_string()),
         ("num.partitions", INT, limits::PARTITIONS_ON_FIRST_USE.to_string()),
         ("default.replication.factor", INT, replication_factor(state.staying()).to_string()),
-        ("message.max.bytes", INT, limits::BATCH_BYTES_MAX.to_string()),
     ];
     settings.into_iter().chain(rack).collect()
 }
@@ -154,9 +152,8 @@ fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
 /// Returns the broker configurations that describe fixed behavior, and the defaults of new topics.
 fn built_in(state: &MetadataState) -> Vec<Setting> {
     let sessions = limits::SESSION_TIMEOUT_BOUNDS;
-    vec![
+    let fixed = [
         ("auto.leader.rebalance.enable", BOOLEAN, "true".to_owned()),
-        ("compression.type", STRING, "producer".to_owned()),
         ("delete.topic.enable", BOOLEAN, "true".to_owned()),
         ("group.consumer.assignors", LIST, "uniform,range".to_owned()),
         ("group.consumer.heartbeat.interval.ms", INT, HEARTBEAT_INTERVAL.as_millis().to_string()),
@@ -166,16 +163,10 @@ fn built_in(state: &MetadataState) -> Vec<Setting> {
         ("group.max.session.timeout.ms", INT, sessions.end().as_millis().to_string()),
         ("group.max.size", INT, limits::MEMBERS_PER_GROUP_MAX.to_string()),
         ("group.min.session.timeout.ms", INT, sessions.start().as_millis().to_string()),
-        ("log.cleanup.policy", LIST, "delete".to_owned()),
-        ("log.message.timestamp.type", STRING, "CreateTime".to_owned()),
-        ("log.retention.bytes", LONG, "-1".to_owned()),
-        ("log.retention.ms", LONG, limits::RETENTION_TIME_DEFAULT.as_millis().to_string()),
-        ("log.segment.bytes", INT, limits::SEGMENT_BYTES_DEFAULT.to_string()),
-        ("min.insync.replicas", INT, (replication_factor(state.staying()) / 2 + 1).to_string()),
         ("offset.metadata.max.bytes", INT, limits::OFFSET_METADATA_BYTES_MAX.to_string()),
         ("offsets.topic.num.partitions", INT, limits::COORDINATOR_GROUPS.to_string()),
-        ("unclean.leader.election.enable", BOOLEAN, "false".to_owned()),
-    ]
+    ];
+    fixed.into_iter().chain(topic_configs::broker_defaults(replication_factor(state.staying()))).collect()
 }
 
 fn of_groups() -> Vec<Setting> {

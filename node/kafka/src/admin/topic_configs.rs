@@ -1,19 +1,36 @@
-//! Topic settings under their Kafka config names.
+//! Translates between Kafka's topic configs and topic options.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use quorate_cluster_config::TopicConfig;
-use quorate_kafka_protocol::ErrorCode;
+use quorate_cluster_config::{
+    TopicConfig, TopicOptionChanges, TopicOptions,
+    topic_options::{OptionType, OptionValue, TopicOption, TopicOptionError},
+};
+use quorate_kafka_protocol::{
+    ApiKey, ErrorCode,
+    messages::{DescribeConfigsResponseConfig, DescribeConfigsResponseSynonym},
+};
+use quorate_metadata::TopicAlteration;
+use quorate_node_cluster::Member;
 
-use crate::wire::error::KafkaError;
-
-/// Kafka configs that have a fixed value in Quorate. A client may set them to that value.
-const FIXED: [(&str, &str); 3] =
-    [("cleanup.policy", "delete"), ("compression.type", "producer"), ("message.timestamp.type", "CreateTime")];
+use super::alter_topic::alter;
+use crate::{
+    session::names::Names,
+    wire::{error::KafkaError, request_limits::default_deadline},
+};
 
 /// Config sources.
-pub(super) const SOURCE_TOPIC: i8 = 1;
-pub(super) const SOURCE_DEFAULT: i8 = 5;
+const SOURCE_TOPIC: i8 = 1;
+const SOURCE_DEFAULT: i8 = 5;
+
+/// IncrementalAlterConfigs operations.
+pub(super) const SET: i8 = 0;
+pub(super) const DELETE: i8 = 1;
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
+
+/// A change of one config: its name, the operation and the value.
+pub(super) type Operation<'a> = (&'a str, i8, Option<&'a str>);
 
 /// Returns the defaults for Kafka clients. As in Kafka, there is no size limit: a client that sets only `retention.ms`
 /// expects its records to be kept for that long.
@@ -21,133 +38,111 @@ pub(super) fn defaults() -> TopicConfig {
     TopicConfig { retention_bytes: None, ..TopicConfig::default() }
 }
 
-/// Applies a config from a client to `config`.
-pub(super) fn set(config: &mut TopicConfig, name: &str, value: &str) -> Result<(), KafkaError> {
-    let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_CONFIG, message);
-    if let Some((_, fixed)) = FIXED.iter().find(|(known, _)| *known == name) {
-        return match value == *fixed {
-            true => Ok(()),
-            false => Err(invalid(format!("{name} must be {fixed}; {value} is not supported"))),
+pub(super) fn invalid_config(error: impl ToString) -> KafkaError {
+    KafkaError::new(ErrorCode::INVALID_CONFIG, error.to_string())
+}
+
+/// Returns the config source to report.
+pub(super) fn source(value: &OptionValue) -> i8 {
+    if value.is_set { SOURCE_TOPIC } else { SOURCE_DEFAULT }
+}
+
+/// Returns Kafka's code for the type of a value.
+fn config_type(value_type: OptionType) -> i8 {
+    match value_type {
+        OptionType::Boolean => 1,
+        OptionType::Int(..) => 3,
+        OptionType::Long(_) => 5,
+        OptionType::Ratio => 6,
+        list if list.is_list() => 7,
+        _ => 2,
+    }
+}
+
+/// Returns the defaults of topics as broker configs: their names, types and values.
+pub(super) fn broker_defaults(replication_factor: u32) -> Vec<(&'static str, i8, String)> {
+    let config = TopicConfig { replication_factor, ..defaults() };
+    let as_broker_config =
+        |value: OptionValue| Some((value.option.broker_synonym?, config_type(value.option.value_type), value.default));
+    TopicOptions::EMPTY.values(&config).filter_map(as_broker_config).collect()
+}
+
+/// Returns all configs of a topic.
+pub(super) fn describe(
+    member: &Member,
+    names: &Names,
+    name: &str,
+    synonyms: bool,
+    documentation: bool,
+) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
+    let state = member.metadata.state();
+    let topic = names.find(&state, name, 0, ApiKey::DescribeConfigs)?;
+    let described = |value: OptionValue| DescribeConfigsResponseConfig {
+        name: value.option.name.to_owned(),
+        synonyms: if synonyms { synonyms_of(&value) } else { Vec::new() },
+        config_source: source(&value),
+        config_type: config_type(value.option.value_type),
+        documentation: documentation.then(|| value.option.description.to_owned()),
+        value: Some(value.value),
+        ..DescribeConfigsResponseConfig::default()
+    };
+    Ok(state.topic_options(topic.id).values(&topic.config).map(described).collect())
+}
+
+/// Returns the sources of a value in order of precedence. As in Kafka, the default has the name of the broker config.
+fn synonyms_of(value: &OptionValue) -> Vec<DescribeConfigsResponseSynonym> {
+    let own = value.is_set.then_some((value.option.name, &value.value, SOURCE_TOPIC));
+    let default = value.option.broker_synonym.map(|name| (name, &value.default, SOURCE_DEFAULT));
+    let synonym = |(name, value, source): (&str, &String, i8)| DescribeConfigsResponseSynonym {
+        name: name.to_owned(),
+        value: Some(value.clone()),
+        source,
+    };
+    own.into_iter().chain(default).map(synonym).collect()
+}
+
+/// Changes configs of a topic, in addition to `changes`. With `validate_only`, only checks that this would succeed.
+pub(super) async fn change(
+    member: &Arc<Member>,
+    names: &Names,
+    name: &str,
+    mut changes: TopicOptionChanges,
+    operations: &[Operation<'_>],
+    validate_only: bool,
+) -> Result<(), KafkaError> {
+    let state = member.metadata.state();
+    let topic = names.find(&state, name, 0, ApiKey::AlterConfigs)?;
+    for &(name, operation, value) in operations {
+        let option = TopicOption::named(name).map_err(invalid_config)?;
+        if changes.names(name) {
+            let repeated = TopicOptionError::Repeated(name.to_owned());
+            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, repeated.to_string()));
+        }
+        changes = match (operation, value) {
+            (DELETE, _) => changes.reset(name),
+            (SET, Some(value)) => changes.set(name, value),
+            (APPEND | SUBTRACT, Some(items)) if option.value_type.is_list() => {
+                let current = state.topic_options(topic.id).value(option, &topic.config);
+                changes.set(name, edit_list(&current.map(|list| list.value).unwrap_or_default(), operation, items))
+            }
+            (SET | APPEND | SUBTRACT, None) => return Err(invalid_config(format!("{name} has no value"))),
+            _ => return Err(invalid_config(format!("{name} does not support this operation; use SET or DELETE"))),
         };
     }
-    let number =
-        || value.parse::<u64>().map_err(|_| invalid(format!("{name} is {value:?}, which is not a valid number")));
-    match name {
-        "retention.ms" => config.retention_time = unlimited(value, number)?.map(Duration::from_millis),
-        "retention.bytes" => config.retention_bytes = unlimited(value, number)?,
-        "segment.bytes" => config.segment_bytes = number()?,
-        "min.insync.replicas" => {
-            let (majority, replicas) = (majority(config), config.replication_factor);
-            if number()? != u64::from(majority) {
-                return Err(invalid(format!(
-                    "{name} is {value}, but a write always needs a majority of the replicas, here {majority} of \
-                     {replicas}: set it to {majority} or omit it"
-                )));
-            }
+    let altered =
+        alter(member, names.access(), topic, TopicAlteration::default(), changes, validate_only, default_deadline());
+    altered.await.map_err(|error| match error.code {
+        ErrorCode::INVALID_REQUEST if !topic.name.is_system() => {
+            KafkaError { code: ErrorCode::INVALID_CONFIG, ..error }
         }
-        _ => return Err(invalid(format!("the configuration {name} is not supported"))),
-    }
-    Ok(())
-}
-
-fn majority(config: &TopicConfig) -> u32 {
-    config.replication_factor / 2 + 1
-}
-
-fn unlimited(value: &str, number: impl Fn() -> Result<u64, KafkaError>) -> Result<Option<u64>, KafkaError> {
-    if value == "-1" { Ok(None) } else { number().map(Some) }
-}
-
-/// A topic config as it is reported to clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Setting {
-    pub(super) name: &'static str,
-    pub(super) value: String,
-    /// Kafka's code for the type of the value.
-    pub(super) config_type: i8,
-    /// True if the value cannot be changed after the topic is created.
-    pub(super) read_only: bool,
-    pub(super) documentation: &'static str,
-}
-
-impl Setting {
-    /// Returns the config source to report. A topic does not record whether a value was set explicitly.
-    pub(super) fn source(&self, default: &Self) -> i8 {
-        if self.value == default.value { SOURCE_DEFAULT } else { SOURCE_TOPIC }
-    }
-}
-
-const STRING: i8 = 2;
-const INTEGER: i8 = 3;
-const LONG: i8 = 5;
-const LIST: i8 = 7;
-
-/// Returns the default of each config of a topic, in the order of [`list`].
-pub(super) fn list_defaults(config: &TopicConfig) -> impl Iterator<Item = Setting> + use<> {
-    let TopicConfig { partitions, replication_factor, .. } = *config;
-    list(&TopicConfig { partitions, replication_factor, ..defaults() }).into_iter()
-}
-
-/// Returns the configs of a topic under their Kafka names.
-pub(super) fn list(config: &TopicConfig) -> [Setting; 7] {
-    let or_unlimited = |value: Option<u128>| value.map_or_else(|| "-1".to_owned(), |value| value.to_string());
-    let [cleanup, compression, timestamps] = FIXED.map(|(name, value)| (name, value.to_owned()));
-    let time = ("retention.ms", or_unlimited(config.retention_time.map(|time| time.as_millis())));
-    let bytes = ("retention.bytes", or_unlimited(config.retention_bytes.map(u128::from)));
-    let segment = ("segment.bytes", config.segment_bytes.to_string());
-    let in_sync = ("min.insync.replicas", majority(config).to_string());
-    [
-        (time, LONG, false, "The retention time in milliseconds, or -1 for unlimited."),
-        (bytes, LONG, false, "The retention size per partition in bytes, or -1 for unlimited."),
-        (segment, INTEGER, true, "The segment size in bytes. Retention deletes whole segments."),
-        (cleanup, LIST, true, "Old records are deleted. Compaction is not supported."),
-        (compression, STRING, true, "Batches keep the compression that the producer chose."),
-        (timestamps, STRING, true, "Records keep the timestamps that the producer set."),
-        (in_sync, INTEGER, true, "A write always needs a majority of the replicas."),
-    ]
-    .map(|((name, value), config_type, read_only, documentation)| Setting {
-        name,
-        value,
-        config_type,
-        read_only,
-        documentation,
+        _ => error,
     })
 }
 
-#[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn listed_configs_can_be_set() {
-        let unlimited = TopicConfig { retention_time: None, retention_bytes: None, ..TopicConfig::default() };
-        for config in [TopicConfig { segment_bytes: 1 << 20, ..TopicConfig::default() }, unlimited] {
-            let mut copy = TopicConfig::default();
-            list(&config).iter().for_each(|setting| set(&mut copy, setting.name, &setting.value).unwrap());
-            assert_eq!(copy, config);
-        }
-    }
-
-    #[test]
-    fn min_insync_replicas_is_the_majority() {
-        for (replication_factor, majority) in [(1, "1"), (2, "2"), (3, "2"), (5, "3")] {
-            let mut config = TopicConfig { replication_factor, ..TopicConfig::default() };
-            let is_wanted = |setting: &Setting| setting.name == "min.insync.replicas";
-            let listed = list(&config).into_iter().find(is_wanted).unwrap();
-            assert_eq!((listed.value.as_str(), listed.read_only), (majority, true));
-            assert_eq!(list_defaults(&config).find(is_wanted), Some(listed));
-            for value in ["1", "2", "3"] {
-                assert_eq!(set(&mut config, "min.insync.replicas", value).is_ok(), value == majority, "{value}");
-            }
-        }
-    }
-
-    #[test]
-    fn errors_name_the_unsupported_config() {
-        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "3"), ("retention.ms", "soon")] {
-            let error = set(&mut TopicConfig::default(), name, value).unwrap_err();
-            assert!(error.code == ErrorCode::INVALID_CONFIG && error.message.unwrap().contains(name));
-        }
-    }
+/// Appends items to a list, or subtracts them. Duplicates are removed when the value is parsed.
+fn edit_list(list: &str, operation: i8, items: &str) -> String {
+    let items = || items.split(',').map(str::trim);
+    let kept = list.split(',').filter(|kept| operation == APPEND || !items().any(|item| item == *kept));
+    let all = kept.chain(items().filter(|_| operation == APPEND)).filter(|item| !item.is_empty());
+    all.fold(String::new(), |list, item| if list.is_empty() { item.to_owned() } else { list + "," + item })
 }

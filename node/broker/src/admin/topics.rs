@@ -1,0 +1,81 @@
+//! Creates and alters topics, with their options.
+
+use std::sync::Arc;
+
+use quorate_cluster_config::{NodeId, TopicOptionChanges, limits};
+use quorate_metadata::{MetadataCommand, MetadataReply, TopicAlteration};
+use quorate_node_cluster::Member;
+use quorate_protocol::{
+    AlterTopicRequest, ApiError, CreateTopicRequest, ErrorCode, TopicInfo, TopicSelector, TopicsRequest, WithOptions,
+};
+use tokio::time::{Instant, timeout};
+
+use super::{execute, system_topics};
+use crate::{access::Access, errors};
+
+fn invalid(error: impl ToString) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, error.to_string())
+}
+
+/// Waits briefly if the cluster is about to reach the level at which it can store `options`. A new cluster does so only
+/// shortly after it starts, and users may send commands immediately.
+pub async fn wait_for_options(member: &Member, options: &TopicOptionChanges) {
+    let mut applied = member.metadata.applied_end();
+    let is_early = || !options.is_empty() && member.metadata.state().awaits_topic_options();
+    drop(timeout(limits::METADATA_WAIT_MAX, async { while is_early() && applied.changed().await.is_ok() {} }).await);
+}
+
+/// Creates a topic and returns its description.
+pub async fn create_topic(
+    member: &Arc<Member>,
+    access: &Access,
+    WithOptions { topic, options }: WithOptions<CreateTopicRequest>,
+    deadline: Instant,
+) -> Result<TopicInfo, ApiError> {
+    if topic.name.is_system() {
+        return Err(errors::system_topic(&topic.name));
+    }
+    wait_for_options(member, &options).await;
+    let live = member.nodes_for_new_partitions().await;
+    let command = member.metadata.state().topic_creation(topic.name, topic.config, &options, live).map_err(invalid)?;
+    let (reply, min_metadata_index) = execute(member, access, command, deadline).await?;
+    let MetadataReply::TopicCreated { topic } = reply else {
+        return Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}")));
+    };
+    let request = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index };
+    let mut response = member.topics(&request, |_, _| true).await?;
+    response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted concurrently"))
+}
+
+/// Changes the partition count, replication factor, retention or options of a topic. Returns the metadata index of the
+/// change.
+pub async fn alter_topic(
+    member: &Arc<Member>,
+    access: &Access,
+    request: WithOptions<AlterTopicRequest>,
+    deadline: Instant,
+) -> Result<u64, ApiError> {
+    let command = topic_alteration(member, access, request, member.nodes_for_new_partitions().await).await?;
+    Ok(execute(member, access, command, deadline).await?.1)
+}
+
+/// Checks a request to alter a topic, and returns its command. New partitions prefer leaders among `live`.
+pub async fn topic_alteration(
+    member: &Member,
+    access: &Access,
+    WithOptions { topic, mut options }: WithOptions<AlterTopicRequest>,
+    live: Vec<NodeId>,
+) -> Result<MetadataCommand, ApiError> {
+    wait_for_options(member, &options).await;
+    let state = member.metadata.state();
+    let AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes } = topic;
+    let mut alteration = TopicAlteration { partitions, replication_factor, retention_time, retention_bytes };
+    if name.is_system() {
+        // Options can only stand for the retention here, and are subject to the same rules.
+        let changes = std::mem::take(&mut options).checked().map_err(invalid)?;
+        let config = state.topic(id).map(|row| row.config.clone()).unwrap_or_default();
+        alteration = alteration.including(&changes, &config).map_err(|_| errors::system_topic(&name))?;
+        system_topics::check(&name, &alteration, access.is_admin(&state))?;
+    }
+    state.topic_alteration(id, name, alteration, &options, live).map_err(invalid)
+}
