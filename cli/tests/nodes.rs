@@ -118,7 +118,7 @@ partition 1: can be recovered from replica 22 on node 2, with log end offset 120
   lost: records from offset 1204 onward that existed only on nodes 1, 3, acknowledged or not
   kept: offsets 1200 to 1203, which may never have been acknowledged
 partition 2: no replica is available; the replicas were on nodes 1, 3
-nothing was changed; if the missing nodes are permanently lost, add --accept-data-loss
+nothing was changed; start the missing nodes if you can; only if they are permanently lost, add --accept-data-loss to give up the records listed as lost
 ";
     assert!(told.status.success());
     assert_eq!(String::from_utf8(told.stdout).unwrap(), expected);

@@ -30,7 +30,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have no leader and reject writes, because a majority of their replicas is not responding"
-          action: "Start their nodes: `quorate topic describe TOPIC` lists them. If they are permanently lost, `quorate topic recover TOPIC` shows what can be recovered."
+          action: "Start their nodes: `quorate topic describe TOPIC` lists them. Only if they are permanently lost, `quorate topic recover TOPIC` shows which records a recovery would lose."
 
       - alert: QuorateNoMetadataLeader
         expr: max by (job) (quorate_metadata_leader) == 0
@@ -38,7 +38,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Topics, nodes and groups cannot be changed, because a majority of the metadata voters is not responding"
-          action: "Start their nodes: `quorate node list` lists them. If they are permanently lost, `quorate-node recover-metadata --help` explains how to recover."
+          action: "Start their nodes: `quorate node list` lists them. Only if they are permanently lost, see `quorate-node recover-metadata --help`; a recovery can lose the latest metadata changes."
 
       - alert: QuorateNodeDown
         expr: max by (job) (quorate_nodes_down) > 0
@@ -46,7 +46,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes are down"
-          action: "Start them: `quorate node list` lists them. A node that has lost its disk rejoins with a new id; with mutual TLS between nodes, it first needs `quorate node invite`. `quorate node remove OLD --dead` rebuilds the replicas of the old node."
+          action: "Start them: `quorate node list` lists them. A node that has lost its disk rejoins with a new id; with mutual TLS between nodes, it first needs `quorate node invite`. Only if a node's data is permanently lost, `quorate node remove OLD --dead` rebuilds its replicas; records that exist only on it are lost."
 
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_under_replicated_partitions) > 0
@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} will start rejecting writes within a day, because its disk is filling up"
-          action: "Free up disk space, or lower the retention of topics: `quorate topic alter TOPIC --retention-time 3d`. The metric quorate_topic_bytes shows the largest topics."
+          action: "Enlarge the disk, or free up space outside the data directory. Otherwise lower the retention of topics, which permanently deletes their older records: `quorate topic alter TOPIC --retention-time 3d`. The metric quorate_topic_bytes shows the largest topics."
 
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(quorate_fsync_duration_seconds_bucket[5m]))) > 0.1
@@ -106,7 +106,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Records are being deleted before a consumer group coordinated by {{ $labels.instance }} has read them"
-          action: "`quorate group list` and `quorate group describe GROUP` show the groups. Restart their consumers, raise the retention, or delete unused groups."
+          action: "`quorate group list` and `quorate group describe GROUP` show the groups. Restart their consumers, raise the retention, or delete groups that are no longer used, which discards their offsets."
 
       - alert: QuorateMembersLost
         expr: sum by (job) (increase(quorate_consumer_group_members_lost_total[15m])) > 3

@@ -141,7 +141,7 @@ pub(super) async fn recover(
     let Recovery { accept_data_loss, from } = given.parsed()?;
     if !accept_data_loss {
         return Err(Problem::malformed(format!(
-            "recovery may lose records: see /v1/topics/{}/outlook for details; if the missing nodes are permanently lost, send {{\"accept_data_loss\": true}}",
+            "start the missing nodes if you can, because a recovery loses the records that exist only on them: see /v1/topics/{}/outlook for details; only if they are permanently lost, send {{\"accept_data_loss\": true}}",
             topic.to_string().replace('/', ":")
         )));
     }
@@ -161,7 +161,7 @@ pub(super) async fn recover(
         (Verdict::Healthy, _) => {}
         (Verdict::Recoverable { .. } | Verdict::Lost, _) => {
             let why = format!(
-                "partition {partition} of topic {topic} has no surviving replica: start a node that has one, or delete the topic"
+                "partition {partition} of topic {topic} has no surviving replica: start a node that has one; only if all of them are permanently lost, delete the topic, which also deletes the records of its other partitions"
             );
             return Err(Problem::new(StatusCode::CONFLICT, "no-replica", why));
         }

@@ -104,7 +104,7 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
             @for node in nodes.iter().filter(|node| are_not_replaced(node)) {
                 p.note {
                     "Too many replicas on node " (node.id) " failed at the same time, so none is being replaced. Check that its disk is mounted and that it "
-                    "runs the correct version. Then restart or remove the node."
+                    "runs the correct version. Then restart the node. Remove it only if its disk is permanently lost."
                 }
             }
             div.scroll tabindex="0" {
@@ -185,7 +185,9 @@ async fn recover_partition(
         return say("A majority of this partition's replicas is available, so no recovery is needed.");
     }
     let Some(survivor) = outlook.survivors.first() else {
-        return say("No replica of this partition is available. Start a node that has one, or delete the topic.");
+        return say(
+            "No replica of this partition is available. Start a node that has one. Only if all of them are permanently lost, delete the topic, which also deletes the records of its other partitions.",
+        );
     };
     let danger = danger(&topic, &outlook, survivor, title.clone());
     if let Some(page) = danger.ask(caller, Section::Damage, fields) {
@@ -210,7 +212,7 @@ fn danger(topic: &TopicName, outlook: &OutlookInfo, survivor: &SurvivorInfo, act
                 }
                 @if survivor.damaged { li { "The log of this replica is damaged, so the records in the damaged parts are also lost." } }
             }
-            p { "Wipe the disks of the missing nodes before you start them again." }
+            p { "Afterward, do not start the missing nodes with their old data: they could acknowledge records that are then lost." }
         },
         name: topic.to_string(),
         loses_records: true,

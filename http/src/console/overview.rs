@@ -87,6 +87,12 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
                             @if let Some(remedy) = &trouble.remedy {
                                 p { "Recommended action: " (text(remedy)) "." @if let Some(command) = &trouble.command { " " code { (text(command)) } } }
                             }
+                            @if let Some(last) = &trouble.last_resort {
+                                details.more {
+                                    summary { "Only if " (text(&last.when)) }
+                                    p { "This cannot be undone: " (text(&last.cost)) ". " code { (text(&last.command)) } }
+                                }
+                            }
                         }
                     }
                 }

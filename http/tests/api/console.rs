@@ -84,7 +84,8 @@ async fn all_pages_are_there_and_nothing_in_them_can_run() {
     until(&api, "/console", "The cluster is healthy").await;
     api.cluster.kill(2).unwrap();
     let page = until(&api, "/console", "Node 2 ").await;
-    assert!(page.contains("is down, but") && page.contains("quorate node remove 2 --dead"), "{page}");
+    let advice = ["is down, but", "start it again", "permanently lost", "are lost", "quorate node remove 2 --dead"];
+    assert!(advice.map(|part| page.find(part).expect(part)).is_sorted(), "{page}");
     until(&api, "/console", "First seen").await;
     until(&api, "/console/topics", "2 replicas missing").await;
     api.cluster.restart(2).await.unwrap();

@@ -9,7 +9,8 @@ use quorate_log_engine::Shortage;
 
 /// The remedy for a lost key-value store. A node restored from a backup would have forgotten its votes.
 pub const REPLACE_NODE: &str = "do not restore a backup: if the other nodes have a majority, start this node with an \
-    empty data directory and --join, then run `quorate node remove OLD_ID --dead`";
+    empty data directory and --join, then run `quorate node remove OLD_ID --dead`; keep the old directory, because \
+    records without another replica exist only there";
 
 /// Returns the remedy if the error reports a lack of disk space, file descriptors or write access, and `otherwise` if
 /// not.

@@ -61,7 +61,9 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
     let next = if predecessor.leaving == Some(Leaving::Dead) {
         "`quorate cluster tasks` shows the progress".to_owned()
     } else {
-        format!("run `quorate node remove {old} --dead`")
+        format!(
+            "if its disk is only not mounted, mount it and restart this node; if its data is permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
+        )
     };
     Some(format!("node {old} previously had this address, and its replicas are not rebuilt yet: {next}"))
 }

@@ -47,7 +47,7 @@ pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log) -> Result<(), String> {
         format!(
             "its log starts at {start}, but the key-value store is behind that; do not restore a backup: if the other \
              nodes have a majority, start this node with an empty data directory and --join, then run `quorate node \
-             remove OLD_ID --dead`"
+             remove OLD_ID --dead`; keep the old directory, because records without another replica exist only there"
         )
     };
     let snapshot = snapshots::of_checkpoint(log, start).ok_or_else(refused)?;

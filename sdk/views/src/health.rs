@@ -31,10 +31,23 @@ pub struct Trouble {
     pub what: String,
     /// The behavior of the cluster while the problem lasts, including automatic recovery.
     pub meanwhile: Option<String>,
-    /// The recommended action. If this is `null`, `what` includes it.
+    /// The recommended action, which never loses data. If this is `null`, `what` includes it.
     pub remedy: Option<String>,
     /// The command for the recommended action.
     pub command: Option<String>,
+    /// The irreversible action for the case that the recommended one is impossible.
+    pub last_resort: Option<LastResort>,
+}
+
+/// An action that can lose data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct LastResort {
+    /// The only situation in which the action is appropriate.
+    pub when: String,
+    /// The effect of the action, including what is lost.
+    pub cost: String,
+    /// The command for the action.
+    pub command: String,
 }
 
 /// A problem or notice that a node reports about itself.
@@ -65,7 +78,7 @@ impl Health {
     /// Returns the health of a cluster that does not respond.
     #[must_use]
     pub fn unknown(why: String) -> Self {
-        let trouble = Trouble { what: why.clone(), meanwhile: None, remedy: None, command: None };
+        let trouble = Trouble { what: why.clone(), meanwhile: None, remedy: None, command: None, last_resort: None };
         Self::of(why, vec![trouble], Vec::new())
     }
 
@@ -94,7 +107,7 @@ impl ConditionView {
 
     /// Converts the condition to a problem. Its message already includes the remedy.
     fn trouble(&self) -> Trouble {
-        Trouble { what: self.line(), meanwhile: None, remedy: None, command: None }
+        Trouble { what: self.line(), meanwhile: None, remedy: None, command: None, last_resort: None }
     }
 }
 
@@ -106,6 +119,13 @@ impl From<Condition> for ConditionView {
 }
 
 impl Trouble {
+    /// Returns the recommended action with its command, as one line.
+    #[must_use]
+    pub fn advice(&self) -> Option<String> {
+        let command = self.command.as_ref().map_or_else(String::new, |command| format!(" (`{command}`)"));
+        Some(format!("{}{command}", self.remedy.as_ref()?))
+    }
+
     fn new(info: &ClusterInfo, problem: &Problem) -> Self {
         let all_have_leaders = info.leaderless_partition_count == 0;
         let (meanwhile, remedy, command) = match problem {
@@ -133,15 +153,15 @@ impl Trouble {
                             }
                             false => "partitions with a majority on other nodes remain available; the others wait for this node".to_owned(),
                         },
-                        "restart the node; remove it as dead only if it is permanently lost",
-                        format!("quorate node remove {node} --dead"),
+                        "wait if the node is restarting; otherwise check its log and its network, and start it again",
+                        "quorate cluster health --watch".to_owned(),
                     ),
                 }
             }
             Problem::Leaderless { .. } => (
                 "they accept writes again once a majority of their replicas is up".to_owned(),
-                "start the nodes that are down; if they are permanently lost, check what can be recovered",
-                "quorate topic recover TOPIC".to_owned(),
+                "start the nodes that are down",
+                "quorate node list".to_owned(),
             ),
             Problem::UnderReplicated { .. } => (
                 match all_have_leaders {
@@ -160,8 +180,30 @@ impl Trouble {
                 "quorate topic describe TOPIC".to_owned(),
             ),
         };
-        let what = problem.to_string();
-        Self { what, meanwhile: Some(meanwhile), remedy: Some(remedy.to_owned()), command: Some(command) }
+        let (what, last_resort) = (problem.to_string(), LastResort::new(info, problem));
+        Self { what, meanwhile: Some(meanwhile), remedy: Some(remedy.to_owned()), command: Some(command), last_resort }
+    }
+}
+
+impl LastResort {
+    fn new(info: &ClusterInfo, problem: &Problem) -> Option<Self> {
+        let is_dead = |node| info.nodes.iter().any(|of| of.id == node && of.leaving == Some(Departure::Dead));
+        let (when, cost, command) = match problem {
+            Problem::NodeDown { node, .. } if !is_dead(*node) => (
+                "the node or its disk is permanently lost",
+                "the node cannot rejoin with its data, all its replicas are copied again from other nodes, and records \
+                 that exist only on it are lost",
+                format!("quorate node remove {node} --dead"),
+            ),
+            Problem::Leaderless { .. } => (
+                "the nodes that are down are permanently lost",
+                "a recovery loses the records that exist only on those nodes, even acknowledged ones; without \
+                 --accept-data-loss, the command only shows the effect",
+                "quorate topic recover TOPIC".to_owned(),
+            ),
+            _ => return None,
+        };
+        Some(Self { when: when.to_owned(), cost: cost.to_owned(), command })
     }
 }
 

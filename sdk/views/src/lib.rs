@@ -30,7 +30,7 @@ pub use cluster::{ClusterView, MetadataRecoveryView};
 pub use group::{
     GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, ResetPartitionView, ResetView,
 };
-pub use health::{ConditionView, Health, Trouble};
+pub use health::{ConditionView, Health, LastResort, Trouble};
 pub use lag::RetainedOffsets;
 pub use misread::Misread;
 pub use newest::{NewestError, newest_offsets};

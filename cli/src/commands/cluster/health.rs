@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate::Client;
 use quorate_cluster_config::visible;
-use quorate_views::Health;
+use quorate_views::{Health, LastResort};
 use tokio::time::Instant;
 
 use crate::context::Context;
@@ -91,17 +91,37 @@ impl View for Health {
         let state = if self.healthy { "healthy" } else { "unhealthy" };
         let notes = self.notes().into_iter().map(|note| format!("note: {note}"));
         // Each condition that a node reports is kept on one line.
-        let lines = self.reasons.iter().cloned().chain(notes).map(|line| format!("\n  {}", visible(&line, "")));
-        let lines: String = lines.collect();
+        let line = |indent: &str, text: &str| format!("\n{indent}{}", visible(text, ""));
+        let mut lines = String::new();
+        for trouble in &self.troubles {
+            lines.push_str(&line("  ", &trouble.what));
+            lines.extend(trouble.advice().map(|advice| line("    ", &advice)));
+            if let Some(LastResort { when, cost, command }) = &trouble.last_resort {
+                lines.push_str(&line("    ", &format!("only if {when}: `{command}` ({cost})")));
+            }
+        }
+        lines.extend(notes.map(|note| line("  ", &note)));
         format!("{state}{lines}")
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_views::ConditionView;
+    use quorate_views::{ConditionView, Trouble};
 
     use super::*;
+
+    #[test]
+    fn harmless_advice_comes_first() {
+        let last_resort =
+            Some(LastResort { when: "it is lost".into(), cost: "records".into(), command: "remove".into() });
+        let (remedy, command) = (Some("start it".into()), Some("watch".into()));
+        let troubles = vec![Trouble { what: "it is down".into(), meanwhile: None, remedy, command, last_resort }];
+        assert_eq!(
+            Health { troubles, ..Health::unknown(String::new()) }.text(),
+            "unhealthy\n  it is down\n    start it (`watch`)\n    only if it is lost: `remove` (records)"
+        );
+    }
 
     #[test]
     fn a_node_cannot_speak_for_another() {

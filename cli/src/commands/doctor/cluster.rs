@@ -1,6 +1,6 @@
 //! Reports cluster health as findings, alongside the machine checks.
 
-use quorate_views::Health;
+use quorate_views::{Health, Trouble};
 
 use super::checks::{Finding, Verdict};
 use crate::commands::cluster::health;
@@ -12,7 +12,7 @@ pub(super) const CLUSTER: &str = "cluster";
 /// Fetches the health of the cluster. A missing response is also a finding.
 pub(super) async fn look(context: &Context) -> Vec<Finding> {
     match ask(context).await {
-        Ok(health) => judge(&health.reasons, &health.notes()),
+        Ok(health) => judge(&health.troubles.iter().map(with_advice).collect::<Vec<_>>(), &health.notes()),
         Err(failure) => vec![Finding::new(CLUSTER, Verdict::Bad, "no response", failure.to_string())],
     }
 }
@@ -20,6 +20,10 @@ pub(super) async fn look(context: &Context) -> Vec<Finding> {
 async fn ask(context: &Context) -> Result<Health, Failure> {
     let client = context.connect().await?;
     health::ask(context, &client).await
+}
+
+fn with_advice(trouble: &Trouble) -> String {
+    trouble.advice().map_or_else(|| trouble.what.clone(), |advice| format!("{}; {advice}", trouble.what))
 }
 
 fn judge(reasons: &[String], notes: &[String]) -> Vec<Finding> {

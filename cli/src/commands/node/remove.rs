@@ -23,8 +23,9 @@ The cluster then unregisters the node, which shuts down automatically; its data 
 and consumers keep running. The command waits until the node is removed. If the command is interrupted, the removal \
 continues in the background; --cancel stops it.
 
-Use --dead for a node that is permanently lost. Its replicas are rebuilt from the remaining ones. If the node comes \
-back, the cluster ignores it.
+Use --dead only for a node that is permanently lost; a node that is started again catches up automatically. Its \
+replicas are rebuilt from the remaining ones, and records that exist only on it are lost. If the node comes back, the \
+cluster ignores it.
 
 The command fails if fewer nodes would remain than the replication factor of a topic.
 

@@ -83,7 +83,8 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
     let lost = view.partitions.iter().filter(|partition| partition.verdict == Verdict::Lost).count();
     if args.accept_data_loss && lost > 0 {
         return Err(Failure::message(format!(
-            "{lost} partitions of topic {name} have no replica left, start a node that has one, or delete the topic"
+            "{lost} partitions of topic {name} have no replica left, start a node that has one; only if all of them are \
+             permanently lost, delete the topic, which also deletes the records of its other partitions"
         )));
     }
     Ok(())
@@ -188,7 +189,10 @@ impl View for RecoverView {
         text.push_str(match (self.recovered, recoverable) {
             (true, _) => "`quorate topic describe TOPIC` shows the recoveries",
             (false, 0) => "nothing to recover",
-            (false, _) => "nothing was changed; if the missing nodes are permanently lost, add --accept-data-loss",
+            (false, _) => {
+                "nothing was changed; start the missing nodes if you can; only if they are permanently lost, add \
+                 --accept-data-loss to give up the records listed as lost"
+            }
         });
         text
     }

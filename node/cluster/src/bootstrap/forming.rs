@@ -227,7 +227,7 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
             }
             // A node that lost its data also lost its votes, so it must not come back under its old id.
             Next::Join(seed, theirs) => {
-                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node is joining it under a new ID; if it lost its data, remove its old ID with `quorate node remove N --dead`");
+                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node is joining it under a new ID; if its disk is only not mounted, stop it and mount the disk; only if its data is permanently lost, remove its old ID with `quorate node remove N --dead`");
                 return joining::join(cluster, &[seed]).await;
             }
             Next::Fail(error) => return Err(error),

@@ -76,7 +76,7 @@ impl Member {
     fn disk_full(&self) -> Option<Condition> {
         let message = match self.space.without_room() {
             _ if self.space.is_low() => {
-                "its disk has less free space than log.reserve_bytes, so it rejects appends; free up space, or reduce retention"
+                "its disk has less free space than log.reserve_bytes, so it rejects appends; free up space outside the data directory or enlarge the disk; otherwise reduce retention, which permanently deletes the oldest records"
                     .to_owned()
             }
             0 => return None,

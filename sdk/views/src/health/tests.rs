@@ -98,10 +98,17 @@ fn each_problem_has_a_remedy() {
     let troubles = Health::new(&info, vec![]).troubles;
     assert_eq!(troubles.len(), 5);
     assert!(troubles.iter().all(|trouble| trouble.meanwhile.is_some() && trouble.remedy.is_some()), "{troubles:?}");
-    assert_eq!(troubles[1].command.as_deref(), Some("quorate node remove 2 --dead"));
+    for advice in troubles.iter().filter_map(Trouble::advice) {
+        assert!(!advice.contains("remove") && !advice.contains("recover"), "{advice}");
+    }
+    let last_resorts: Vec<_> = troubles.iter().filter_map(|trouble| trouble.last_resort.as_ref()).collect();
+    let commands: Vec<_> = last_resorts.iter().map(|of| &of.command).collect();
+    assert_eq!(commands, ["quorate node remove 2 --dead", "quorate topic recover TOPIC"]);
+    assert!(last_resorts.iter().all(|of| of.when.contains("permanently lost") && of.cost.contains("records")));
     info.nodes[1].leaving = Some(Departure::Dead);
     let troubles = Health::new(&info, vec![]).troubles;
     assert_eq!(troubles[1].command.as_deref(), Some("quorate cluster tasks --watch"));
+    assert_eq!(troubles[1].last_resort, None);
 }
 
 #[test]
