@@ -1,4 +1,4 @@
-// Live tailing of a topic, and incremental search. Record contents are only ever inserted as text nodes.
+// Live tailing of a topic, incremental search, and expansion of values. Record contents are only ever inserted as text nodes.
 
 const ROWS_MAX = 200;
 const FOUND_MAX = 50;
@@ -6,6 +6,7 @@ const ROWS_A_SECOND = 50;
 const TURN_MS = 200;
 const AGAIN_MS = 1000;
 const REFUSAL_MS = 2000;
+const VALUE_MS = 10000;
 const SHOWN_SIGNS = 240;
 const SHOWN_BYTES = 24;
 
@@ -47,6 +48,32 @@ function size(record) {
   return bytes < 1024 * 1024 ? `${(bytes / 1024).toFixed(1)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
+/** Returns the preview of a value, which can be expanded if it is truncated or may be JSON, as in preview.rs. */
+function expandable(record, address) {
+  const parts = preview(record.value, record.value_base64);
+  if (!parts[1] && !/^\s*[[{]/.test(record.value ?? '')) return parts;
+  const link = element('a', '', 'Show the value');
+  link.href = address;
+  link.dataset.value = '';
+  return [element('details', 'expand', element('summary', '', ...parts), element('div', '', link))];
+}
+
+/** Shows the value from a record's page in place of the link. The node formats it, because JSON.parse would change it. */
+async function expand(link) {
+  const place = link.closest('.expand > div');
+  try {
+    const answer = await fetch(link.href, { signal: AbortSignal.timeout(VALUE_MS) });
+    const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+    const parts = page.querySelectorAll('pre.value, pre.value + .note, main .problem');
+    if (parts.length === 0) throw new Error(answer.statusText);
+    const hasFocus = document.activeElement === link;
+    place.replaceChildren(...parts);
+    if (hasFocus) parts[0].focus();
+  } catch {
+    link.textContent = 'The value could not be loaded. Try again';
+  }
+}
+
 function row(record) {
   const place = `${record.partition}@${record.offset}`;
   const link = element('a', '', place);
@@ -59,7 +86,7 @@ function row(record) {
     'tr', '', name,
     element('td', 'when', time),
     element('td', 'key', ...preview(record.key, record.key_base64)),
-    element('td', 'value', ...preview(record.value, record.value_base64)),
+    element('td', 'value', ...expandable(record, link.href)),
     element('td', 'n muted', size(record)),
   );
 }
@@ -191,6 +218,17 @@ if (button && table) {
     subscriber = subscriber ? null : new Subscriber(button);
   });
 }
+// The toggle event does not bubble.
+table?.addEventListener('toggle', ({ target }) => {
+  const link = target.querySelector('a[data-value]');
+  if (target.open && link) expand(link);
+}, true);
+table?.addEventListener('click', (event) => {
+  const link = event.target.closest('.expand > div a');
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  expand(link);
+});
 const more = document.getElementById('more');
 if (more?.hasAttribute('data-goes-on')) continueSearch(more);
 // A search that was stopped keeps what it has found.

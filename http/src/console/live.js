@@ -3,6 +3,8 @@
 
 const PAUSE_MS = 2000;
 const TIMEOUT_MS = 10000;
+/** A table with more columns does not fit a phone. */
+const NARROW_COLUMNS_MAX = 3;
 const stale = document.getElementById('stale');
 const paused = document.getElementById('paused');
 let shownAt = new Date();
@@ -66,11 +68,22 @@ function localize() {
   }
 }
 
+/** Gives each cell the name of its column, so that the style sheet can stack the cells of a row on a narrow screen. */
+function labelCells(page) {
+  for (const table of page.querySelectorAll('table:not(.records)')) {
+    const names = [...table.querySelectorAll('thead th')].map((cell) => cell.textContent);
+    if (names.length <= NARROW_COLUMNS_MAX) continue;
+    table.classList.add('stacked');
+    for (const cell of table.querySelectorAll('tbody tr > *')) cell.dataset.label = names[cell.cellIndex] ?? '';
+  }
+}
+
 async function refresh() {
   const answer = await fetch(location.href, { headers: { accept: 'text/html' }, signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (answer.redirected || answer.status === 401) return location.reload();
   if (!answer.ok) throw new Error(answer.statusText, { cause: answer.status });
   const fresh = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  labelCells(fresh);
   paused.hidden = true;
   for (const region of document.querySelectorAll('[data-live]')) {
     const next = fresh.getElementById(region.id);
@@ -97,5 +110,6 @@ async function run() {
   }
 }
 
+labelCells(document);
 localize();
 if (document.querySelector('[data-live]')) run();

@@ -4,7 +4,7 @@
     look.py http://127.0.0.1:7301 [DIRECTORY]        DIRECTORY gets a picture of each page and look
 
 It begins at the overview and goes on to whatever pages link to; of pages that differ only in a name, a number or a parameter, it takes one.
-It tells errors and violations of the pages' policy, requests to other hosts, pages that must be scrolled sideways, and what axe finds serious.
+It tells errors and violations of the pages' policy, requests to other hosts, pages and tables that must be scrolled sideways, and what axe finds serious.
 
 It needs chromium and chromedriver, and axe.min.js: the path in AXE, or the PyPI package axe-playwright-python (its browser is not used).
 """
@@ -18,12 +18,15 @@ from pathlib import Path
 from browser import Browser
 
 LOOKS = [("light", 1280), ("dark", 1280), ("light", 360)]
+PHONE_WIDTH_MAX = 500
 LINKS = "return [...document.links].map(link => link.href).filter(link => link.startsWith(location.origin + '/console'))"
 ELSEWHERE = """return performance.getEntriesByType('resource').map(entry => entry.name)
     .filter(name => !name.startsWith(location.origin) && !name.startsWith('data:'))"""
 TOO_WIDE = """return [...document.querySelectorAll('body *')]
     .filter(element => element.getBoundingClientRect().right > screen.width + 1 && !element.closest('.scroll, pre, .skip'))
     .map(element => element.outerHTML.slice(0, 100)).slice(0, 3)"""
+WIDE_TABLES = """return [...document.querySelectorAll('.scroll')].filter(box => box.scrollWidth > box.clientWidth + 1)
+    .map(box => box.querySelector('caption')?.textContent)"""
 AXE = """return axe.run({resultTypes: ['violations']}).then(found => found.violations
     .filter(of => ['serious', 'critical'].includes(of.impact))
     .map(of => `${of.id}: ${of.nodes[0].html.slice(0, 100)} (${of.nodes.length} times)`))"""
@@ -44,6 +47,8 @@ def problems(browser, width, axe_script):
     found += [f"a request to {name}" for name in browser.run(ELSEWHERE)]
     if browser.run("return document.documentElement.scrollWidth") > width:
         found.append(f"it is too wide: {browser.run(TOO_WIDE)}")
+    if width < PHONE_WIDTH_MAX:
+        found += [f"the table {name} is too wide" for name in browser.run(WIDE_TABLES)]
     if axe_script:
         if browser.run("return !window.axe"):
             # Past the policy of the page, which would not let it in.

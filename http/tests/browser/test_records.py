@@ -5,6 +5,7 @@ import re
 import time
 from pathlib import Path
 
+import look
 from browser import until
 from cluster import Case
 
@@ -99,6 +100,31 @@ class Records(Case):
             self.shows_as_text([part, "<img src=y>"])
         self.tell(f"slowest page: {max(seconds):.2f} s")
         self.assertLess(max(seconds), 3)
+
+    def test_json_is_expanded_in_place_exactly_as_it_was_written(self):
+        browser = self.browser
+        members = '"id":12345678901234567890123,"id":1.10,"html":"<img src=x>"'
+        self.follow("json")
+        for value in [f"{{{members}}}", f'{{{members},"more":[{"0," * 5_000}"last"]}}']:
+            self.cluster.ask("/v1/topics/json/records", value.encode())
+        for is_followed in [True, False]:
+            if not is_followed:
+                self.open("/console/topics/json")
+            until(lambda: browser.run("return document.querySelectorAll('#records summary').length") == 2, "two JSON values")
+            browser.run("document.querySelectorAll('#records summary').forEach(summary => summary.click())")
+            for row in [1, 2]:
+                browser.says('{\n  "id": 12345678901234567890123,\n  "id": 1.10,\n  "html": "<img', f"#records tr:nth-child({row}) pre")
+            self.assertNotIn("last", browser.text("#records"))
+            browser.press("Show all 9.8 KiB")
+            browser.says('"last"', "#records pre")
+            self.assertIn("monospace", browser.run("return getComputedStyle(document.querySelector('td.value')).fontFamily"))
+        self.addCleanup(browser.look, "light", 1280)
+        for scheme, width in look.LOOKS:
+            browser.look(scheme, width)
+            self.assertEqual(look.problems(browser, width, look.axe()), [])
+            if self.pictures:
+                Path(self.pictures).mkdir(parents=True, exist_ok=True)
+                Path(self.pictures, f"expanded-{scheme}-{width}.png").write_bytes(browser.picture(width))
 
     def test_a_value_of_control_characters_does_not_flood_the_page(self):
         self.cluster.create("zeros")

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use maud::{Markup, html};
 
-use crate::console::control_chars::drawn;
+use super::json;
+use crate::console::control_chars::{drawn, signs};
 
 /// The number of bytes shown of text.
 const TEXT_BYTES: usize = 240;
@@ -12,6 +13,9 @@ const TEXT_BYTES: usize = 240;
 const BEFORE_BYTES: usize = 60;
 /// The number of bytes shown of binary data.
 const HEX_BYTES: usize = 24;
+
+/// The maximum size of a preview's text after indentation as JSON.
+const INDENTED_BYTES_MAX: usize = 4 << 10;
 
 /// A part of a key or a value. The rest is not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +49,28 @@ impl Preview {
                 let end = bytes.len().min(start + HEX_BYTES);
                 let shown = Shown::Bytes(bytes[start..end].to_vec());
                 Self { shown, is_cut_before: is_cut.0, is_cut_after: end < bytes.len() }
+            }
+        }
+    }
+
+    /// Renders a value so that it can be expanded if it is JSON or truncated. `follow.js` replaces the link to the
+    /// `record`'s page with the value on that page, so that a list does not have to hold its values.
+    pub(super) fn expandable(&self, record: &str) -> Markup {
+        let is_cut = self.is_cut_before || self.is_cut_after;
+        let indented = match &self.shown {
+            Shown::Text(text, _) if !is_cut => json::indented(text, INDENTED_BYTES_MAX),
+            _ => None,
+        };
+        if !is_cut && indented.is_none() {
+            return self.html();
+        }
+        html! {
+            details.expand {
+                summary { (self.html()) }
+                div {
+                    @if let Some((text, true)) = indented { pre.value tabindex="0" { (signs(&text, "\n")) } }
+                    @else { a href=(record) data-value { "Show the value" } }
+                }
             }
         }
     }
@@ -117,6 +143,14 @@ mod tests {
             let shown = shown(text.as_bytes(), at..at + 6);
             assert!(shown.starts_with("… <bdi>ü") && shown.contains("ü<mark>needle</mark>ü"), "{shown}");
         }
+    }
+
+    #[test]
+    fn json_and_truncated_values_can_be_expanded() {
+        let shown = |value: &str| Preview::of(value.as_bytes(), 0..0).expandable("/record").into_string();
+        assert!(shown("[1.10,12345678901234567890123]").contains("[\n  1.10,\n  12345678901234567890123\n]"));
+        assert!(shown(&"x".repeat(1_000)).contains(r#"<a href="/record" data-value>"#));
+        assert_eq!(shown("{plain"), "<bdi>{plain</bdi>");
     }
 
     #[test]

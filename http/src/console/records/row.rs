@@ -52,7 +52,8 @@ impl Row {
                 td.when { (when(self.timestamp_ms)) }
                 td.key { (or_nothing(self.key.as_ref())) }
                 td.value {
-                    (or_nothing(self.value.as_ref()))
+                    @if let Some(value) = &self.value { (value.expandable(&paths::record(topic, partition, offset))) }
+                    @else { (or_nothing(None)) }
                     @if let Some((name, value)) = &self.header {
                         div.muted { "header " (name.html()) ": " (or_nothing(value.as_ref())) }
                     }
