@@ -17,11 +17,12 @@ mod tls;
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bounds::check_count;
-use crate::limits::{NODES_MAX, WORKER_THREADS_BOUNDS};
+use crate::bounds::{check, check_count};
+use crate::limits::{HTTP_IDLE_TIMEOUT_BOUNDS, HTTP_IDLE_TIMEOUT_DEFAULT, NODES_MAX, WORKER_THREADS_BOUNDS};
 use crate::text::{
     addresses, duration, host_names, listener, listeners as listeners_text, optional_name, size, web_origins,
 };
@@ -71,6 +72,11 @@ pub struct NodeConfig {
     /// `GET /metrics` (Prometheus), `/livez` and `/readyz`. Default `127.0.0.1:7301`; `off` disables HTTP.
     #[serde(default = "http_listen_default", with = "listener")]
     pub http_listen: Option<Address>,
+    /// The time that an HTTP connection may wait for its next request. Set it higher than the idle timeout of a proxy or
+    /// load balancer, which could otherwise send a request while the node closes the connection. Default 75 s, bounds
+    /// 1 s to 2 h.
+    #[serde(default = "http_idle_timeout_default", with = "duration")]
+    pub http_idle_timeout: Duration,
     /// The peer addresses of the nodes that form the cluster. Use the same list on each of them. A node that is not in
     /// the list joins their cluster. At most 64, without duplicates. Default: only the node itself, which then forms a
     /// single-node cluster.
@@ -149,6 +155,7 @@ impl NodeConfig {
             peer_listen: peer_listen_default(),
             peer_advertise: None,
             http_listen: http_listen_default(),
+            http_idle_timeout: HTTP_IDLE_TIMEOUT_DEFAULT,
             seeds: Vec::new(),
             join: Vec::new(),
             standby: false,
@@ -207,6 +214,7 @@ impl NodeConfig {
         if let Some(threads) = self.worker_threads {
             check_count("worker_threads", threads, &WORKER_THREADS_BOUNDS)?;
         }
+        check("http_idle_timeout", self.http_idle_timeout, &HTTP_IDLE_TIMEOUT_BOUNDS, duration::format)?;
         self.raft.validate()?;
         self.log.validate()?;
         self.limits.validate()?;
@@ -304,6 +312,7 @@ impl NodeConfig {
             ("peer_listen", peer_listen.to_string()),
             ("peer_advertise", self.peer_advertised().to_string()),
             ("http_listen", listener::format(http_listen.as_ref())),
+            ("http_idle_timeout", duration::format(self.http_idle_timeout)),
             ("seeds", addresses::format(if self.forms() { self.forming_seeds() } else { &[] })),
             ("join", addresses::format(join)),
             ("standby", standby.to_string()),
@@ -354,6 +363,10 @@ fn peer_listen_default() -> Address {
 #[expect(clippy::unnecessary_wraps, reason = "the type of the setting")]
 fn http_listen_default() -> Option<Address> {
     Some(Address::loopback(HTTP_PORT_DEFAULT))
+}
+
+fn http_idle_timeout_default() -> Duration {
+    HTTP_IDLE_TIMEOUT_DEFAULT
 }
 
 /// Converts a constant to a port; the assertion below checks the results.

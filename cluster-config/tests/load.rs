@@ -71,6 +71,7 @@ fn every_setting_can_be_given_in_the_file() {
         peer_listen = '0.0.0.0:2'
         peer_advertise = 'node1:2'
 http_listen = '127.0.0.1:7301'
+http_idle_timeout = '10m'
 join = []
 standby = false
         open = false
@@ -131,6 +132,7 @@ standby = false
         ("peer_listen", "0.0.0.0:2"),
         ("peer_advertise", "node1:2"),
         ("http_listen", "127.0.0.1:7301"),
+        ("http_idle_timeout", "10m"),
         ("seeds", "node1:2,node2:2"),
         ("join", ""),
         ("standby", "false"),

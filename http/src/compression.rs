@@ -4,6 +4,7 @@ use axum::{
     body::{Body, HttpBody},
     extract::Request,
     http::{HeaderMap, HeaderValue, Response, StatusCode, header},
+    response::IntoResponse,
 };
 use futures::{TryStreamExt, stream};
 use tower_http::{
@@ -18,8 +19,12 @@ const SIZE_MIN: u64 = 1 << 10;
 
 /// Normalizes `Content-Encoding` for the decoder, which knows only one spelling of each name, and rejects an unsupported
 /// encoding with a regular problem document.
-pub(crate) async fn check(mut request: Request) -> Result<Request, Problem> {
-    let Some(encoding) = encoding(request.headers())? else {
+pub(crate) async fn check(mut request: Request) -> Result<Request, impl IntoResponse> {
+    let encoding = match encoding(request.headers()) {
+        Ok(encoding) => encoding,
+        Err(problem) => return Err(([(header::ACCEPT_ENCODING, "gzip, zstd")], problem)),
+    };
+    let Some(encoding) = encoding else {
         request.headers_mut().remove(header::CONTENT_ENCODING);
         return Ok(request);
     };

@@ -1,13 +1,13 @@
 //! Conditional requests (RFC 9110, section 13). A request that changes something is never executed with a condition
 //! that was not checked.
 //!
-//! Two conditions must be checked atomically with the change, so their handlers do it: `If-Match` on an append, and
-//! `If-None-Match: *` on the creation of a topic.
+//! Some conditions must be checked atomically with the change, so their handlers do it: the end offsets that an append expects,
+//! and `If-None-Match: *` on the creation of a topic.
 
 use axum::{
     extract::Request,
     http::{
-        HeaderMap, Method, StatusCode,
+        HeaderMap, HeaderValue, Method, StatusCode,
         header::{CACHE_CONTROL, ETAG, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE},
     },
     middleware::Next,
@@ -53,13 +53,15 @@ pub(crate) async fn check(request: Request, next: Next) -> Result<Response, Prob
 fn check_change(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), Problem> {
     let (is_put, is_of_topic) = (method == Method::PUT, path.starts_with("/v1/topics/"));
     let is_append = method == Method::POST && is_of_topic && path.ends_with("/records");
-    if is_append && headers.get_all(IF_MATCH).iter().count() > 1 {
-        return Err(Problem::malformed("If-Match is given twice: send only the expected end offset"));
-    }
+    let is_none_match_true = |value: &HeaderValue| match value.as_bytes().contains(&b'*') {
+        true => is_put && is_of_topic && value == "*",
+        // Only partitions have an ETag, so no tag matches anything else.
+        false => is_append || !path.contains("/partitions/"),
+    };
     // `If-Match: *` only requires that the resource exists, as all methods but PUT do anyway.
     let name = if !is_append && headers.get_all(IF_MATCH).iter().any(|value| is_put || value != "*") {
         "If-Match"
-    } else if headers.get_all(IF_NONE_MATCH).iter().any(|value| !(is_put && is_of_topic && value == "*")) {
+    } else if !headers.get_all(IF_NONE_MATCH).iter().all(is_none_match_true) {
         "If-None-Match"
     } else if headers.contains_key(IF_UNMODIFIED_SINCE) && !headers.contains_key(IF_MATCH) {
         // `If-Match` takes precedence (RFC 9110, 13.1.4).

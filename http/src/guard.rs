@@ -7,6 +7,8 @@
 //!   same-origin, and only the host name reveals the attack. IP addresses cannot be rebound, so they are always
 //!   allowed. So are requests with an `Authorization` header: a browser does not send stored credentials to other host
 //!   names, and credentials that a page invents fail authentication.
+//! * *X-Forwarded-Host:* behind a proxy, this is the host of the node's own origin. It must be a known name as well. It
+//!   never replaces the check of `Host`, because a same-origin page can set it.
 //!
 //! A `CorsLayer` never rejects a request, so it only adds the response headers for origins that have passed these checks.
 
@@ -25,7 +27,7 @@ use quorate_cluster_config::visible;
 use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use crate::problem::Problem;
+use crate::{problem::Problem, proxy};
 
 /// The request headers, response headers and methods available to allowed cross-origin pages.
 const ALLOWED_HEADERS: [&str; 7] = [
@@ -52,6 +54,8 @@ impl Guard {
     pub(crate) fn new(hosts: Vec<String>, origins: Vec<String>) -> Self {
         let cors = CorsLayer::new()
             .allow_origin(AllowOrigin::mirror_request())
+            // An `EventSource` cannot set a header, so it needs the session cookie.
+            .allow_credentials(true)
             .allow_methods(ALLOWED_METHODS)
             .allow_headers(ALLOWED_HEADERS.map(HeaderName::from_static))
             .expose_headers(EXPOSED_HEADERS.map(HeaderName::from_static));
@@ -62,13 +66,16 @@ impl Guard {
     /// requests and requests without an `Origin` header.
     fn allowed_origin(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Problem> {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-        if !headers.contains_key(AUTHORIZATION) {
-            check_host(&self.hosts, host).map_err(Problem::forbidden)?;
-        }
+        let check_name = |host| match headers.contains_key(AUTHORIZATION) {
+            true => Ok(()),
+            false => check_host(&self.hosts, host).map_err(Problem::forbidden),
+        };
+        check_name(host)?;
         let Some(origin) = headers.get(ORIGIN) else { return Ok(None) };
         let text = origin.to_str().unwrap_or_default();
-        if text.split_once("://").is_some_and(|(_, of)| of.eq_ignore_ascii_case(host)) {
-            return Ok(None);
+        let mut own_hosts = [host].into_iter().chain(proxy::forwarded_host(headers));
+        if let Some(own) = own_hosts.find(|own| is_origin_of(text, own, proxy::is_https(headers))) {
+            return check_name(own).map(|()| None);
         }
         if self.origins.iter().any(|allowed| allowed.eq_ignore_ascii_case(text)) {
             return Ok(Some(origin.clone()));
@@ -78,6 +85,17 @@ impl Guard {
             "cross-origin requests from {text} are not allowed: add the origin to http.cors_origins in the node's configuration"
         )))
     }
+}
+
+/// Returns true if an origin has this host and port. An `https` origin is accepted even if the request does not appear
+/// encrypted, because a proxy may terminate TLS without saying so.
+fn is_origin_of(origin: &str, host: &str, is_https: bool) -> bool {
+    let (authority, default_port) = match origin.split_once("://") {
+        Some(("https", authority)) => (authority, ":443"),
+        Some(("http", authority)) if !is_https => (authority, ":80"),
+        _ => return false,
+    };
+    authority.eq_ignore_ascii_case(host) || authority.eq_ignore_ascii_case(host.trim_end_matches(default_port))
 }
 
 /// Checks that the `Host` header is an IP address, `localhost` or one of the node's `names`. The port is ignored,
@@ -149,6 +167,23 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_proxy_names_the_own_origin_but_cannot_add_a_host() {
+        let [name, scheme] = ["x-forwarded-host", "x-forwarded-proto"].map(HeaderName::from_static);
+        for (host, forwarded, origin, is_allowed) in [
+            ("127.0.0.1:7301", "log.shop.example", "https://log.shop.example", true),
+            ("127.0.0.1:7301", "log.shop.example:443, inner", "https://log.shop.example", true),
+            ("127.0.0.1:7301", "log.shop.example", "http://log.shop.example", false),
+            ("127.0.0.1:7301", "log.shop.example", "https://log.shop.example:8443", false),
+            ("127.0.0.1:7301", "log.shop.example", "https://evil.example", false),
+            ("127.0.0.1:7301", "evil.example", "https://evil.example", false),
+            ("evil.example", "log.shop.example", "https://log.shop.example", false),
+        ] {
+            let headers = [(HOST, host), (name.clone(), forwarded), (scheme.clone(), "https"), (ORIGIN, origin)];
+            assert_eq!(checked(&headers).is_ok(), is_allowed, "{headers:?}");
+        }
+    }
+
     #[tokio::test]
     async fn an_allowed_origin_gets_cors_headers() {
         let guard = Arc::new(Guard::new(Vec::new(), vec!["https://shop.example".to_owned()]));
@@ -164,6 +199,7 @@ mod tests {
         assert_eq!(preflight.headers()["access-control-allow-methods"], "GET,POST,PUT,PATCH,DELETE");
         assert_eq!(preflight.headers()["access-control-allow-headers"], ALLOWED_HEADERS.join(","));
         let read = send(Method::GET, "https://shop.example").await;
+        assert_eq!(read.headers()["access-control-allow-credentials"], "true");
         assert_eq!(read.headers()["access-control-expose-headers"], EXPOSED_HEADERS.join(","));
         assert_eq!((read.status(), &read.headers()["vary"]), (StatusCode::OK, &HeaderValue::from_static("origin")));
         for (origin, status) in [("http://localhost", 200), ("https://evil.example", 403)] {

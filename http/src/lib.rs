@@ -6,6 +6,7 @@
 //!
 //! Sockets, TLS, `/livez`, `/readyz` and `/metrics` are implemented in the node.
 
+mod accept;
 mod admin;
 mod budget;
 mod caller;
@@ -19,7 +20,9 @@ mod drain;
 mod guard;
 mod host;
 mod openapi;
+mod overload;
 mod problem;
+mod proxy;
 mod query;
 mod records;
 mod session;
@@ -29,11 +32,13 @@ use std::sync::Arc;
 use axum::{Router, middleware};
 use tower_http::decompression::RequestDecompressionLayer;
 
+pub use accept::prefers;
 pub use console::Watch;
 pub use credentials::credentials;
 pub use guard::check_host;
 pub use host::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 pub use openapi::document;
+pub use overload::Overloaded;
 pub use problem::{HTTP_ONLY_PROBLEMS, overloaded, problem_type};
 
 use budget::{ByteBudget, ReadersBudget};
@@ -102,8 +107,10 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
         .method_not_allowed_fallback(problem::wrong_method)
         .layer(RequestDecompressionLayer::new().gzip(true).zstd(true))
         .layer(middleware::map_request(compression::check))
+        .layer(middleware::from_fn(proxy::relocate))
+        .layer(middleware::from_fn(overload::check))
         .layer(compression::layer())
-        .layer(middleware::from_fn(challenge::offer_basic))
+        .layer(middleware::from_fn(challenge::add))
         .layer(middleware::from_fn_with_state(guard, guard::check))
         .layer(middleware::map_request(drain::on_drop))
         .with_state(shared)

@@ -2,18 +2,22 @@
 //!
 //! Routes document their own responses and errors. This module adds the errors that any request can return.
 
-use axum::{Router, http::header::CONTENT_TYPE, routing::get};
+use axum::{
+    Router,
+    http::{HeaderMap, header::CONTENT_TYPE},
+    routing::get,
+};
 use utoipa::{
     OpenApi,
     openapi::{
-        Components, Content, OpenApi as Document, Ref, RefOr, Response,
+        Components, Content, OpenApi as Document, Ref, RefOr, Response, Server,
         path::{Operation, PathItem},
         security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme},
     },
 };
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::{Shared, admin, problem::Problem, records};
+use crate::{Shared, admin, problem::Problem, proxy, records};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -129,7 +133,10 @@ fn text(document: &Document) -> Result<String, serde_json::Error> {
 
 /// Returns the route that serves the document.
 pub(crate) fn serve(document: Document) -> Router<Shared> {
-    let answer = move || {
+    let answer = move |headers: HeaderMap| {
+        let mut document = document.clone();
+        let prefix = proxy::prefix(&headers).ok().filter(|prefix| !prefix.is_empty());
+        document.servers = prefix.map(|prefix| vec![Server::new(prefix)]);
         let text = text(&document).map_err(|error| Problem::internal(error.to_string()));
         async move { text.map(|text| ([(CONTENT_TYPE, "application/json")], text)) }
     };

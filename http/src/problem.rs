@@ -13,11 +13,9 @@ use serde::Serialize;
 
 /// The default `Retry-After` in seconds.
 const LATER_SECONDS: u32 = 1;
-/// The authentication challenge. `challenge.rs` adds `Basic` for clients that are not browsers.
-const CHALLENGE: &str = "Bearer realm=\"Quorate\"";
 /// Replaces the SDK's message, which is addressed to SDK users.
 const LOGIN_NEEDED: &str = "authentication required, or the login has expired: send credentials, as in \
-                            curl --user NAME:SECRET, or log in at /console/login";
+                            curl --user NAME:SECRET, or log in to the console";
 
 /// The effect of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
@@ -70,7 +68,7 @@ pub(crate) struct Problem {
     after: Option<u32>,
     /// For the header `ETag`: the end of a partition.
     #[serde(skip)]
-    end_offset: Option<u64>,
+    pub(crate) end_offset: Option<u64>,
 }
 
 impl Problem {
@@ -131,10 +129,19 @@ impl Problem {
         self
     }
 
+    pub(crate) fn with_detail(self, detail: String) -> Self {
+        Self { detail, ..self }
+    }
+
     /// The end of the partition, for the header `ETag`.
     pub(crate) fn with_end(mut self, end_offset: u64) -> Self {
         self.end_offset = Some(end_offset);
         self
+    }
+
+    /// Returns the response body, which ends with a newline for terminals.
+    pub(crate) fn json(&self) -> String {
+        serde_json::to_string(self).map(|text| format!("{}\n", readable_json(&text))).unwrap_or_default()
     }
 }
 
@@ -251,9 +258,9 @@ impl IntoResponse for Problem {
         }
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let (after, end_offset) = (self.after, self.end_offset);
-        // On a line of its own, for terminals.
-        let text = serde_json::to_string(&self).map(|text| format!("{}\n", readable_json(&text)));
-        let mut response = (status, text.unwrap_or_default()).into_response();
+        let mut response = (status, self.json()).into_response();
+        // For the layers that adapt errors to a proxy or an `EventSource`.
+        response.extensions_mut().insert(self);
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         if let Some(seconds) = after {
@@ -261,9 +268,6 @@ impl IntoResponse for Problem {
         }
         if let Some(Ok(tag)) = end_offset.map(|end| HeaderValue::from_str(&format!("\"{end}\""))) {
             headers.insert(header::ETAG, tag);
-        }
-        if status == StatusCode::UNAUTHORIZED {
-            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(CHALLENGE));
         }
         response
     }

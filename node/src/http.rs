@@ -10,13 +10,15 @@
 //! * `probes.rs` serves `/livez`, `/readyz` and `/metrics`. `metrics_auth.rs` authorizes access to the metrics, and
 //!   `caught_up.rs` decides when a rolling restart may continue.
 //! * `web.rs` serves the API and console. `write_timeout.rs` and `request_body.rs` time out slow clients, and
-//!   `revocable.rs` closes connections whose certificate no longer identifies the user.
+//!   `revocable.rs` closes connections whose certificate no longer identifies the user. `linger.rs` closes
+//!   connections without discarding a response.
 //! * `host.rs` is the view that `quorate-http` has of this node, and `dialer.rs` connects it to any node on behalf of a
 //!   client.
 
 mod caught_up;
 mod dialer;
 mod host;
+mod linger;
 mod metrics_auth;
 mod probes;
 mod request_body;
@@ -43,7 +45,7 @@ use quorate_node_cluster::{
 use quorate_protocol::tls::is_tls;
 use tokio::{io::AsyncReadExt, time::timeout};
 
-use self::{probes::FIRST_BYTES, revocable::RevocableStream};
+use self::{probes::FIRST_BYTES, revocable::RevocableStream, write_timeout::WriteTimeout};
 
 pub(crate) use web::{Web, WebGuard};
 
@@ -55,7 +57,7 @@ const PENDING_MAX: u64 = 1_024;
 const PROBES_MAX: u64 = 64;
 /// The timeout for a probe, including its response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for the TLS handshake and for the request header of a probe.
+/// The timeout for the TLS handshake and for the request header of a probe or a rejected connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of the read buffer for a probe.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -103,7 +105,10 @@ async fn read_prefix(
     let mut first = [0; FIRST_BYTES];
     stream.read_exact(&mut first).await?;
     if is_tls(first[0]) {
-        let (secured, binding) = broker.cluster.certificates().http_port.accept(Prefixed::new(first, stream)).await?;
+        let certificates = broker.cluster.certificates();
+        let has_registered = broker.cluster.member().is_some_and(|member| member.metadata.state().has_client_keys());
+        let request = certificates.request_for_browsers(has_registered);
+        let (secured, binding) = certificates.http_port.accept_with(Prefixed::new(first, stream), request).await?;
         caller.channel = Channel::Tls { binding };
         let certificate = presented_certificate(&secured, from.ip());
         stream = Box::new(secured);
@@ -123,7 +128,7 @@ async fn read_prefix(
 }
 
 /// Serves one request for `/livez`, `/readyz` or `/metrics`, then closes the connection.
-async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _slot: Claim) {
+async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, slot: Claim) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (head, _) = request.into_parts();
         let (broker, caller) = (broker.clone(), caller.clone());
@@ -134,7 +139,7 @@ async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, _slot: Claim
         .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(BUFFER_BYTES)
         .keep_alive(false)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(WriteTimeout::new(stream, slot)), service);
     // The client may disconnect at any time.
     drop(timeout(PROBE_TIMEOUT, connection).await);
 }

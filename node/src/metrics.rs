@@ -1,6 +1,7 @@
 //! The node's Prometheus metrics. Their values are collected on each scrape.
 
 pub(crate) mod catalog;
+pub(crate) mod prometheus_text;
 pub(crate) mod requests;
 mod samples;
 pub(crate) mod topics;

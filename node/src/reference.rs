@@ -18,7 +18,8 @@ fn path(name: &str) -> PathBuf {
 #[test]
 fn the_metrics_reference_matches_the_catalog() {
     let mut page = format!(
-        "# Metrics\n\n{GENERATED}\n\nEach node serves its metrics at `/metrics` on its HTTP port, in the OpenMetrics text format. \
+        "# Metrics\n\n{GENERATED}\n\nEach node serves its metrics at `/metrics` on its HTTP port, in the OpenMetrics text format, or in the \
+         Prometheus text format 0.0.4\nif the `Accept` header prefers `text/plain`. \
          [Monitoring](operating.md#monitoring) describes\nalerts and dashboards. Counters restart at zero with the process. A metric with \
          labels appears once it has a series. A node exports at most\n{SERIES_MAX} series for topics and consumer groups.\n"
     );

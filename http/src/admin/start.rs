@@ -2,13 +2,13 @@
 
 use axum::{
     http::{
-        HeaderMap, HeaderName, Uri,
-        header::{ACCEPT, CONTENT_TYPE, HOST, VARY},
+        HeaderMap, Uri,
+        header::{CONTENT_TYPE, VARY},
     },
     response::{IntoResponse, Redirect, Response},
 };
 
-use crate::{caller::Caller, problem::Problem, query::Query};
+use crate::{accept::prefers, caller::Caller, problem::Problem, proxy, query::Query};
 
 /// Get started
 ///
@@ -24,20 +24,17 @@ use crate::{caller::Caller, problem::Problem, query::Query};
 )]
 pub(super) async fn start(caller: Caller, headers: HeaderMap, uri: Uri) -> Result<Response, Problem> {
     Query::read(&uri, &[])?;
-    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    if text(ACCEPT).contains("text/html") {
+    if prefers(&headers, "text/html", "text/plain") {
         return Ok(([(VARY, "accept")], Redirect::to("/console")).into_response());
     }
-    let steps = steps(text(HOST), caller.visitor.is_encrypted);
+    let steps = steps(&proxy::base_url(&headers, &caller.visitor));
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8"), (VARY, "accept")], steps).into_response())
 }
 
 /// Returns the example commands. Each works independently, in any shell.
-fn steps(host: &str, is_encrypted: bool) -> String {
-    // The host ends up in a command that the user pastes into a shell.
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:-[]".contains(letter);
-    let host = if !host.is_empty() && host.chars().all(is_plain) { host } else { "localhost:7301" };
-    let topic = format!("{}{host}/v1/topics/orders", if is_encrypted { "https://" } else { "" });
+fn steps(base_url: &str) -> String {
+    let base = base_url.trim_start_matches("http://");
+    let topic = format!("{base}/v1/topics/orders");
     format!(
         "This is Quorate. Paste these commands to create a topic, write records to it, and read them:
 
@@ -49,7 +46,7 @@ curl -N '{topic}/records?follow'
 
 The third command writes one record per input line. The fourth writes its record only once, even if it is retried. The last streams
 records until you interrupt it. If this cluster requires authentication, add -u NAME:SECRET. Open this address in a browser for the
-console. /v1/openapi.json describes the whole API.
+console. {base}/v1/openapi.json describes the whole API.
 "
     )
 }
@@ -60,10 +57,9 @@ mod tests {
 
     #[test]
     fn the_lines_name_the_address_that_was_asked() {
-        let lines = |host, is_encrypted| steps(host, is_encrypted).lines().filter(|line| line.contains("curl")).count();
-        assert_eq!(lines("10.0.0.1:7301", false), 5);
-        assert!(steps("10.0.0.1:7301", false).contains("\ncurl -X PUT '10.0.0.1:7301/v1/topics/orders'\n"));
-        assert!(steps("[::1]:7301", true).contains("'https://[::1]:7301/v1/topics/orders/records?follow'"));
-        assert!(steps("a'; reboot #", false).contains("'localhost:7301/v1/topics/orders'"));
+        let plain = steps("http://10.0.0.1:7301");
+        assert_eq!(plain.lines().filter(|line| line.contains("curl")).count(), 5);
+        assert!(plain.contains("\ncurl -X PUT '10.0.0.1:7301/v1/topics/orders'\n"));
+        assert!(steps("https://[::1]:7301").contains("'https://[::1]:7301/v1/topics/orders/records?follow'"));
     }
 }

@@ -112,8 +112,8 @@ pub(super) async fn put(
         Line(view)
     };
     let found = async |topic: TopicInfo| {
-        // Any value other than `*` has already been rejected.
-        if headers.contains_key(IF_NONE_MATCH) {
+        // A topic has no ETag, so only `*` matches.
+        if headers.get_all(IF_NONE_MATCH).iter().any(|value| value == "*") {
             return Err(conditions::failed(format!(
                 "topic {name} already exists: choose another name, or omit If-None-Match to accept an existing topic"
             )));

@@ -6,7 +6,7 @@ use axum::{
     Form,
     body::Body,
     extract::{FromRequest, Request},
-    http::Method,
+    http::{HeaderValue, Method, header::CONTENT_TYPE},
 };
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -56,13 +56,22 @@ impl FromRequest<Shared> for Fields {
         let mut claim = None;
         if is_posted {
             let bytes_max = if path.ends_with("/write") { RECORD_FORM_BYTES_MAX } else { FORM_BYTES_MAX };
-            let (parts, body) = request.into_parts();
+            let (mut parts, body) = request.into_parts();
+            // `Form` recognizes its media type only in lower case.
+            if let Some(kind) = parts.headers.get_mut(CONTENT_TYPE)
+                && let Ok(lower) = HeaderValue::from_bytes(&kind.as_bytes().to_ascii_lowercase())
+            {
+                *kind = lower;
+            }
             let received = receive(&shared.bytes, &parts.headers, body, bytes_max, too_large).await?;
             if received.bytes.iter().filter(|byte| **byte == b'&').count() >= FIELDS_MAX {
                 return Err(too_large());
             }
             claim = received.claim.map(Arc::new);
             request = Request::from_parts(parts, Body::from(received.bytes));
+        } else {
+            // `Form` would look for the fields of a HEAD request in its body.
+            *request.method_mut() = Method::GET;
         }
         let Form(fields) =
             Form::from_request(request, shared).await.map_err(|rejected| Problem::malformed(rejected.body_text()))?;

@@ -89,7 +89,10 @@ fn with_cookie(mut page: Response, cookie: HeaderValue) -> Response {
 fn own_page(to: &str) -> &str {
     let rest = to.strip_prefix(CONSOLE).filter(|rest| rest.is_empty() || rest.starts_with(['/', '?']));
     let is_plain = to.bytes().all(|byte| byte.is_ascii_graphic());
-    if rest.is_some_and(|rest| !rest.starts_with("/login")) && is_plain { to } else { CONSOLE }
+    // Browsers resolve dot segments, which could leave the console and the path of a proxy.
+    let path = to.split(['?', '#']).next().unwrap_or_default().to_ascii_lowercase().replace("%2e", ".");
+    let ascends = path.split(['/', '\\']).any(|segment| segment == "..");
+    if rest.is_some_and(|rest| !rest.starts_with("/login")) && is_plain && !ascends { to } else { CONSOLE }
 }
 
 /// Renders a login form that redirects to the requested page.
@@ -139,6 +142,8 @@ mod tests {
             "/consoles",
             "/console/login?to=%2Fconsole",
             "/console.evil",
+            "/console/../../other",
+            "/console/%2E.\\other",
             "/console/\r\nX: y",
             "/console/ü",
         ] {

@@ -2,13 +2,13 @@
 
 use axum::http::{
     HeaderMap, Uri,
-    header::{HOST, IF_MATCH},
+    header::{IF_MATCH, IF_NONE_MATCH},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate::limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX};
 
 use super::decode::Parsed;
-use crate::caller::Caller;
+use crate::{caller::Caller, proxy};
 
 /// The limits of a part: its size in MiB, its lines, and the copies of `?key` in bytes. Together they fit in a batch.
 const PART_MIB: usize = 7;
@@ -47,7 +47,10 @@ pub(super) struct Upload<'a> {
 impl Upload<'_> {
     /// Returns advice on how to send the same records in several requests.
     pub(super) fn in_parts(&self) -> String {
-        if self.headers.contains_key(IF_MATCH) || self.headers.contains_key("idempotency-key") {
+        if [IF_MATCH.as_str(), IF_NONE_MATCH.as_str(), "idempotency-key"]
+            .into_iter()
+            .any(|name| self.headers.contains_key(name))
+        {
             return "send the records in several requests, each with its own If-Match or Idempotency-Key".to_owned();
         }
         let lines = (PART_KEY_BYTES_MAX / self.key_bytes.max(1)).clamp(1, PART_LINES_MAX);
@@ -64,13 +67,8 @@ impl Upload<'_> {
     }
 
     fn url(&self) -> String {
-        let is_behind_tls = self.headers.get("x-forwarded-proto").is_some_and(|scheme| scheme == "https");
-        let scheme = if self.caller.visitor.is_encrypted || is_behind_tls { "https" } else { "http" };
-        let is_plain =
-            |host: &&str| host.chars().all(|letter| letter.is_ascii_alphanumeric() || "._:-[]".contains(letter));
-        let host = self.headers.get(HOST).and_then(|host| host.to_str().ok()).filter(is_plain).unwrap_or("HOST");
         let address = self.uri.path_and_query().map_or("", |address| address.as_str());
-        format!("{scheme}://{host}{}", utf8_percent_encode(address, ESCAPED))
+        format!("{}{}", proxy::base_url(self.headers, &self.caller.visitor), utf8_percent_encode(address, ESCAPED))
     }
 }
 

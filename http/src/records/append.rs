@@ -5,10 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use axum::{
     body::{Body, Bytes},
     extract::State,
-    http::{
-        HeaderMap, StatusCode, Uri,
-        header::{CONTENT_TYPE, IF_MATCH},
-    },
+    http::{HeaderMap, StatusCode, Uri, header::CONTENT_TYPE},
     response::Response,
 };
 use quorate::{
@@ -23,6 +20,7 @@ use super::{
     advice::{Upload, do_parts_help},
     decode::{self, Parsed},
     distribute::{AppendOptions, Part, append_to, distribute},
+    expected_end::ExpectedEnd,
     json, receive,
 };
 use crate::{
@@ -62,7 +60,8 @@ pub(super) struct Answer {
         ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by the murmur2 hash of each record's key, as in Kafka's Java client"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
-        ("If-Match" = Option<String>, Header, description = "Append only if this is the end offset of the partition, for example `\"42\"`"),
+        ("If-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is in this list, for example `\"42\"`"),
+        ("If-None-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is not in this list"),
         ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
     ),
     request_body(content_type = "application/octet-stream", description = "One or more records"),
@@ -89,8 +88,11 @@ pub(super) async fn append(
     let topic = query::topic(&topic)?;
     let query = Query::read(&uri, &["partition", "key", "split"])?;
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
-    let options =
-        AppendOptions { partition, expected_end: expected_end(&headers)?, idempotency_key: idempotency_key(&headers)? };
+    let options = AppendOptions {
+        partition,
+        expected_end: ExpectedEnd::of(&headers)?,
+        idempotency_key: idempotency_key(&headers)?,
+    };
     reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
@@ -217,24 +219,6 @@ fn lines(text: &Bytes, key: Option<&Bytes>, now_ms: i64) -> Vec<Parsed> {
     let record =
         |line| Record { key: key.cloned(), value: Some(without_end(line)), headers: Vec::new(), timestamp_ms: now_ms };
     text_lines.map(|line| Parsed { record: record(line), partition: None }).collect()
-}
-
-/// Parses the offset in `If-Match: "42"`. The quotes are optional, and `*` matches any end offset.
-///
-/// `headers::IfMatch` cannot be used: it only compares tags, but the offset must be sent to the leader.
-fn expected_end(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
-    let Some(value) = headers.get(IF_MATCH) else { return Ok(None) };
-    let text = value.to_str().unwrap_or_default().trim();
-    if text == "*" {
-        return Ok(None);
-    }
-    let unquoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
-    let offset = unquoted.bytes().all(|byte| byte.is_ascii_digit()).then(|| unquoted.parse().ok()).flatten();
-    offset.map(Some).ok_or_else(|| {
-        Problem::malformed(
-            "If-Match must be a single tag, the expected end offset of the partition, for example If-Match: \"42\"",
-        )
-    })
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Problem> {

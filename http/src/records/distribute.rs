@@ -9,15 +9,17 @@ use quorate::{
 };
 use serde::Serialize;
 
-use super::decode::Parsed;
+use super::{decode::Parsed, expected_end::ExpectedEnd};
 use crate::problem::{Effect, Partitions, Problem};
+
+/// The maximum number of attempts to find the partition at one of the end offsets that a condition allows.
+const ATTEMPTS_MAX: usize = 8;
 
 /// The options of an append request.
 #[derive(Debug, Default)]
 pub(super) struct AppendOptions {
     pub(super) partition: Option<PartitionIndex>,
-    /// The expected end offset of the partition.
-    pub(super) expected_end: Option<u64>,
+    pub(super) expected_end: ExpectedEnd,
     pub(super) idempotency_key: Option<Vec<u8>>,
 }
 
@@ -60,10 +62,15 @@ pub(super) async fn distribute(
         );
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail));
     }
-    if options.expected_end.is_some() && parts.len() > 1 {
-        return Err(Problem::malformed(
-            "If-Match applies to one partition, but these records belong to several: specify one, as in ?partition=0",
-        ));
+    if options.expected_end.is_given()
+        && let Some((index, records)) = parts.pop_first()
+    {
+        if !parts.is_empty() {
+            return Err(Problem::malformed(
+                "a condition applies to one partition, but these records belong to several: specify one, as in ?partition=0",
+            ));
+        }
+        return Ok(vec![append_to(client, topic, options, Some(index), records).await?]);
     }
     let appends: Vec<_> = parts
         .into_iter()
@@ -132,9 +139,28 @@ pub(super) async fn append_to(
     topic: &TopicName,
     options: &AppendOptions,
     partition: Option<PartitionIndex>,
-    records: Vec<Record>,
+    mut records: Vec<Record>,
 ) -> Result<Part, Problem> {
-    send(client, topic, partition, prepare(client, topic, options, partition, records)).await
+    let (condition, mut found) = (&options.expected_end, None);
+    let may_retry = condition.is_ambiguous();
+    for _ in 0..ATTEMPTS_MAX {
+        let records = if may_retry { records.clone() } else { std::mem::take(&mut records) };
+        let mut append = prepare(client, topic, options, partition, records);
+        if let Some(end) = condition.to_check(found)? {
+            append = append.expect_end(end);
+        }
+        match send(client, topic, partition, append).await {
+            Err(Problem { end_offset: Some(end), .. }) if may_retry && condition.allows(end) => found = Some(end),
+            // The leader's message would name an offset that was only a guess.
+            Err(problem @ Problem { end_offset: Some(end), .. }) if may_retry => {
+                return Err(
+                    problem.with_detail(format!("the partition ends at {end}, which the condition does not allow"))
+                );
+            }
+            sent => return sent,
+        }
+    }
+    Err(Problem::overloaded("other writers changed the partition while the condition was checked: retry the request"))
 }
 
 fn prepare(
@@ -147,9 +173,6 @@ fn prepare(
     let mut append = client.append(topic).records(records);
     if let Some(partition) = partition {
         append = append.partition(partition);
-    }
-    if let Some(end) = options.expected_end {
-        append = append.expect_end(end);
     }
     if let Some(key) = &options.idempotency_key {
         append = append.idempotency_key(key.clone());

@@ -15,12 +15,13 @@ use super::{
     page::{self, Page},
     position::{self, Position},
     read, socket,
-    stream::{Form, answer, retry_later, whole},
+    stream::{Form, answer, whole},
     subscriber::{Step, Subscriber},
 };
 use crate::{
     Shared,
     caller::Caller,
+    overload::wants_events,
     problem::Problem,
     query::{self, InPath, Query},
 };
@@ -112,32 +113,28 @@ pub(super) async fn get(
     let topic = query::topic(&topic)?;
     let (mut parts, _) = request.into_parts();
     let options = ReadOptions::read(&parts.uri, &parts.headers)?;
-    let has = |name: HeaderName, wanted: &str| {
-        let mut values = parts.headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
-        values.any(|value| value.to_ascii_lowercase().contains(wanted))
-    };
-    let (is_socket, is_events) = (has(header::UPGRADE, "websocket"), has(header::ACCEPT, "text/event-stream"));
-    let start = async {
-        let info = caller.client.topic(&topic).await?;
-        let partitions = position::partitions(&info, options.partition)?;
-        let cursor = position::resolve(&caller.client, &info, &partitions, options.from).await?;
-        Ok::<_, Problem>((info, cursor))
-    };
-    let (info, cursor) = match start.await {
-        Err(problem) if is_events && problem.retryable => return Ok(retry_later(&problem)),
-        start => start?,
-    };
+    let mut upgrades = parts.headers.get_all(header::UPGRADE).iter().filter_map(|value| value.to_str().ok());
+    let is_socket = upgrades.any(|value| value.to_ascii_lowercase().contains("websocket"));
+    let is_events = wants_events(&parts.headers);
+    let info = caller.client.topic(&topic).await?;
+    let partitions = position::partitions(&info, options.partition)?;
+    let cursor = position::resolve(&caller.client, &info, &partitions, options.from).await?;
     let only = options.partition;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
         read::check(&caller.client, &info, &cursor).await?;
     }
     if is_socket {
-        let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &shared).await;
-        let upgrade = upgrade.map_err(|rejected| Problem::malformed(rejected.body_text()))?;
+        let upgrade = match WebSocketUpgrade::from_request_parts(&mut parts, &shared).await {
+            Ok(upgrade) => upgrade,
+            Err(rejected) => {
+                let version = [(header::SEC_WEBSOCKET_VERSION, "13")];
+                return Ok((version, Problem::malformed(rejected.body_text())).into_response());
+            }
+        };
         let subscriber = Subscriber::new(shared, caller, info, only, cursor);
         // It only reads, and there may be thousands.
-        let upgrade = upgrade.read_buffer_size(4 << 10).max_message_size(4 << 10);
+        let upgrade = upgrade.read_buffer_size(4 << 10).max_frame_size(4 << 10).max_message_size(4 << 10);
         return Ok(upgrade.on_upgrade(move |socket| socket::serve(socket, subscriber, options.limit)));
     }
     if !has_end {

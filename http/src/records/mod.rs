@@ -2,6 +2,7 @@
 //!
 //! * *Writing:* `append.rs` is the handler. `body.rs` buffers the body, `decode.rs` parses records from JSON, and
 //!   `distribute.rs` appends them to their partitions. `advice.rs` explains how to split an oversized request.
+//!   `expected_end.rs` parses the condition of an append.
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
@@ -15,6 +16,7 @@ mod cursor;
 mod decode;
 mod distribute;
 mod encode;
+mod expected_end;
 mod get;
 mod newest;
 mod outage;

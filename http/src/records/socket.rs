@@ -8,6 +8,7 @@ use axum::{
 };
 use futures::SinkExt;
 use tokio::time::{sleep, timeout};
+use tokio_tungstenite::tungstenite::{Error, error::ProtocolError};
 
 use super::{
     stream::{Notice, STALLED_MAX},
@@ -41,7 +42,8 @@ pub(super) async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: 
 
 /// Reads until the closing handshake is complete (RFC 6455, section 7.1.1), which also replies to the client's Close.
 ///
-/// If the socket were dropped earlier, the next ping would reset the connection and discard undelivered records.
+/// If the socket were dropped earlier, the next ping would reset the connection and discard undelivered records. After
+/// invalid input, nothing more can be parsed, and the node discards the rest when it closes the connection.
 async fn finish_closing(socket: &mut WebSocket) {
     let reading = async { while let Some(Ok(_)) = socket.recv().await {} };
     drop(timeout(CLOSING_MAX, reading).await);
@@ -62,9 +64,7 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
                     received = socket.recv() => match received {
                         None => return None,
                         Some(Ok(Message::Close(_))) => return Some(End::ClosedByClient),
-                        Some(Err(_)) => {
-                            return Some(End::Close(close_code::POLICY, "invalid or oversized message: use POST to write"));
-                        }
+                        Some(Err(error)) => return failure(error),
                         Some(Ok(Message::Text(_) | Message::Binary(_))) => {
                             return Some(End::Close(close_code::UNSUPPORTED, "this connection is read-only: use POST to write"));
                         }
@@ -109,6 +109,17 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
         }
     }
     Some(End::Close(close_code::NORMAL, "the record limit was reached"))
+}
+
+/// Returns the close code for invalid input (RFC 6455, section 7.4.1), or `None` if the connection is broken.
+fn failure(error: axum::Error) -> Option<End> {
+    Some(match *error.into_inner().downcast::<Error>().ok()? {
+        Error::Capacity(_) => End::Close(close_code::SIZE, "the message is too large: use POST to write"),
+        Error::Utf8(_) => End::Close(close_code::INVALID, "the text is not valid UTF-8"),
+        Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => return None,
+        Error::Protocol(_) => End::Close(close_code::PROTOCOL, "the frame violates the WebSocket protocol"),
+        _ => return None,
+    })
 }
 
 /// Returns true if the send completed in time.

@@ -72,14 +72,6 @@ pub(super) fn answer(subscriber: Subscriber, form: Form, limit: Option<usize>) -
     (headers, body).into_response()
 }
 
-/// Reports a transient error to an `EventSource`, which reconnects when a response ends but never after a status other
-/// than 200.
-pub(super) fn retry_later(problem: &Problem) -> Response {
-    // A comment without an empty line: an event without an id makes some clients forget their last one.
-    let text = format!("retry: 1000\n: {}\n", Notice::Problem(problem).json());
-    ([(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")], text).into_response()
-}
-
 /// Returns a large body in parts. Its memory is released once the client has received it or has timed out.
 pub(super) fn whole(parts: Vec<Lines>) -> Body {
     let (client, body) = channel();

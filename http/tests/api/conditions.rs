@@ -24,7 +24,6 @@ async fn a_change_is_never_made_with_an_unchecked_condition() {
             assert_eq!(answer.status, 412, "{method} {path} {condition:?}: {}", answer.text());
         }
     }
-    assert_eq!(api.post(RECORDS, &[("if-match", "\"1\""), ("if-match", "\"2\"")], "more").await.status, 400);
     assert_eq!(values(&api.get(RECORDS).await), ["kept"]);
     assert_eq!(api.call("DELETE", TOPIC, &[("if-match", "*")], "").await.status, 200);
 }
@@ -54,4 +53,37 @@ async fn the_conditions_of_a_read_are_compared_with_its_etag() {
     ] {
         assert_eq!(api.call("GET", path, &[condition], "").await.status, status, "{path} {condition:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_append_takes_lists_of_strong_and_weak_tags() {
+    let api = start(1, 1).await;
+    let mut end = 0;
+    for (conditions, status) in [
+        (vec![("if-match", r#""7", "0" ,,"3""#)], 200),
+        (vec![("if-match", r#""0""#), ("if-match", r#""1""#)], 200),
+        (vec![("if-match", r#"W/"9", "a,b", "2""#)], 200),
+        (vec![("if-match", "3")], 200),
+        (vec![("if-match", r#""3", "5""#)], 412),
+        (vec![("if-match", r#"W/"4", "5""#)], 412),
+        (vec![("if-match", r#"W/"4""#)], 412),
+        (vec![("if-match", r#""04", "other""#)], 412),
+        (vec![("if-none-match", r#""1", W/"4""#)], 412),
+        (vec![("if-match", r#""4""#), ("if-none-match", r#""4""#)], 412),
+        (vec![("if-match", r#""4"#)], 400),
+        (vec![("if-match", r#""4" "5""#)], 400),
+        (vec![("if-none-match", r#""1", "2""#)], 200),
+        (vec![("if-none-match", r#""1", "99""#)], 200),
+        (vec![("if-none-match", r#""other""#)], 200),
+    ] {
+        let answer = api.post(RECORDS, &conditions, "x").await;
+        assert_eq!(answer.status, status, "{conditions:?}: {}", answer.text());
+        end += u64::from(status == 200);
+        assert_eq!(api.get(PARTITION).await.json()["end"], end, "{conditions:?}");
+    }
+    let stale = api.post(RECORDS, &[("if-match", r#""1", "2""#)], "x").await;
+    assert_eq!(stale.header("etag"), format!("\"{end}\""));
+    assert_eq!(api.call("GET", PARTITION, &[("if-none-match", &format!("\"1\", W/\"{end}\""))], "").await.status, 304);
+    // A topic has no ETag that a tag could match.
+    assert_eq!(api.call("PUT", TOPIC, &[("if-none-match", "\"1\"")], "").await.status, 200);
 }

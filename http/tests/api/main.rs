@@ -10,6 +10,8 @@ mod console_records;
 mod draining;
 mod group_names;
 mod outages;
+mod protocol;
+mod proxy;
 mod records;
 mod sockets;
 mod support;

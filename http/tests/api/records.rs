@@ -226,7 +226,7 @@ async fn what_is_wrong_is_told_with_what_to_do() {
         (vec![NDJSON], "{\"vaule\":\"a\"}", 400, "line 1, column"),
         (vec![NDJSON], "", 400, "no record"),
         (vec![NDJSON, ("if-match", "\"0\"")], both, 400, "specify one, as in ?partition=0"),
-        (vec![("if-match", "W/\"0\"")], "a", 400, "If-Match: \"42\""),
+        (vec![("if-match", "W/\"0\"")], "a", 412, "If-Match: \"42\""),
         (vec![("content-encoding", "gzip")], "no gzip", 400, "Content-Encoding"),
     ] {
         let answer = api.post(path, &headers, body).await;

@@ -6,6 +6,7 @@ use axum::{Extension, body::Bytes};
 use futures::{SinkExt, StreamExt};
 use quorate_http::Visitor;
 use tokio::{
+    io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
     time::timeout,
 };
@@ -56,4 +57,22 @@ async fn the_close_of_a_websocket_client_gets_a_reply() {
     let mut socket = connect(&api, "").await;
     socket.send(Message::Close(None)).await.unwrap();
     assert!(next(&mut socket).await.is_close());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_input_closes_a_websocket_with_its_code() {
+    let api = start(1, 1).await;
+    // Each frame has the mask 0, except the one that lacks a mask.
+    for (frame, code) in [
+        (&b"\x81\x81\0\0\0\0a"[..], 1003),
+        (b"\x81\x81\0\0\0\0\xff", 1007),
+        (b"\x81\x01a", 1002),
+        (b"\x83\x80\0\0\0\0", 1002),
+        (b"\x82\xfe\xff\xff\0\0\0\0", 1009),
+    ] {
+        let mut socket = connect(&api, "").await;
+        socket.get_mut().write_all(frame).await.unwrap();
+        let Message::Close(Some(close)) = next(&mut socket).await else { panic!("{frame:?}") };
+        assert_eq!(u16::from(close.code), code, "{frame:?}");
+    }
 }

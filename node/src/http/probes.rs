@@ -13,18 +13,19 @@ use std::sync::Arc;
 
 use http_body_util::Full;
 use hyper::{
-    Method, Response, StatusCode,
+    HeaderMap, Method, Response, StatusCode,
     body::Bytes,
-    header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE},
+    header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, VARY, WWW_AUTHENTICATE},
     http::request::Parts,
 };
+use quorate_http::prefers;
 use quorate_node_broker::{Broker, caller::Caller};
 
 use super::{
     caught_up,
     metrics_auth::{self, AuthError},
 };
-use crate::metrics::{self, requests::count_http_response};
+use crate::metrics::{self, prometheus_text, requests::count_http_response};
 
 /// The number of bytes needed to recognize a probe. No request is shorter.
 pub(super) const FIRST_BYTES: usize = b"HEAD /metrics ".len();
@@ -32,6 +33,7 @@ const PATHS: [&str; 3] = ["/livez", "/readyz", "/metrics"];
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The `WWW-Authenticate` challenge.
 const CHALLENGE: &str = "Basic realm=\"Quorate\"";
 
@@ -55,7 +57,8 @@ pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Part
 
 async fn route(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
     if request.method != Method::HEAD && request.method != Method::GET {
-        return response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD are allowed\n".to_owned());
+        let rejected = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD are allowed\n".to_owned());
+        return with_header(rejected, (ALLOW, HeaderValue::from_static("GET,HEAD")));
     }
     match request.uri.path() {
         "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
@@ -64,16 +67,24 @@ async fn route(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Respons
             Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
         },
         _ => match metrics_auth::check(&broker, caller, request.headers.get(AUTHORIZATION)).await {
-            Ok(()) => render_metrics(broker).await,
+            Ok(()) => render_metrics(broker, &request.headers).await,
             Err(error) => error_response(&error),
         },
     }
 }
 
-async fn render_metrics(broker: Arc<Broker>) -> Response<Full<Bytes>> {
+async fn render_metrics(broker: Arc<Broker>, headers: &HeaderMap) -> Response<Full<Bytes>> {
+    let (plain, open) = ("text/plain", "application/openmetrics-text");
+    let is_plain = prefers(headers, plain, open) && !prefers(headers, open, plain);
+    let render = move || match metrics::render(&broker) {
+        text if is_plain => (PROMETHEUS_TEXT, prometheus_text::from_open_metrics(&text)),
+        text => (OPEN_METRICS, text),
+    };
     // With many partitions this takes a while, so it runs on a blocking thread.
-    match tokio::task::spawn_blocking(move || metrics::render(&broker)).await {
-        Ok(text) => response(StatusCode::OK, OPEN_METRICS, text),
+    match tokio::task::spawn_blocking(render).await {
+        Ok((kind, text)) => {
+            with_header(response(StatusCode::OK, kind, text), (VARY, HeaderValue::from_static("accept")))
+        }
         Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
     }
 }

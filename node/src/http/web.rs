@@ -3,11 +3,17 @@
 use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
 
 use axum::{Router, body::Body};
-use hyper::{Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn};
+use hyper::{
+    Request, Response, StatusCode, Version,
+    body::Incoming,
+    header::{CONNECTION, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use quorate_cluster_config::LoginName;
-use quorate_http::{Settings, Visitor, Watch};
+use quorate_http::{Overloaded, Settings, Visitor, Watch};
 use quorate_metadata::Identity;
 use quorate_node_broker::{
     Broker,
@@ -27,12 +33,12 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use super::{host::NodeHost, metrics_auth, probes, request_body::TimedBody, write_timeout::WriteTimeout};
+use super::{
+    HEADER_TIMEOUT, host::NodeHost, metrics_auth, probes, request_body::TimedBody, write_timeout::WriteTimeout,
+};
 use crate::metrics::requests::count_http_response;
 
 const THREADS: usize = 2;
-/// The timeout for an idle connection, and for reading a request header.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a request header. No memory budget covers it, and thousands of connections may each have one.
 const BUFFER_BYTES: usize = 64 << 10;
 /// The time that a connection waits for a free slot.
@@ -160,22 +166,28 @@ impl Web {
     async fn serve(self: Arc<Self>, stream: Stream, caller: Caller, slot: Claim, is_full: bool) {
         let (web, stopping) = (self.clone(), stopped(self.stopping.subscribe()));
         let initial_mark = self.mark(&caller.who);
-        let service = service_fn(move |request| {
+        let idle_timeout = if is_full { HEADER_TIMEOUT } else { self.broker.cluster.config().http_idle_timeout };
+        let service = service_fn(move |mut request: Request<Incoming>| {
             let (web, mut caller) = (web.clone(), caller.clone());
             async move {
                 if is_full {
-                    return Ok::<_, Infallible>(web.reject());
+                    request.extensions_mut().insert(web.overloaded());
                 }
                 // The certificate may have been revoked since, and another one may have taken its name.
                 if web.mark(&caller.who) != initial_mark {
                     caller.who = Identity::Anonymous;
                 }
-                Ok(web.respond(caller, request).await)
+                let stays_open = !is_full && is_persistent(&request);
+                let mut response = web.respond(caller, request).await;
+                if stays_open && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                    announce(idle_timeout, &mut response);
+                }
+                Ok::<_, Infallible>(response)
             }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(IDLE_TIMEOUT)
+            .header_read_timeout(idle_timeout)
             .max_buf_size(BUFFER_BYTES)
             .keep_alive(!is_full)
             .serve_connection(TokioIo::new(WriteTimeout::new(stream, slot)), service)
@@ -222,8 +234,8 @@ impl Web {
         response
     }
 
-    fn reject(&self) -> Response<Body> {
-        quorate_http::overloaded(&format!(
+    fn overloaded(&self) -> Overloaded {
+        Overloaded(format!(
             "all {} HTTP connections of the node are in use, or one address is using three quarters of them: close \
              some or raise limits.http_connections",
             self.slot_count
@@ -234,6 +246,21 @@ impl Web {
 /// Waits until the node begins to stop.
 pub(super) async fn stopped(mut stopping: watch::Receiver<bool>) {
     drop(stopping.wait_for(|stops| *stops).await);
+}
+
+/// Returns true if the client intends to reuse the connection.
+fn is_persistent(request: &Request<Incoming>) -> bool {
+    let mut options =
+        request.headers().get_all(CONNECTION).iter().flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
+    request.version() == Version::HTTP_11 && !options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"close"))
+}
+
+/// Announces the idle timeout, so that clients stop reusing the connection before the node closes it.
+fn announce(idle_timeout: Duration, response: &mut Response<Body>) {
+    if let Ok(timeout) = HeaderValue::try_from(format!("timeout={}", idle_timeout.as_secs())) {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("keep-alive"));
+        response.headers_mut().insert("keep-alive", timeout);
+    }
 }
 
 fn status(status: StatusCode) -> Response<Body> {

@@ -10,27 +10,38 @@ use quorate_node_cluster::{budget::Claim, net::Stream};
 use quorate_protocol::{Pace, Timer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::linger;
+
 /// A stream that fails if the client reads too slowly. Unsent data holds memory that other clients need, so the client
 /// must read at the minimum rate that applies to all clients ([`Pace::of_clients`]). While there is nothing to send, it
 /// may stay idle indefinitely.
 ///
 /// A WebSocket keeps using the stream after the HTTP server has handed the connection over, so the stream owns the
-/// connection slot.
-#[derive(Debug)]
-pub(super) struct WriteTimeout<S = Stream> {
-    stream: S,
+/// connection slot. Dropping it begins a lingering close, unless the client has timed out.
+pub(super) struct WriteTimeout {
+    stream: Stream,
     timer: Timer,
-    _slot: Claim,
+    has_timed_out: bool,
+    slot: Option<Claim>,
 }
 
-impl<S> WriteTimeout<S> {
-    pub(super) fn new(stream: S, slot: Claim) -> Self {
-        Self { stream, timer: Timer::new(Pace::of_clients()), _slot: slot }
+impl Drop for WriteTimeout {
+    fn drop(&mut self) {
+        if let Some(slot) = self.slot.take().filter(|_| !self.has_timed_out) {
+            linger::close(std::mem::replace(&mut self.stream, Box::new(tokio::io::empty())), slot);
+        }
+    }
+}
+
+impl WriteTimeout {
+    pub(super) fn new(stream: Stream, slot: Claim) -> Self {
+        Self { stream, timer: Timer::new(Pace::of_clients()), has_timed_out: false, slot: Some(slot) }
     }
 
     /// Waits for the client, and fails once its time is up.
     fn wait<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         ready!(self.timer.poll(context));
+        self.has_timed_out = true;
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client is reading the response too slowly")))
     }
 
@@ -46,13 +57,13 @@ impl<S> WriteTimeout<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
+impl AsyncRead for WriteTimeout {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(context, to)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
+impl AsyncWrite for WriteTimeout {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.wrote(written, context)
@@ -109,7 +120,8 @@ mod tests {
         let slots = Budget::new(4);
         let slot = slots.of(std::net::IpAddr::from([10, 0, 0, 1]).into()).try_claim(1).unwrap();
         let (stream, mut client) = tokio::io::duplex(1 << 10);
-        let mut stream = WriteTimeout { timer: Timer::new(Pace::any(TIMEOUT)), ..WriteTimeout::new(stream, slot) };
+        let mut stream = WriteTimeout::new(Box::new(stream), slot);
+        stream.timer = Timer::new(Pace::any(TIMEOUT));
         stream.write_all(b"hello").await.unwrap();
         stream.flush().await.unwrap();
         sleep(3 * TIMEOUT).await;

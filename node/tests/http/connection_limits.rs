@@ -41,6 +41,15 @@ async fn probes_are_answered_while_followers_have_all_places() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_full_node_is_understood_by_uploads_and_event_sources() {
+    let (nodes, _followers) = with_followers(OF_ONE_ADDRESS).await;
+    let upload = ask(&nodes.http[0], "POST /v1/topics/orders/records", "", &"x".repeat(16 << 20)).await;
+    assert_eq!(status(&upload), 429, "{upload}");
+    let events = ask(&nodes.http[0], "GET /v1/topics/orders/records", "Accept: text/event-stream\r\n", "").await;
+    assert!(status(&events) == 200 && events.contains("retry: 1000\n: {\"problem\":{"), "{events}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_connection_serves_probes_and_everything_else() {
     let nodes = Nodes::start(1).await;
     let mut browser = Exchange::begin(&nodes.http[0], "GET /v1/openapi.json", "", "").await;

@@ -34,6 +34,11 @@ impl Exchange {
         self.stream.write_all(format!("{line} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
     }
 
+    /// Sends raw bytes.
+    pub(crate) async fn send(&mut self, bytes: &[u8]) {
+        self.stream.write_all(bytes).await.unwrap();
+    }
+
     /// Reads until this text arrives. Returns false if the response ends first.
     pub(crate) async fn until(&mut self, text: &str) -> bool {
         let reading = async {

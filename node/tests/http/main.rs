@@ -5,5 +5,6 @@
 mod connection_limits;
 mod exchange;
 mod nodes;
+mod protocol;
 mod upgrades;
 mod users;

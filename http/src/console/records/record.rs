@@ -2,7 +2,7 @@
 
 use axum::{
     extract::{Path, State},
-    http::{HeaderMap, StatusCode, header::HOST},
+    http::{HeaderMap, StatusCode},
     response::Response,
 };
 use maud::{Markup, html};
@@ -23,6 +23,7 @@ use crate::{
         topics::{self, Tab, named},
     },
     problem::Problem,
+    proxy,
     records::records,
 };
 
@@ -95,10 +96,10 @@ fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields)
                 dt { "Offset" } dd { (number(*offset)) }
                 dt { "Timestamp" } dd { (when(record.timestamp_ms)) }
                 dt { "Key" }
-                dd { (part(record.key.as_deref())) }
+                dd.mono { (part(record.key.as_deref())) }
                 @for Header { key, value } in &record.headers {
                     dt { "Header " (part(Some(key.as_bytes()))) }
-                    dd { (part(value.as_deref())) }
+                    dd.mono { (part(value.as_deref())) }
                 }
             }
         }
@@ -170,16 +171,13 @@ fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
 
 /// The command that gets the value.
 fn by_curl(topic: &TopicName, partition: PartitionIndex, offset: u64, caller: &Caller, headers: &HeaderMap) -> Markup {
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".:-[]".contains(&byte);
-    let host = if !host.is_empty() && host.bytes().all(is_plain) { host } else { "localhost" };
-    let scheme = if caller.visitor.is_encrypted { "https" } else { "http" };
+    let base = proxy::base_url(headers, &caller.visitor);
     let user = caller.login.as_ref().map_or_else(String::new, |login| format!("--user '{login}' "));
     html! {
         details.more {
             summary { "curl command" }
             div.row {
-                pre #curl { "curl " (user) "'" (scheme) "://" (host) (paths::value(topic, partition, offset)) "'" }
+                pre #curl { "curl " (user) "'" (base) (paths::value(topic, partition, offset)) "'" }
                 button.quiet type="button" hidden data-copy="#curl" { "Copy" }
             }
         }

@@ -98,6 +98,12 @@ impl MetadataState {
         self.users.keys.logins.get(key)
     }
 
+    /// Returns true if any client certificate is registered.
+    #[must_use]
+    pub fn has_client_keys(&self) -> bool {
+        !self.users.keys.logins.is_empty()
+    }
+
     /// Returns true if this key is registered or revoked. The name in its certificate is then ignored.
     #[must_use]
     pub fn knows_key(&self, key: &ClientKey) -> bool {

@@ -33,10 +33,14 @@ impl ClientCaFile {
         Ok(true)
     }
 
+    /// Returns the CAs that are in effect.
+    pub(super) fn authorities(&self) -> Option<ClientAuthorities> {
+        self.last.lock().as_ref().map(|(_, authorities)| authorities.clone())
+    }
+
     /// Returns the user named in a certificate that one of the CAs signed, or the reason why there is none.
     pub(super) fn user(&self, shown: &ClientCertificate) -> Result<Name, String> {
-        let authorities = self.last.lock().as_ref().map(|(_, authorities)| authorities.clone());
-        authorities.ok_or("tls.client_ca is not loaded")?.verify(shown)?;
+        self.authorities().ok_or("tls.client_ca is not loaded")?.verify(shown)?;
         subject(shown.der())
             .ok_or_else(|| "its subject must have exactly one common name (CN) that is a valid user name".to_owned())
     }
@@ -45,7 +49,11 @@ impl ClientCaFile {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use quorate_cluster_config::{ClusterId, NodeConfig};
+    use quorate_protocol::tls::CertificateRequest;
+
     use super::*;
+    use crate::certificates::{Certificates, make_authority};
 
     #[test]
     fn a_file_that_cannot_be_used_leaves_the_former_authorities() {
@@ -53,11 +61,24 @@ mod tests {
         let path = directory.path().join("clients.pem");
         let file = ClientCaFile::of(&TlsConfig { client_ca: Some(path.clone()), ..TlsConfig::default() }).unwrap();
         assert!(file.read().unwrap_err().to_string().contains("tls.client_ca"));
-        let authority =
-            crate::certificates::authority::make_authority(quorate_cluster_config::ClusterId(7), 1, 0).unwrap();
+        let authority = make_authority(ClusterId(7), 1, 0).unwrap();
         std::fs::write(&path, pem::encode(&pem::Pem::new("CERTIFICATE", authority.certificate))).unwrap();
         assert_eq!((file.read().unwrap(), file.read().unwrap()), (true, false));
         std::fs::write(&path, "nothing").unwrap();
         assert!(file.read().is_err() && file.last.lock().is_some());
+    }
+
+    #[test]
+    fn browsers_are_asked_only_for_certificates_that_can_log_in() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, mut config) = (directory.path().join("clients.pem"), NodeConfig::new("data"));
+        let request =
+            |config: &_, has_registered| Certificates::new(config).unwrap().request_for_browsers(has_registered);
+        assert!(matches!(request(&config, false), CertificateRequest::None));
+        let authority = make_authority(ClusterId(7), 1, 0).unwrap();
+        std::fs::write(&path, pem::encode(&pem::Pem::new("CERTIFICATE", authority.certificate))).unwrap();
+        config.tls.client_ca = Some(path);
+        assert!(matches!(request(&config, false), CertificateRequest::SignedBy(_)));
+        assert!(matches!(request(&config, true), CertificateRequest::Any));
     }
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{Name, NodeConfig};
-use quorate_protocol::tls::{ClientCertificate, NodeCertificate, ShownCertificate, TlsServer};
+use quorate_protocol::tls::{CertificateRequest, ClientCertificate, NodeCertificate, ShownCertificate, TlsServer};
 
 use self::{client_ca::ClientCaFile, files::CertificateFiles};
 
@@ -89,6 +89,16 @@ impl Certificates {
     /// none.
     pub fn user(&self, shown: &ClientCertificate) -> Result<Name, String> {
         self.client_ca.as_ref().ok_or("tls.client_ca is not set")?.user(shown)
+    }
+
+    /// Returns the narrowest request that covers all certificates with which a client can log in, because a browser
+    /// asks its user to choose among those that fit. The issuer of a registered certificate is unknown.
+    pub fn request_for_browsers(&self, has_registered: bool) -> CertificateRequest {
+        match self.client_ca.as_ref().and_then(ClientCaFile::authorities) {
+            _ if has_registered => CertificateRequest::Any,
+            Some(authorities) => CertificateRequest::SignedBy(authorities),
+            None => CertificateRequest::None,
+        }
     }
 
     /// Presents this certificate on new connections.

@@ -27,6 +27,8 @@ use super::{
 /// The maximum size of a certificate chain. The whole chain is returned to the client in its session ticket, which is
 /// limited to 64 KiB.
 const CHAIN_BYTES_MAX: usize = 16 << 10;
+/// The maximum size of the CA names in a certificate request. Clients limit the size of handshake messages.
+const HINT_BYTES_MAX: usize = 16 << 10;
 
 /// A certificate that a client has presented, with proof that it has the private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,13 +129,25 @@ impl ClientAuthorities {
     }
 }
 
+/// The client certificates that a node asks for in a handshake. A client may always continue without one.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum CertificateRequest {
+    /// Any certificate.
+    Any,
+    /// A certificate from one of these CAs. This is only a hint for the client's choice.
+    SignedBy(ClientAuthorities),
+    /// No certificate.
+    None,
+}
+
 /// Requests a client certificate and accepts any, or none. Possession of the private key is still verified.
 #[derive(Debug)]
-pub(super) struct AnyClient(PolicyVerifier<AnyKey>);
+pub(super) struct AnyClient(PolicyVerifier<AnyKey>, CertificateRequest);
 
 impl AnyClient {
-    pub(super) fn new() -> Self {
-        Self(PolicyVerifier::by(AnyKey))
+    pub(super) fn new(request: CertificateRequest) -> Self {
+        Self(PolicyVerifier::by(AnyKey), request)
     }
 }
 
@@ -144,12 +158,18 @@ fn is_readable(certificate: &CertificateDer<'_>) -> bool {
 }
 
 impl ClientCertVerifier for AnyClient {
+    fn offer_client_auth(&self) -> bool {
+        !matches!(self.1, CertificateRequest::None)
+    }
+
     fn client_auth_mandatory(&self) -> bool {
         false
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        let CertificateRequest::SignedBy(authorities) = &self.1 else { return &[] };
+        let names = authorities.0.root_hint_subjects();
+        if names.iter().map(|name| name.as_ref().len()).sum::<usize>() <= HINT_BYTES_MAX { names } else { &[] }
     }
 
     fn verify_client_cert(

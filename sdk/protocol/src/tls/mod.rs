@@ -34,7 +34,7 @@ use rustls::{
 
 pub use certificate::{CertificateProblem, NodeCertificate};
 pub use client::{ClientStream, TlsClient, check_certificate};
-pub use client_certificate::{ClientAuthorities, ClientCertificate, client_key};
+pub use client_certificate::{CertificateRequest, ClientAuthorities, ClientCertificate, client_key};
 pub use error::TlsError;
 pub use peer::{PeerTls, Secured};
 pub use probe::shown_authority;

@@ -6,15 +6,15 @@ use parking_lot::RwLock;
 use rustls::{
     NamedGroup, ServerConfig,
     crypto::ring::Ticketer,
-    server::{Acceptor, ClientHello, ResolvesServerCert},
+    server::{Acceptor, ClientHello, ProducesTickets, ResolvesServerCert},
     sign::CertifiedKey,
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
-    NodeCertificate, TlsError, binding, client_certificate::AnyClient, handshake_limiter::HandshakeLimiter,
-    node_provider,
+    CertificateRequest, NodeCertificate, TlsError, binding, client_certificate::AnyClient,
+    handshake_limiter::HandshakeLimiter, node_provider,
 };
 
 /// The exchanges of keys that nodes prefer.
@@ -52,6 +52,8 @@ pub struct TlsServer {
     config: Arc<ServerConfig>,
     /// For clients that know only a slow exchange of keys.
     rare: Arc<ServerConfig>,
+    /// The tickets of sessions in which no certificate was requested. They must not resume once one is requested.
+    anonymous_tickets: Arc<dyn ProducesTickets>,
     turns: HandshakeLimiter,
 }
 
@@ -70,18 +72,13 @@ impl TlsServer {
         let failed = |error: rustls::Error| TlsError::Other(error.to_string());
         // Clients keep the sessions themselves, so that any number of them can resume.
         let ticketer = Ticketer::new().map_err(failed)?;
+        let protocols: Vec<_> = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let config = |for_rare| {
-            let builder = ServerConfig::builder_with_provider(node_provider(for_rare));
-            let builder = builder.with_safe_default_protocol_versions().map_err(failed)?;
-            let builder = builder.with_client_cert_verifier(Arc::new(AnyClient::new()));
-            let mut config = builder.with_cert_resolver(certificate.clone());
-            // Without it, two connections of TLS 1.2 could be made to have the same binding (RFC 7627).
-            config.require_ems = true;
-            config.ticketer = ticketer.clone();
-            config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
-            Ok(Arc::new(config))
+            let (certificate, ticketer) = (certificate.clone(), ticketer.clone());
+            config(for_rare, CertificateRequest::Any, certificate, ticketer, protocols.clone()).map_err(failed)
         };
-        Ok(Self { config: config(false)?, rare: config(true)?, turns: HandshakeLimiter::new() })
+        let anonymous_tickets = Ticketer::new().map_err(failed)?;
+        Ok(Self { config: config(false)?, rare: config(true)?, anonymous_tickets, turns: HandshakeLimiter::new() })
     }
 
     /// Performs the TLS handshake with a client. Also returns the 32-byte channel binding (`tls-exporter`, RFC 9266).
@@ -94,13 +91,52 @@ impl TlsServer {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        self.accept_with(stream, CertificateRequest::Any).await
+    }
+
+    /// Like [`accept`](Self::accept), but asks only for these client certificates.
+    ///
+    /// # Errors
+    /// The same as for [`accept`](Self::accept).
+    pub async fn accept_with<S>(
+        &self,
+        stream: S,
+        request: CertificateRequest,
+    ) -> io::Result<(ServerStream<S>, [u8; 32])>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let is_rare =
             hello.client_hello().named_groups().is_some_and(|groups| !groups.iter().any(|group| FAST.contains(group)));
-        let config = if is_rare { &self.rare } else { &self.config };
+        let usual = if is_rare { &self.rare } else { &self.config };
+        let config = if matches!(request, CertificateRequest::Any) {
+            usual.clone()
+        } else {
+            let is_anonymous = matches!(request, CertificateRequest::None);
+            let ticketer = if is_anonymous { &self.anonymous_tickets } else { &usual.ticketer };
+            config(is_rare, request, usual.cert_resolver.clone(), ticketer.clone(), usual.alpn_protocols.clone())
+                .map_err(io::Error::other)?
+        };
         // This signs the response to the hello. What is left to do is little, or waits for the client.
         let stream = self.turns.work(|| hello.into_stream(config.clone())).await?.await?;
         let binding = binding(stream.get_ref().1)?;
         Ok((stream, binding))
     }
+}
+
+fn config(
+    for_rare: bool,
+    request: CertificateRequest,
+    certificate: Arc<dyn ResolvesServerCert>,
+    ticketer: Arc<dyn ProducesTickets>,
+    protocols: Vec<Vec<u8>>,
+) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let builder = ServerConfig::builder_with_provider(node_provider(for_rare)).with_safe_default_protocol_versions()?;
+    let builder = builder.with_client_cert_verifier(Arc::new(AnyClient::new(request)));
+    let mut config = builder.with_cert_resolver(certificate);
+    // Without it, two connections of TLS 1.2 could be made to have the same binding (RFC 7627).
+    config.require_ems = true;
+    (config.ticketer, config.alpn_protocols) = (ticketer, protocols);
+    Ok(Arc::new(config))
 }

@@ -8,6 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa
 use rustls::{
     ClientConfig, HandshakeKind, NamedGroup,
     pki_types::ServerName,
+    server::danger::ClientCertVerifier,
     version::{TLS12, TLS13},
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
@@ -129,6 +130,20 @@ async fn a_client_is_known_by_the_key_of_its_certificate_and_by_who_has_signed_i
     assert!(keys[0] == keys[1] && keys[1] != keys[2]);
     let (_near, far) = shake_hands(&TlsClient::new(tls()), &server).await;
     assert_eq!(ClientCertificate::of(&far.unwrap().0), None);
+
+    // A session without a certificate request is not resumed once there is one.
+    let client = TlsClient::new(tls()).showing(certificate, key);
+    let signed_by = CertificateRequest::SignedBy(ClientAuthorities::from_pem(pem(&theirs).as_bytes()).unwrap());
+    assert_eq!(client_certificate::AnyClient::new(signed_by.clone()).root_hint_subjects().len(), 1);
+    for (request, is_shown) in [(CertificateRequest::None, false), (signed_by, true)] {
+        let ((near, far), address) = (duplex(4 << 10), address());
+        let (near, far) = tokio::join!(client.connect(&address, near), server.accept_with(far, request));
+        let (mut near, mut far) = (near.unwrap().0, far.unwrap().0);
+        assert_eq!(ClientCertificate::of(&far).is_some(), is_shown);
+        far.write_all(b"hello").await.unwrap();
+        far.flush().await.unwrap();
+        near.read_exact(&mut [0; 5]).await.unwrap();
+    }
 }
 
 #[tokio::test]
