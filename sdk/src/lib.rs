@@ -39,7 +39,7 @@ pub use login::Login;
 pub use place::Place;
 pub use producer::{
     Append, Appended, Delivery, ProduceError, Producer, ProducerBuilder, ProducerRecord, RecordMetadata,
-    partition_of_key,
+    partition_of_key, record_bytes_max,
 };
 
 #[doc(hidden)]

@@ -5,12 +5,16 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use axum::{
     body::{Body, Bytes},
     extract::State,
-    http::{HeaderMap, StatusCode, Uri, header::CONTENT_TYPE},
+    http::{
+        HeaderMap, StatusCode, Uri,
+        header::{CONTENT_LENGTH, CONTENT_TYPE},
+    },
     response::Response,
 };
 use quorate::{
     Record,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
+    record_bytes_max,
 };
 use quorate_cluster_config::{Encoding, decode_text};
 use quorate_views::Misread;
@@ -96,12 +100,17 @@ pub(super) async fn append(
     reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
-    let bytes_max = if form == Form::One { RECORD_BYTES_MAX } else { BATCH_BYTES_MAX };
     let key_bytes = key.as_ref().map_or(0, Bytes::len);
     let upload = Upload { caller: &caller, uri: &uri, headers: &headers, is_json: form == Form::Json, key_bytes };
-    let too_large = || too_large(form, &upload);
     // Reject unauthorized requests before the body uses any memory.
-    let partition_count = caller.client.topic(&topic).await?.config.partitions;
+    let found = caller.client.topic(&topic).await?;
+    let length = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
+    let bytes_max = match form {
+        Form::One if length.is_some_and(|length| length <= RECORD_BYTES_MAX) => RECORD_BYTES_MAX,
+        Form::One => record_bytes_max(&caller.client.topic_options(&found).await?),
+        Form::Lines | Form::Json => BATCH_BYTES_MAX,
+    };
+    let too_large = || too_large(form, bytes_max, &upload);
     let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
     let bytes = std::mem::take(&mut received.bytes);
     if form == Form::One {
@@ -126,14 +135,13 @@ pub(super) async fn append(
     }
     let warning = if form == Form::Lines { misread(&bytes) } else { None };
     let parts_help = do_parts_help(&records);
-    let appended =
-        distribute(&caller.client, (&topic, partition_count), &options, records).await.map_err(|mut problem| {
-            // A record is a few bytes larger in a batch than in the request body.
-            if problem.status == StatusCode::PAYLOAD_TOO_LARGE && parts_help {
-                problem.detail = format!("{}; {}", problem.detail, upload.in_parts());
-            }
-            problem
-        })?;
+    let appended = distribute(&caller.client, &found, &options, records).await.map_err(|mut problem| {
+        // A record is a few bytes larger in a batch than in the request body.
+        if problem.status == StatusCode::PAYLOAD_TOO_LARGE && parts_help {
+            problem.detail = format!("{}; {}", problem.detail, upload.in_parts());
+        }
+        problem
+    })?;
     json(&Answer { appended, warning })
 }
 
@@ -180,11 +188,11 @@ impl Form {
 }
 
 /// Returns the error for an oversized request, with advice on how to split it.
-fn too_large(form: Form, upload: &Upload<'_>) -> Problem {
+fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
     if form == Form::One {
         let separator = if upload.uri.query().is_some() { '&' } else { '?' };
         return Problem::too_large(format!(
-            "a record is limited to {RECORD_BYTES_MAX} bytes: split it or store a reference; if each line of the body is a record, add {separator}split=lines to the URL"
+            "a record is limited to {bytes_max} bytes: split it or store a reference; if each line of the body is a record, add {separator}split=lines to the URL"
         ));
     }
     let bounds = format!("a request is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes");

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use futures::future::join_all;
 use quorate::{
-    Append, Appended, Client, Error, ErrorCode, OffsetQuery, PartitionIndex, Record, TopicName, partition_of_key,
+    Append, Appended, Client, Error, ErrorCode, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName,
+    partition_of_key,
 };
 use serde::Serialize;
 
@@ -35,13 +36,14 @@ pub(super) struct Part {
     duplicate: bool,
 }
 
-/// Appends records to their partitions. `count` is the topic's number of partitions.
+/// Appends records to their partitions.
 pub(super) async fn distribute(
     client: &Client,
-    (topic, count): (&TopicName, u32),
+    found: &TopicInfo,
     options: &AppendOptions,
     records: Vec<Parsed>,
 ) -> Result<Vec<Part>, Problem> {
+    let (topic, count) = (&found.name, found.config.partitions);
     let is_free = |record: &Parsed| record.partition.is_none() && record.record.key.is_none();
     if options.partition.is_some() || records.iter().all(is_free) {
         let records = records.into_iter().map(|parsed| parsed.record).collect();
@@ -78,7 +80,8 @@ pub(super) async fn distribute(
         .collect();
     // An oversized record must fail the request before any partition is written. A single append validates itself.
     if appends.len() > 1 {
-        appends.iter().try_for_each(|(_, append)| append.check())?;
+        let topic_options = client.topic_options(found).await?;
+        appends.iter().try_for_each(|(_, append)| append.check_for(&topic_options))?;
     }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
     let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());

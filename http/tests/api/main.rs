@@ -9,6 +9,7 @@ mod console;
 mod console_records;
 mod draining;
 mod group_names;
+mod limits;
 mod outages;
 mod protocol;
 mod proxy;

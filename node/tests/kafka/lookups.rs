@@ -28,7 +28,7 @@ fn dated(times: &[i64], codec: Compression) -> Bytes {
 }
 
 /// Error, offset and timestamp of the record of this time.
-async fn ask(client: &mut Client, topic: &str, timestamp: i64) -> (ErrorCode, i64, i64) {
+pub(crate) async fn ask(client: &mut Client, topic: &str, timestamp: i64) -> (ErrorCode, i64, i64) {
     let asked = ListOffsetsRequestPartition { timestamp, ..ListOffsetsRequestPartition::default() };
     let topic = ListOffsetsRequestTopic { name: topic.to_owned(), partitions: vec![asked] };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() };

@@ -84,13 +84,21 @@ impl Accumulator {
         Self { partition, batching, failures, state, changed, ended }
     }
 
-    /// Adds a record for which `reserved` bytes of the producer's buffer are held.
-    pub(super) fn push(&self, record: &Record, reserved: usize, room: BatchChoice) -> Result<Pushed, ProduceError> {
+    /// Adds a record for which `reserved` bytes of the producer's buffer are held. `batch_bytes_max` is the topic's
+    /// limit for a batch.
+    pub(super) fn push(
+        &self,
+        record: &Record,
+        reserved: usize,
+        room: BatchChoice,
+        batch_bytes_max: usize,
+    ) -> Result<Pushed, ProduceError> {
+        let batch_bytes = self.batching.batch_bytes.min(batch_bytes_max);
         let mut state = self.lock();
         if state.closed {
             return Err(ProduceError::Closed);
         }
-        let fits = state.open.as_ref().map(|open| open.builder.size_after(record) <= self.batching.batch_bytes);
+        let fits = state.open.as_ref().map(|open| open.builder.size_after(record) <= batch_bytes);
         match (fits, room) {
             (Some(true), _) | (None, BatchChoice::Any) => {}
             (Some(false), _) => {
@@ -116,7 +124,7 @@ impl Accumulator {
         open.builder.push(record);
         open.completion.set_records(open.builder.len());
         open.reserved += reserved;
-        if open.builder.estimated_size() >= self.batching.batch_bytes {
+        if open.builder.estimated_size() >= batch_bytes {
             state.ready.push_back(open);
             self.changed.notify_one();
         } else {
@@ -264,7 +272,7 @@ mod tests {
 
     fn push(accumulator: &Accumulator, bytes: usize) {
         let record = Record::new(vec![0; bytes], 0);
-        assert!(matches!(accumulator.push(&record, bytes, BatchChoice::Any).unwrap(), Pushed::Taken(_)));
+        assert!(matches!(accumulator.push(&record, bytes, BatchChoice::Any, usize::MAX).unwrap(), Pushed::Taken(_)));
     }
 
     #[test]
@@ -301,8 +309,9 @@ mod tests {
     #[test]
     fn a_sticky_record_never_opens_a_batch() {
         let accumulator = accumulator(300, Duration::from_secs(60));
-        let sticky =
-            |bytes| accumulator.push(&Record::new(vec![0; bytes], 0), bytes, BatchChoice::InOpenBatch).unwrap();
+        let sticky = |bytes| {
+            accumulator.push(&Record::new(vec![0; bytes], 0), bytes, BatchChoice::InOpenBatch, usize::MAX).unwrap()
+        };
         assert!(matches!(sticky(10), Pushed::NoRoom));
         push(&accumulator, 10);
         assert!(matches!(sticky(10), Pushed::Taken(_)));
@@ -340,7 +349,7 @@ mod tests {
         assert!(!accumulator.is_drained());
         assert!(accumulator.take_due(Instant::now()).is_some());
         assert!(accumulator.is_drained());
-        assert!(accumulator.push(&Record::default(), 0, BatchChoice::Any).is_err());
+        assert!(accumulator.push(&Record::default(), 0, BatchChoice::Any, usize::MAX).is_err());
         assert_eq!(accumulator.unfinished().len(), 2, "sent but not yet acknowledged");
     }
 

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use quorate_cluster_config::{
-    PartitionId, PartitionIndex, TopicName,
+    PartitionId, PartitionIndex, TopicName, TopicOptions,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, TopicInfo, stamp_of_key};
@@ -16,7 +16,7 @@ use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 use super::{
     partitioner::{partition_of_all, partition_of_key},
     producer_state::ProducerState,
-    record_limits::check_headers,
+    record_limits::{check_headers, record_bytes_max},
     sent_batch::may_be_forgotten,
 };
 use crate::{
@@ -109,7 +109,26 @@ impl Append {
     /// # Errors
     /// Fails if there are no records, a record is too large or has too many headers, or the records exceed the batch size limit.
     pub fn check(&self) -> Result<(), Error> {
-        self.gather().map(drop)
+        self.check_for(TopicOptions::EMPTY)
+    }
+
+    /// Like [`check`](Self::check), for a topic with these options, which may set `max.message.bytes`.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    pub fn check_for(&self, options: &TopicOptions) -> Result<(), Error> {
+        let size = self.gather(record_bytes_max(options))?.estimated_size();
+        // With an idempotency key, the records may have been appended while the limit was higher.
+        match options.max_message_bytes().filter(|_| self.idempotency_key.is_none()) {
+            Some(size_max) if size > size_max as usize => {
+                let message = format!(
+                    "the records have {size} bytes, but the topic's max.message.bytes is {size_max}; split them across \
+                     several appends, or raise that option"
+                );
+                Err(self.refused(ErrorCode::TooLarge, message))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -125,7 +144,14 @@ impl IntoFuture for Append {
 impl Append {
     async fn run(self) -> Result<Appended, Error> {
         let deadline = active_clock::now() + self.client.timeout();
-        let batch = self.gather()?;
+        let batch = match self.gather(RECORD_BYTES_MAX) {
+            // The topic may allow larger records.
+            Err(error) if error.code() == Some(ErrorCode::TooLarge) && self.gather(BATCH_BYTES_MAX).is_ok() => {
+                let options = self.client.topic_options(&self.client.topic(&self.topic).await?).await?;
+                self.gather(record_bytes_max(&options))?
+            }
+            gathered => gathered?,
+        };
         if self.idempotency_key.as_ref().is_some_and(Vec::is_empty) {
             return Err(self.invalid("the idempotency key is empty: use a value that uniquely identifies this append"));
         }
@@ -144,15 +170,15 @@ impl Append {
     }
 
     /// Puts all records into one batch.
-    fn gather(&self) -> Result<BatchBuilder, Error> {
+    fn gather(&self, record_bytes_max: usize) -> Result<BatchBuilder, Error> {
         let mut batch = BatchBuilder::new(Compression::None);
         for record in &self.records {
             check_headers(record).map_err(|message| self.refused(ErrorCode::TooLarge, message))?;
             let before = batch.estimated_size();
             let size = batch.push(record);
-            if size - before > RECORD_BYTES_MAX {
+            if size - before > record_bytes_max {
                 let message = format!(
-                    "a record is too large: {} bytes encoded, the limit is {RECORD_BYTES_MAX}; split it or store a \
+                    "a record is too large: {} bytes encoded, the limit is {record_bytes_max}; split it or store a \
                      reference",
                     size - before
                 );
@@ -227,7 +253,7 @@ impl Append {
                     // has lost.
                     Some(ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence) if producer.next_sequence > 0 => {
                         is_spare_refused = true;
-                        batch = self.gather()?;
+                        batch = self.gather(BATCH_BYTES_MAX)?;
                         continue;
                     }
                     Some(

@@ -64,7 +64,7 @@ impl ProducerBuilder {
     }
 
     /// Sets the size of a full batch in bytes, before compression. Default: 256 KiB; maximum: `BATCH_BYTES_MAX`. A
-    /// larger record is sent in its own batch.
+    /// larger record is sent in its own batch. A lower `max.message.bytes` of the topic takes precedence.
     pub fn batch_bytes(mut self, bytes: usize) -> Self {
         self.settings.batching.batch_bytes = bytes;
         self
@@ -153,12 +153,13 @@ impl ProducerBuilder {
         if let Some(partition) = self.partition {
             require_partition(&topic, partition)?;
         }
+        let options = self.client.topic_options(&topic).await?;
         let producer_id = match idempotent {
             true => Some(self.client.allocate_producer_id(self.client.timeout()).await?),
             false => None,
         };
         let settings = Settings { in_flight, ..self.settings };
-        Ok(Producer::new(self.client, &topic, self.partition, producer_id, settings))
+        Ok(Producer::new(self.client, (&topic, &options), self.partition, producer_id, settings))
     }
 }
 

@@ -6,11 +6,8 @@ use std::sync::{
 };
 
 use futures::future::join_all;
-use quorate_cluster_config::{
-    PartitionIndex, ProducerId, TopicId, TopicName,
-    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
-};
-use quorate_protocol::TopicInfo;
+use quorate_cluster_config::{PartitionIndex, ProducerId, TopicId, TopicName, TopicOptions, limits::BATCH_BYTES_MAX};
+use quorate_protocol::{ErrorCode, TopicInfo};
 use quorate_record::{BatchBuilder, Compression, Record};
 use tokio::{sync::Semaphore, time::timeout};
 
@@ -21,7 +18,7 @@ use super::{
     error::ProduceError,
     partition_task::{PartitionTask, RELEASE_TIMEOUT},
     partitioner::{Choice, Partitioner},
-    record_limits::check_headers,
+    record_limits::{SizeLimits, check_headers},
 };
 use crate::{active_clock, client::Client, place::Place};
 
@@ -71,6 +68,7 @@ pub(super) struct Shared {
     pub(super) topic: TopicId,
     pub(super) topic_name: TopicName,
     pub(super) settings: Settings,
+    pub(super) size_limits: SizeLimits,
     /// The producer id each partition starts with. `None` if the producer is not idempotent.
     pub(super) producer_id: Option<ProducerId>,
     /// Free bytes of the buffer.
@@ -83,6 +81,9 @@ pub(super) struct Shared {
 impl Shared {
     /// Notes that records have failed permanently.
     pub(super) fn note_failed(&self, error: &ProduceError) {
+        if error.code() == Some(ErrorCode::TooLarge) {
+            self.size_limits.note_too_large();
+        }
         if self.settings.stop_at_failure {
             self.stopped.get_or_init(|| error.to_string());
         }
@@ -101,7 +102,7 @@ impl Shared {
 impl Producer {
     pub(super) fn new(
         client: Client,
-        topic: &TopicInfo,
+        (topic, options): (&TopicInfo, &TopicOptions),
         default_partition: Option<PartitionIndex>,
         producer_id: Option<ProducerId>,
         settings: Settings,
@@ -112,11 +113,13 @@ impl Producer {
             topic: topic.id,
             topic_name: topic.name.clone(),
             settings,
+            size_limits: SizeLimits::default(),
             producer_id,
             room: Semaphore::new(settings.buffer_bytes),
             failures: Arc::default(),
             stopped: OnceLock::new(),
         };
+        shared.size_limits.follow(options, settings.batching.compression);
         let handle = Handle {
             shared: Arc::new(shared),
             default_partition,
@@ -131,8 +134,8 @@ impl Producer {
     /// Adds a record to the buffer, waiting for space if necessary, and returns a future for its delivery.
     ///
     /// # Errors
-    /// [`ProduceError::RecordTooLarge`], [`ProduceError::UnknownPartition`] or, for more than 65,536 headers,
-    /// [`ProduceError::Encode`] before anything is sent;
+    /// [`ProduceError::RecordTooLarge`], [`ProduceError::BatchTooLarge`], [`ProduceError::UnknownPartition`] or, for
+    /// more than 65,536 headers, [`ProduceError::Encode`] before anything is sent;
     /// [`ProduceError::BufferFull`] if no buffer space became available within the delivery timeout;
     /// [`ProduceError::Closed`].
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
@@ -140,7 +143,10 @@ impl Producer {
         let ProducerRecord { partition, record } = record;
         let partition = partition.or(self.handle.default_partition);
         partition.map_or(Ok(()), |partition| self.require_partition(partition))?;
-        let reserved = self.checked_size(&record)? + RECORD_OVERHEAD;
+        let reserved = self.checked_size(&record).await? + RECORD_OVERHEAD;
+        if reserved > shared.settings.buffer_bytes {
+            return Err(ProduceError::BatchTooLarge { size: reserved, size_max: shared.settings.buffer_bytes });
+        }
         self.reserve(reserved).await?;
         let choice = match partition {
             Some(partition) => Choice::Exactly(partition),
@@ -191,7 +197,7 @@ impl Producer {
         let size_max = BATCH_BYTES_MAX.min(settings.buffer_bytes);
         let mut builder = BatchBuilder::new(settings.batching.compression);
         for record in records {
-            self.checked_size(record)?;
+            self.checked_size(record).await?;
             builder.push(record);
             let size = builder.estimated_size() + RECORD_OVERHEAD;
             if size > size_max {
@@ -221,14 +227,33 @@ impl Producer {
     }
 
     /// The encoded size of a record, or an error if the record is too large.
-    fn checked_size(&self, record: &Record) -> Result<usize, ProduceError> {
+    async fn checked_size(&self, record: &Record) -> Result<usize, ProduceError> {
         check_headers(record).map_err(ProduceError::Encode)?;
         let empty = &self.handle.empty;
         let size = empty.size_after(record) - empty.estimated_size();
-        if size > RECORD_BYTES_MAX {
-            return Err(ProduceError::RecordTooLarge { size, size_max: RECORD_BYTES_MAX });
+        if self.handle.shared.size_limits.needs_lookup(size) {
+            // Boxed, so that the future of every `send` stays small.
+            Box::pin(self.look_up_limits()).await;
         }
-        Ok(size)
+        match self.record_bytes_max() {
+            size_max if size > size_max => Err(ProduceError::RecordTooLarge { size, size_max }),
+            _ => Ok(size),
+        }
+    }
+
+    /// Returns the size of the largest record that this producer sends, in bytes as encoded. It is 1 MiB unless the topic
+    /// sets `max.message.bytes`. The producer looks up that option again when a record or a batch is too large.
+    #[must_use]
+    pub fn record_bytes_max(&self) -> usize {
+        self.handle.shared.size_limits.record_bytes_max()
+    }
+
+    async fn look_up_limits(&self) {
+        let Shared { client, topic_name, size_limits, settings, .. } = &*self.handle.shared;
+        match async { client.topic_options(&client.topic(topic_name).await?).await }.await {
+            Ok(options) => size_limits.follow(&options, settings.batching.compression),
+            Err(error) => tracing::debug!(%error, "failed to look up the topic's size limit"),
+        }
     }
 
     async fn reserve(&self, bytes: usize) -> Result<(), ProduceError> {
@@ -261,7 +286,7 @@ impl Producer {
         reserved: usize,
         room: BatchChoice,
     ) -> Result<Pushed, ProduceError> {
-        self.accumulator(partition)?.push(record, reserved, room)
+        self.accumulator(partition)?.push(record, reserved, room, self.handle.shared.size_limits.batch_bytes_max())
     }
 
     /// The accumulator of a partition, made with its first record.

@@ -25,4 +25,5 @@ pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
 pub use handle::{Producer, ProducerRecord};
 pub use partitioner::partition_of_key;
+pub use record_limits::record_bytes_max;
 pub(crate) use spare_producers::SpareProducers;

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use quorate::ProducerRecord;
-use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 use quorate_views::{RecordJsonError, parse_record};
 
-/// The longest line. JSON expands a record most if it consists of empty headers, by a factor of 12.
-pub(super) const LINE_BYTES_MAX: usize = 16 * RECORD_BYTES_MAX;
+/// The maximum ratio of a line to its record. JSON expands a record most if it consists of empty headers, by a factor of
+/// 12.
+pub(super) const EXPANSION_MAX: usize = 16;
 
 /// Parses one line. A record without a timestamp gets `now_ms`.
 pub(super) fn record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String> {

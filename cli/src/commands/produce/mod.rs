@@ -15,7 +15,6 @@ use bytesize::ByteSize;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use quorate::{Client, Compression, Header, ProduceError, Producer, TopicName};
-use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 use serde::Serialize;
 
 use self::input::Input;
@@ -210,12 +209,13 @@ async fn build(context: &Context, client: &Client, args: &ProduceArgs) -> Result
 
 /// Sends every line of the input. Stops at the first one that cannot be sent.
 async fn feed(mut input: Input, shape: &mut Parser, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
-    let mut lines = LineSplitter::new(shape.line_bytes_max());
+    let record_bytes_max = producer.record_bytes_max();
+    let mut lines = LineSplitter::new(shape.line_bytes_max(record_bytes_max));
     while let Some(chunk) = input.next().await? {
         lines.push(chunk);
         while let Some(line) = lines.next_line().map_err(|refused| {
             Failure::message(format!(
-                "line {} of {} exceeds the maximum record size of {RECORD_BYTES_MAX} bytes, split it or store a \
+                "line {} of {} exceeds the maximum record size of {record_bytes_max} bytes, split it or store a \
                  reference",
                 refused.number,
                 input.name()

@@ -1,8 +1,8 @@
 //! Selects how input lines become records, according to `--format`.
 
 use bytes::Bytes;
+use quorate::limits::RECORD_BYTES_MAX;
 use quorate::{Header, PartitionIndex, ProducerRecord};
-use quorate_cluster_config::limits::RECORD_BYTES_MAX;
 
 use super::json;
 use super::line::{LineParser, now_ms};
@@ -28,10 +28,10 @@ pub(super) enum Parser {
 
 impl Parser {
     /// Returns the length of the longest line that can be a record.
-    pub(super) fn line_bytes_max(&self) -> usize {
+    pub(super) fn line_bytes_max(&self, record_bytes_max: usize) -> usize {
         match self {
-            Self::Lines(parser) => RECORD_BYTES_MAX + parser.separator.as_ref().map_or(0, Vec::len),
-            Self::Json { .. } => json::LINE_BYTES_MAX,
+            Self::Lines(parser) => record_bytes_max + parser.separator.as_ref().map_or(0, Vec::len),
+            Self::Json { .. } => json::EXPANSION_MAX * record_bytes_max.max(RECORD_BYTES_MAX),
         }
     }
 
