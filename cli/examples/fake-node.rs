@@ -23,7 +23,7 @@ use quorate_protocol::{
     RemoveNodeRequest, ReplicaInfo, ReplicaRole, ServeFrom, SurvivorInfo, TasksResponse, TopicInfo, TopicSelector,
     TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
 };
-use quorate_record::{BatchHeader, UNPROTECTED_SIZE, stamp};
+use quorate_record::{BatchHeader, HEADER_SIZE, UNPROTECTED_SIZE, stamp};
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 
@@ -374,7 +374,15 @@ impl QuorateApi for FakeNode {
         let base_offset = self.with_log(request.topic, request.partition, |log| {
             let base_offset = log.end;
             let head = stamp(&request.batch, base_offset.cast_signed(), 1);
-            let bytes = Bytes::from([&head[..], &request.batch[UNPROTECTED_SIZE..]].concat());
+            let mut bytes = [&head[..], &request.batch[UNPROTECTED_SIZE..]].concat();
+            if offset("FAKE_NODE_MALFORMS_AT") == Some(base_offset) {
+                // Adding the polynomial of CRC-32C keeps the checksum, and makes the first record's length invalid.
+                bytes[HEADER_SIZE..]
+                    .iter_mut()
+                    .zip([0xf1, 0x76, 0xec, 0x05, 0x01])
+                    .for_each(|(byte, term)| *byte ^= term);
+            }
+            let bytes = Bytes::from(bytes);
             log.end += u64::from(header.record_count.cast_unsigned());
             log.batches.push(Batch { base_offset, end: log.end, taken_ms: now_ms(), bytes });
             base_offset

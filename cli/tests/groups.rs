@@ -160,3 +160,26 @@ fn any_text_names_a_group_and_stays_text() {
         assert!(printed.contains(shown), "{command:?}: {printed}");
     }
 }
+
+#[test]
+fn unreadable_records_stop_consume_unless_it_may_skip_them() {
+    let local = Local::start_with(&[("FAKE_NODE_MALFORMS_AT", "1")]);
+    local.ok(&["topic", "create", "orders"], b"");
+    for value in ["before\n", "bad\n", "after\n"] {
+        local.ok(&["produce", "orders", "--compression", "none"], value.as_bytes());
+    }
+    let run = |arguments: &[&str]| {
+        let Output { status, stdout, stderr } = local.run(&[&["consume", "orders"], arguments].concat(), b"");
+        (status.code().unwrap(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
+    };
+    let cause = "offset 1 of partition 0 of topic orders: the record is malformed";
+    for (group, rest) in [(&[][..], "before\nafter\n"), (&["--group", "billing"][..], "after\n")] {
+        let (code, printed, error) = run(group);
+        assert_eq!((code, printed.as_str()), (1, "before\n"));
+        assert!(error.contains(cause) && error.contains("add --skip-unreadable"), "{error}");
+        let (code, printed, warning) = run(&[group, &["--skip-unreadable"]].concat());
+        assert_eq!((code, printed.as_str(), warning.lines().count()), (0, rest, 1));
+        assert!(warning.starts_with(&format!("quorate: warning: skipped {cause}")), "{warning}");
+    }
+    assert_eq!(run(&["--group", "billing"]), (0, String::new(), String::new()));
+}

@@ -4,7 +4,7 @@
 
 use axum::{
     extract::rejection::{PathRejection, QueryRejection},
-    http::{HeaderValue, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use quorate::{Error, ErrorCode};
@@ -12,7 +12,7 @@ use quorate_views::readable_json;
 use serde::Serialize;
 
 /// The default `Retry-After` in seconds.
-const LATER_SECONDS: u32 = 1;
+const LATER_SECONDS: u16 = 1;
 /// Replaces the SDK's message, which is addressed to SDK users.
 const LOGIN_NEEDED: &str = "authentication required, or the login has expired: send credentials, as in \
                             curl --user NAME:SECRET, or log in to the console";
@@ -36,6 +36,22 @@ pub(crate) struct Partitions {
     pub(crate) unknown: Vec<u32>,
     /// The partitions whose records were not appended.
     pub(crate) refused: Vec<u32>,
+}
+
+/// Records that cannot be decoded, and the way past them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
+pub(crate) struct UnreadableRecords {
+    /// The partition.
+    pub(crate) partition: u32,
+    /// The offset of the first record that cannot be decoded.
+    pub(crate) from: u64,
+    /// The offset at which reading can resume.
+    pub(crate) to: u64,
+    /// The cursor that skips these records and no others, as in the `Quorate-Next` header. Absent for a single record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) next: Option<String>,
+    /// The URL that continues after these records, as in the `Link` header. It is relative to the request's URL.
+    pub(crate) link: String,
 }
 
 /// An error response (RFC 9457).
@@ -63,9 +79,13 @@ pub(crate) struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Partitions>)]
     pub(crate) partitions: Option<Box<Partitions>>,
+    /// Present only if records cannot be decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<UnreadableRecords>)]
+    pub(crate) unreadable: Option<Box<UnreadableRecords>>,
     /// For the header `Retry-After`, seconds.
     #[serde(skip)]
-    after: Option<u32>,
+    after: Option<u16>,
     /// For the header `ETag`: the end of a partition.
     #[serde(skip)]
     pub(crate) end_offset: Option<u64>,
@@ -88,6 +108,7 @@ impl Problem {
             retryable,
             outcome: Effect::None,
             partitions: None,
+            unreadable: None,
             after: (status == StatusCode::TOO_MANY_REQUESTS || status == StatusCode::SERVICE_UNAVAILABLE)
                 .then_some(LATER_SECONDS),
             end_offset: None,
@@ -125,7 +146,7 @@ impl Problem {
 
     /// Sets `Retry-After` in seconds.
     pub(crate) fn later(mut self, seconds: u64) -> Self {
-        self.after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
+        self.after = Some(u16::try_from(seconds).unwrap_or(u16::MAX));
         self
     }
 
@@ -146,7 +167,7 @@ impl Problem {
 }
 
 /// The problem types that have no [`ErrorCode`], each with its status and description.
-pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 10] = [
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 11] = [
     (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
     (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset."),
     (StatusCode::METHOD_NOT_ALLOWED, "wrong-method", "The endpoint does not support that method."),
@@ -158,6 +179,11 @@ pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 10] = [
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         "unknown-encoding",
         "The `Content-Encoding` is not supported, or the body is a multipart form.",
+    ),
+    (
+        StatusCode::UNPROCESSABLE_ENTITY,
+        "unreadable-records",
+        "Stored records are malformed or exceed the limits of readers. The `Link` header leads past them.",
     ),
     (StatusCode::INTERNAL_SERVER_ERROR, "internal", "An unexpected error occurred in the node."),
     (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", "The request timed out and may have taken effect."),
@@ -257,7 +283,7 @@ impl IntoResponse for Problem {
             self.detail = format!("{}; {advice}", self.detail);
         }
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let (after, end_offset) = (self.after, self.end_offset);
+        let (after, end_offset, unreadable) = (self.after, self.end_offset, self.unreadable.clone());
         let mut response = (status, self.json()).into_response();
         // For the layers that adapt errors to a proxy or an `EventSource`.
         response.extensions_mut().insert(self);
@@ -269,7 +295,21 @@ impl IntoResponse for Problem {
         if let Some(Ok(tag)) = end_offset.map(|end| HeaderValue::from_str(&format!("\"{end}\""))) {
             headers.insert(header::ETAG, tag);
         }
+        if let Some(unreadable) = unreadable {
+            insert_next(headers, unreadable.next.as_deref(), &unreadable.link);
+        }
         response
+    }
+}
+
+/// Sets the headers with the cursor and the URL at which reading continues.
+pub(crate) fn insert_next(headers: &mut HeaderMap, cursor: Option<&str>, url: &str) {
+    let link = format!("<{url}>; rel=\"next\"");
+    for (name, value) in [(HeaderName::from_static("quorate-next"), cursor), (header::LINK, Some(&link))] {
+        // Both are made of what was read as ASCII before.
+        if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
+            headers.insert(name, value);
+        }
     }
 }
 

@@ -94,6 +94,9 @@ pub(crate) async fn relocate(request: Request, next: Next) -> Result<Response, P
     }
     if let Some(problem) = response.extensions_mut().get_mut::<Problem>() {
         problem.detail = in_message(&problem.detail, &prefix);
+        if let Some(unreadable) = problem.unreadable.as_mut().filter(|unreadable| unreadable.link.starts_with('/')) {
+            unreadable.link.insert_str(0, &prefix);
+        }
         *response.body_mut() = problem.json().into();
     } else if response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/html")) {
         // A page is already in memory as a whole.

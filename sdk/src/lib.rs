@@ -32,6 +32,7 @@ pub use builder::ClientBuilder;
 pub use client::Client;
 pub use consumer::{
     ConsumedRecord, Consumer, ConsumerBuilder, OnTruncated, Position, RawBatches, ReadBatches, ReadRecords, TimeKind,
+    Unreadable,
 };
 pub use error::Error;
 pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceEvent};
@@ -67,5 +68,5 @@ pub use quorate_protocol::{
 };
 pub use quorate_record::{
     BatchError, Batches, Compression, DecodeLimits, DecodedRecord, Header, KnownBatchHeader as BatchHeader,
-    ParseCompressionError, Record, RecordsIter, decode_batch, split_batches,
+    ParseCompressionError, ReadStep, Record, RecordReader, RecordsIter, Undecodable, decode_batch, split_batches,
 };

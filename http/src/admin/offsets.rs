@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use axum::http::Uri;
+use axum::{extract::State, http::Uri};
 use quorate::{Client, PartitionIndex, TimeKind, TopicInfo};
 use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset};
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ use utoipa::{
 
 use super::{Line, fields::Fields, path_params::OfGroup};
 use crate::{
+    Shared,
     caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
@@ -95,6 +96,7 @@ pub(super) struct Reset {
     ),
 )]
 pub(super) async fn put(
+    State(shared): State<Shared>,
     caller: Caller,
     InPath(group): InPath<OfGroup>,
     uri: Uri,
@@ -110,7 +112,7 @@ pub(super) async fn put(
     };
     let (to, topic) = (to.position(SystemTime::now())?.by(by.as_deref())?, client.topic(&query::topic(&topic)?).await?);
     let partitions = partitions.unwrap_or_else(|| (0..topic.config.partitions).collect());
-    let offsets = offsets(client, &topic, partitions, to).await?;
+    let offsets = offsets(&shared, client, &topic, partitions, to).await?;
     let committed = committed_offsets(client, &group).await?;
     apply_reset(client, &group, &topic, &offsets).await?;
     Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
@@ -118,6 +120,7 @@ pub(super) async fn put(
 
 /// Resolves a position in each of `partitions` to an offset between the first retained offset and the end offset.
 async fn offsets(
+    shared: &Shared,
     client: &Client,
     topic: &TopicInfo,
     mut partitions: Vec<PartitionIndex>,
@@ -138,7 +141,7 @@ async fn offsets(
         // These forms stand for a different offset in each partition.
         Position::Newest(_) | Position::After(_) => {
             let is_in_range = matches!(position, Position::Newest(_));
-            let cursor = records::resolve(client, topic, &partitions, position).await?;
+            let cursor = records::resolve(&shared.read_bytes, client, topic, &partitions, position).await?;
             let offsets = partitions.iter().filter_map(|&partition| Some((partition, cursor.get(partition)?)));
             if is_in_range {
                 return Ok(offsets.collect());

@@ -2,7 +2,10 @@
 
 use std::time::SystemTime;
 
-use axum::http::{StatusCode, Uri};
+use axum::{
+    extract::State,
+    http::{StatusCode, Uri},
+};
 use quorate::OutlookInfo;
 use quorate_views::{OutlookView, RecoverView, TrimmedView, Verdict};
 use serde::Deserialize;
@@ -15,6 +18,7 @@ use super::{
     path_params::{OfPartition, OfTopic},
 };
 use crate::{
+    Shared,
     caller::Caller,
     problem::Problem,
     query::{InPath, Query},
@@ -49,6 +53,7 @@ pub(super) struct Trim {
     ),
 )]
 pub(super) async fn trim(
+    State(shared): State<Shared>,
     caller: Caller,
     InPath(of): InPath<OfPartition>,
     uri: Uri,
@@ -67,8 +72,8 @@ pub(super) async fn trim(
     if partition >= info.config.partitions {
         return Err(records::unknown_partition(&info, partition));
     }
-    let found = records::resolve(client, &info, &[partition], position).await?;
-    let ends = records::resolve(client, &info, &[partition], Position::Last).await?;
+    let found = records::resolve(&shared.read_bytes, client, &info, &[partition], position).await?;
+    let ends = records::resolve(&shared.read_bytes, client, &info, &[partition], Position::Last).await?;
     let (before, end) = (found.get(partition).unwrap_or_default(), ends.get(partition).unwrap_or_default());
     if before > end {
         return Err(Problem::malformed(format!(

@@ -128,8 +128,12 @@ class Subscriber {
         this.problem = JSON.parse(data).problem;
         return;
       }
-      // Deleted before they were read.
-      if (data.startsWith('{"gap"')) return;
+      if (data.startsWith('{"gap"')) {
+        // Without a cause, the records were deleted before they were read.
+        const { unreadable } = JSON.parse(data).gap;
+        if (unreadable) this.note = ` Skipped unreadable ${unreadable}.`;
+        return;
+      }
       this.seen += 1;
       this.waiting.push(data);
       // Keep the newest records.

@@ -49,6 +49,7 @@ pub(super) fn problem_page(caller: &Caller, section: Section, problem: &Problem)
         } @else {
             p.problem role="alert" { (text(&problem.detail)) }
         }
+        @if let Some(unreadable) = &problem.unreadable { p { a href=(unreadable.link) rel="next" { "Next record" } } }
         @if needs_login { (login::form(caller)) }
     };
     let title = if status == StatusCode::UNAUTHORIZED { "Log in" } else { &*problem.title };

@@ -1,12 +1,107 @@
 //! Encoding of records as JSON lines, in the same format as `quorate consume --format json`.
 
-use std::borrow::Borrow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate::{PartitionIndex, Record};
 use quorate_views::RecordView;
 
+use super::fetch::{Added, Memory, Sink};
 use crate::budget::ReadersClaim;
+
+/// The longest line that is encoded in advance. It fits any record of 1 MiB in base64.
+const ENCODED_LINE_BYTES_MAX: usize = 3 << 19;
+/// The size of a smaller record's line is estimated, not computed.
+const MEASURED_RECORD_BYTES_MIN: usize = 64 << 10;
+/// The most text that a byte of a field becomes, as in `\u0001`.
+const ESCAPED_BYTES_MAX: usize = 6;
+/// The most text of a line besides its topic and fields, and of a header besides its fields.
+const LINE_SYNTAX_BYTES_MAX: usize = 192;
+const HEADER_SYNTAX_BYTES_MAX: usize = 40;
+/// The approximate size of the pieces in which a line is sent.
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+/// The memory for the pieces of a large line that are being sent.
+const PIECES_BYTES: usize = 8 * PIECE_BYTES;
+
+/// A sink that encodes consecutive records of one partition.
+#[derive(Debug)]
+pub(super) struct Encoder {
+    topic: String,
+    partition: PartitionIndex,
+    /// Encoding stops once the text has this size, or this many lines.
+    text_bytes_max: usize,
+    line_count_max: usize,
+    first: Option<u64>,
+    text: Vec<u8>,
+    ends: Vec<usize>,
+    /// A first record that is too large to encode in advance, and the size of its line.
+    large: Option<(Record, usize)>,
+}
+
+impl Encoder {
+    pub(super) fn new(topic: String, partition: PartitionIndex, text_bytes_max: usize, line_count_max: usize) -> Self {
+        let (text, ends) = (Vec::new(), Vec::new());
+        Self { topic, partition, text_bytes_max, line_count_max, first: None, text, ends, large: None }
+    }
+
+    /// Returns the lines, if there are any. They hold `claim` for as long as any part of them is in use.
+    pub(super) fn finish(self, claim: ReadersClaim) -> Option<Lines> {
+        let Self { topic, partition, first, mut text, ends, large, .. } = self;
+        let lines = Lines::missing(partition, first?);
+        Some(match large {
+            Some((record, size)) => {
+                Lines { large: Some(Arc::new(LargeLine { topic, record, size, _claim: claim })), ..lines }
+            }
+            None => {
+                text.shrink_to_fit();
+                Lines { text: claim.hold(text.into()), ends, ..lines }
+            }
+        })
+    }
+}
+
+impl Sink for Encoder {
+    // The line of a smaller record is never large: a header takes at least two bytes.
+    const KEPT_RECORD_BYTES_MIN: usize = MEASURED_RECORD_BYTES_MIN;
+
+    fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added {
+        let view = RecordView { topic: &self.topic, partition: self.partition, offset, record: &record };
+        let size_max = line_size_max(&view);
+        if size_max > ENCODED_LINE_BYTES_MAX {
+            if self.first.is_some() || !memory.keep(PIECES_BYTES) {
+                return Added::Rejected;
+            }
+            memory.keep_record();
+            (self.first, self.large) = (Some(offset), Some((record, size_max)));
+            return Added::Last;
+        }
+        if !memory.keep(size_max) {
+            return Added::Rejected;
+        }
+        let start = self.text.len();
+        // Writing to a `Vec` cannot return an error.
+        let written = serde_json::to_writer(&mut self.text, &view);
+        debug_assert!(written.is_ok(), "{written:?}");
+        self.text.push(b'\n');
+        memory.release(size_max.saturating_sub(self.text.len() - start));
+        self.first.get_or_insert(offset);
+        self.ends.push(self.text.len());
+        let is_full = self.text.len() >= self.text_bytes_max || self.ends.len() >= self.line_count_max;
+        if is_full { Added::Last } else { Added::More }
+    }
+}
+
+/// Returns an upper bound on the size of a record's line, including its newline. It is exact for a large record.
+fn line_size_max(view: &RecordView<'_>) -> usize {
+    let Record { key, value, headers, .. } = view.record;
+    let size = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
+    let fields =
+        size(key) + size(value) + headers.iter().map(|header| header.key.len() + size(&header.value)).sum::<usize>();
+    if fields + 2 * headers.len() >= MEASURED_RECORD_BYTES_MIN {
+        return view.json_size() + 1;
+    }
+    LINE_SYNTAX_BYTES_MAX + view.topic.len() + HEADER_SYNTAX_BYTES_MAX * headers.len() + ESCAPED_BYTES_MAX * fields
+}
 
 /// Consecutive records of one partition, as one JSON object per line.
 #[derive(Clone, Debug, Default)]
@@ -17,35 +112,52 @@ pub(super) struct Lines {
     text: Bytes,
     /// The end of each line in `text`, including its newline.
     ends: Vec<usize>,
+    /// The only line, instead of `text`.
+    large: Option<Arc<LargeLine>>,
+}
+
+/// A record that is encoded while it is sent.
+#[derive(Debug)]
+struct LargeLine {
+    topic: String,
+    record: Record,
+    /// The size of the line in bytes, including its newline.
+    size: usize,
+    _claim: ReadersClaim,
+}
+
+/// The text of one line, without its newline.
+pub(super) enum Line<'a> {
+    Encoded(Bytes),
+    /// Pieces of about [`PIECE_BYTES`], each encoded on demand.
+    Large(Box<dyn Iterator<Item = String> + Send + 'a>),
+}
+
+/// Yields the text in pieces. Those of an encoded line may split characters.
+impl Iterator for Line<'_> {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        match self {
+            Self::Encoded(text) => (!text.is_empty()).then(|| text.split_to(text.len().min(PIECE_BYTES))),
+            Self::Large(pieces) => pieces.next().map(Bytes::from),
+        }
+    }
 }
 
 impl Lines {
-    /// Encodes consecutive records of one partition, and stops once the text reaches `text_bytes_max`.
-    pub(super) fn write<R: Borrow<Record>>(
-        topic: &str,
-        partition: PartitionIndex,
-        first: u64,
-        text_bytes_max: usize,
-        records: impl IntoIterator<Item = R>,
-    ) -> Self {
+    /// Returns lines that hold no memory reservation.
+    #[cfg(test)]
+    pub(super) fn of(partition: PartitionIndex, first: u64, records: &[Record]) -> Self {
         let (mut text, mut ends) = (Vec::new(), Vec::new());
         for (offset, record) in (first..).zip(records) {
-            let record: &Record = record.borrow();
-            // Writing to a `Vec` cannot return an error.
-            let written = serde_json::to_writer(&mut text, &RecordView { topic, partition, offset, record });
-            debug_assert!(written.is_ok(), "{written:?}");
-            text.push(b'\n');
+            let view = RecordView { topic: "orders", partition, offset, record };
+            let line = serde_json::to_string(&view).unwrap_or_default() + "\n";
+            assert!(line.len() <= line_size_max(&view));
+            text.extend(line.into_bytes());
             ends.push(text.len());
-            if text.len() >= text_bytes_max {
-                break;
-            }
         }
-        Self { partition, first, text: text.into(), ends }
-    }
-
-    /// Holds a memory reservation for as long as any part of the text is in use.
-    pub(super) fn held(self, claim: ReadersClaim) -> Self {
-        Self { text: claim.hold(self.text), ..self }
+        Self { partition, first, text: text.into(), ends, large: None }
     }
 
     /// Returns an empty placeholder for records that are not available here.
@@ -55,36 +167,69 @@ impl Lines {
 
     /// The offset after the last record.
     pub(super) fn next_offset(&self) -> u64 {
-        self.first + self.ends.len() as u64
+        self.first + self.len() as u64
     }
 
     pub(super) fn len(&self) -> usize {
-        self.ends.len()
+        self.ends.len() + usize::from(self.is_large())
     }
 
-    /// Returns the whole text.
-    pub(super) fn text(&self) -> &Bytes {
-        &self.text
+    /// Returns true if this is one line that is encoded while it is sent.
+    pub(super) fn is_large(&self) -> bool {
+        self.large.is_some()
     }
 
-    /// Returns each record with its offset, without the newline.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Bytes)> {
-        let starts = std::iter::once(0).chain(self.ends.iter().copied());
-        let lines = starts.zip(&self.ends).map(|(start, end)| self.text.slice(start..end - 1));
-        (self.first..).zip(lines)
+    /// Returns the size of the whole text in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.large.as_ref().map_or(self.text.len(), |large| large.size)
+    }
+
+    /// Returns the whole text, in pieces.
+    pub(super) fn pieces(&self) -> impl Iterator<Item = Bytes> + Send {
+        let newline = self.is_large().then(|| Bytes::from_static(b"\n"));
+        self.large_line().unwrap_or_else(|| Line::Encoded(self.text.clone())).chain(newline)
+    }
+
+    /// Returns the line with this index, which must be less than the length.
+    pub(super) fn line(&self, index: usize) -> Line<'_> {
+        self.large_line().unwrap_or_else(|| Line::Encoded(self.text.slice(self.start(index)..self.ends[index] - 1)))
+    }
+
+    fn large_line(&self) -> Option<Line<'_>> {
+        let LargeLine { topic, record, .. } = self.large.as_deref()?;
+        let view = RecordView { topic, partition: self.partition, offset: self.first, record };
+        Some(Line::Large(view.json_pieces(PIECE_BYTES)))
+    }
+
+    /// Returns the position in `text` of the line with this index.
+    fn start(&self, index: usize) -> usize {
+        index.checked_sub(1).map_or(0, |last| self.ends[last])
+    }
+
+    /// Splits encoded lines into parts of at least `part_bytes`, except for the last one.
+    pub(super) fn split(&self, part_bytes: usize) -> Vec<Self> {
+        let (mut parts, mut index) = (Vec::new(), 0);
+        while index < self.ends.len() {
+            let count = self.ends[index..].partition_point(|end| *end < self.start(index) + part_bytes) + 1;
+            parts.push(self.part(self.first + index as u64, count));
+            index += count;
+        }
+        parts
     }
 
     /// Returns at most `count` records, starting at offset `from`.
     pub(super) fn part(&self, from: u64, count: usize) -> Self {
-        let skipped = (from.saturating_sub(self.first) as usize).min(self.ends.len());
-        let kept = skipped.saturating_add(count).min(self.ends.len());
-        let start = skipped.checked_sub(1).map_or(0, |last| self.ends[last]);
-        let end = kept.checked_sub(1).map_or(0, |last| self.ends[last]).max(start);
+        let skipped = (from.saturating_sub(self.first) as usize).min(self.len());
+        let kept = skipped.saturating_add(count).min(self.len());
+        let empty = Self::missing(self.partition, self.first + skipped as u64);
+        if self.is_large() || kept == skipped {
+            return Self { large: self.large.clone().filter(|_| kept > skipped), ..empty };
+        }
+        let start = self.start(skipped);
         Self {
-            partition: self.partition,
-            first: self.first + skipped as u64,
-            text: self.text.slice(start..end),
+            text: self.text.slice(start..self.start(kept)),
             ends: self.ends[skipped..kept].iter().map(|end| end - start).collect(),
+            ..empty
         }
     }
 }
@@ -102,13 +247,13 @@ mod tests {
         let mut full = Record::new("value", 1_700_000_000_000).with_key("key");
         full.headers = vec![header(Some(b"1")), header(None)];
         let odd = Record::new(&b"\xff\xfe\xfd"[..], 0).with_key("");
-        Lines::write("orders", 2, 42, usize::MAX, [full, odd, Record::default()])
+        Lines::of(2, 42, &[full, odd, Record::default()])
     }
 
     #[test]
     fn a_line_is_what_the_command_line_prints() {
         let lines = lines();
-        let text = str::from_utf8(lines.text()).unwrap();
+        let text = str::from_utf8(&lines.text).unwrap();
         assert!(
             text.starts_with(
                 "{\"topic\":\"orders\",\"partition\":2,\"offset\":42,\"timestamp_ms\":1700000000000,\"key\":\"key\",\
@@ -123,16 +268,16 @@ mod tests {
     #[test]
     fn a_part_has_the_records_from_an_offset_on() {
         let lines = lines();
-        let offsets = |lines: &Lines| lines.iter().map(|(offset, _)| offset).collect::<Vec<_>>();
+        let offsets = |lines: &Lines| (lines.first..lines.next_offset()).collect::<Vec<_>>();
         assert_eq!((offsets(&lines), lines.next_offset()), (vec![42, 43, 44], 45));
         let part = lines.part(43, 1);
         assert_eq!((offsets(&part), part.next_offset()), (vec![43], 44));
-        assert_eq!(part.iter().next(), lines.iter().nth(1));
+        assert!(part.line(0).eq(lines.line(1)));
         assert_eq!(offsets(&lines.part(0, usize::MAX)), [42, 43, 44]);
         for none in [lines.part(45, 9), lines.part(43, 0)] {
-            assert!(none.text().is_empty() && none.len() == 0);
+            assert!(none.size() == 0 && none.len() == 0);
         }
-        let first = Lines::write("orders", 2, 42, 1, [Record::default(), Record::default()]);
-        assert_eq!(first.len(), 1, "one record is always written");
+        assert_eq!(lines.split(1).iter().map(offsets).collect::<Vec<_>>(), [[42], [43], [44]]);
+        assert_eq!(lines.split(usize::MAX / 2).iter().map(offsets).collect::<Vec<_>>(), [[42, 43, 44]]);
     }
 }

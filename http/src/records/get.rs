@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use axum::{
     body::Body,
-    extract::{FromRequestParts, Request, State, ws::WebSocketUpgrade},
-    http::{HeaderMap, HeaderName, HeaderValue, Uri, header},
+    extract::{Request, State},
+    http::{HeaderMap, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
 use quorate::PartitionIndex;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
+    encode::Lines,
     page::{self, Page},
     position::{self, Position},
     read, socket,
@@ -22,7 +23,7 @@ use crate::{
     Shared,
     caller::Caller,
     overload::wants_events,
-    problem::Problem,
+    problem::{Problem, insert_next},
     query::{self, InPath, Query},
 };
 
@@ -32,8 +33,6 @@ const RECORDS_DEFAULT: usize = 100;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Larger responses are sent in parts instead of being concatenated.
 const JOINED_BYTES_MAX: usize = 64 << 10;
-
-const NEXT: HeaderName = HeaderName::from_static("quorate-next");
 
 /// The options of a read request.
 #[derive(Debug)]
@@ -101,6 +100,7 @@ impl ReadOptions {
         (status = 400, description = "The request is invalid", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The requested records were deleted; the error gives the first available offset", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "The next records cannot be decoded; the error gives their offsets, the cause and a link past them", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
@@ -118,24 +118,14 @@ pub(super) async fn get(
     let is_events = wants_events(&parts.headers);
     let info = caller.client.topic(&topic).await?;
     let partitions = position::partitions(&info, options.partition)?;
-    let cursor = position::resolve(&caller.client, &info, &partitions, options.from).await?;
+    let cursor = position::resolve(&shared.read_bytes, &caller.client, &info, &partitions, options.from).await?;
     let only = options.partition;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
         read::check(&caller.client, &info, &cursor).await?;
     }
     if is_socket {
-        let upgrade = match WebSocketUpgrade::from_request_parts(&mut parts, &shared).await {
-            Ok(upgrade) => upgrade,
-            Err(rejected) => {
-                let version = [(header::SEC_WEBSOCKET_VERSION, "13")];
-                return Ok((version, Problem::malformed(rejected.body_text())).into_response());
-            }
-        };
-        let subscriber = Subscriber::new(shared, caller, info, only, cursor);
-        // It only reads, and there may be thousands.
-        let upgrade = upgrade.read_buffer_size(4 << 10).max_frame_size(4 << 10).max_message_size(4 << 10);
-        return Ok(upgrade.on_upgrade(move |socket| socket::serve(socket, subscriber, options.limit)));
+        return socket::upgrade(&mut parts, Subscriber::new(shared, caller, info, only, cursor), options.limit).await;
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };
@@ -143,7 +133,8 @@ pub(super) async fn get(
     }
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
-    let mut page = page::gather(&shared, &caller.client, &info, cursor, limit).await?;
+    let gap_problem = |gap: read::Gap| gap.problem(cursor.clone(), |next| next_url(&parts.uri, next));
+    let mut page = page::gather(&shared, &caller.client, &info, cursor.clone(), limit).await?.map_err(gap_problem)?;
     if page.parts.is_empty() && !options.wait.is_zero() {
         let mut subscriber = Subscriber::new(shared, caller, info, only, page.next.clone());
         match timeout_at(deadline, subscriber.next()).await {
@@ -152,7 +143,7 @@ pub(super) async fn get(
                 page.next.set(lines.partition, lines.next_offset());
                 page.parts.push(lines);
             }
-            Ok(Ok(Step::Gap(gap))) => return Err(gap.problem()),
+            Ok(Ok(Step::Gap(gap))) => return Err(gap_problem(gap)),
             Ok(Err(problem)) => return Err(problem),
             Err(_) => {}
         }
@@ -162,10 +153,9 @@ pub(super) async fn get(
 
 fn page_answer(Page { parts, next }: Page, uri: &Uri) -> Response {
     let next = next.to_string();
-    let link = format!("<{}?from={next}{}>; rel=\"next\"", uri.path(), others(uri.query().unwrap_or_default()));
-    let length: usize = parts.iter().map(|lines| lines.text().len()).sum();
+    let length: usize = parts.iter().map(Lines::size).sum();
     let body = match length <= JOINED_BYTES_MAX {
-        true => Body::from(parts.iter().map(|lines| lines.text().as_ref()).collect::<Vec<&[u8]>>().concat()),
+        true => Body::from(parts.iter().flat_map(Lines::pieces).collect::<Vec<_>>().concat()),
         false => whole(parts),
     };
     let mut response = body.into_response();
@@ -173,13 +163,13 @@ fn page_answer(Page { parts, next }: Page, uri: &Uri) -> Response {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(header::CONTENT_LENGTH, length.into());
-    for (name, value) in [(NEXT, next), (header::LINK, link)] {
-        // Both are made of what was read as ASCII before.
-        if let Ok(value) = HeaderValue::from_str(&value) {
-            headers.insert(name, value);
-        }
-    }
+    insert_next(headers, Some(&next), &next_url(uri, &next));
     response
+}
+
+/// Returns the URL of the same request for the cursor `next`.
+fn next_url(uri: &Uri, next: &str) -> String {
+    format!("{}?from={next}{}", uri.path(), others(uri.query().unwrap_or_default()))
 }
 
 /// The parameters besides `from`, as they were written.

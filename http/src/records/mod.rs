@@ -5,6 +5,7 @@
 //!   `expected_end.rs` parses the condition of an append.
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
+//!   `fetch.rs` decodes records within the memory budget.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the offsets of a partition, and single values.
@@ -17,6 +18,7 @@ mod decode;
 mod distribute;
 mod encode;
 mod expected_end;
+mod fetch;
 mod get;
 mod newest;
 mod outage;
@@ -39,8 +41,9 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 pub(crate) use {
     body::receive,
     cursor::PARTITIONS_MAX,
+    fetch::{Added, Fetch, FetchError, Memory, OneRecord, Sink},
     position::{Position, resolve, unknown_partition},
-    read::records,
+    read::unreadable,
     tail::Tails,
 };
 

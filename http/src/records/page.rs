@@ -9,7 +9,7 @@ use super::{
     cursor::Cursor,
     encode::Lines,
     outage,
-    read::{Found, Size, read},
+    read::{Found, Gap, Size, read},
 };
 use crate::{Shared, problem::Problem};
 
@@ -32,14 +32,14 @@ pub(super) struct Page {
     pub(super) next: Cursor,
 }
 
-/// Reads at most `limit` records from the cursor on.
+/// Reads at most `limit` records from the cursor on, or finds a gap at the cursor.
 pub(super) async fn gather(
     shared: &Shared,
     client: &Client,
     topic: &TopicInfo,
     mut next: Cursor,
     limit: usize,
-) -> Result<Page, Problem> {
+) -> Result<Result<Page, Gap>, Problem> {
     // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
     let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
@@ -84,13 +84,15 @@ pub(super) async fn gather(
         };
         let (lines, end) = match found {
             Ok(Found::Records(lines, end)) => (lines, end),
-            Ok(Found::Gap(gap)) => return Err(gap.problem()),
+            // Return the records before the gap first; the next page reports it.
+            Ok(Found::Gap(_)) if parts.iter().any(|lines: &Lines| lines.partition == partition) => continue,
+            Ok(Found::Gap(gap)) => return Ok(Err(gap)),
             // Return the partial page: waiting would hold memory that others may need.
             Err(problem) if problem.retryable && !parts.is_empty() => break,
             Err(problem) => return Err(problem),
         };
         next.set(partition, lines.next_offset());
-        (records, text) = (records - lines.len(), text.saturating_sub(lines.text().len()));
+        (records, text) = (records - lines.len(), text.saturating_sub(lines.size()));
         if lines.next_offset() < end {
             partitions.push_back(partition);
         }
@@ -98,5 +100,5 @@ pub(super) async fn gather(
             parts.push(lines);
         }
     }
-    Ok(Page { parts, next })
+    Ok(Ok(Page { parts, next }))
 }

@@ -71,6 +71,7 @@ pub(super) async fn offsets(
         (status = 204, description = "The value is null"),
         (status = 404, description = "The topic, partition or record does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The record was deleted", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "The record cannot be decoded; the error gives the cause and the next offset", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]

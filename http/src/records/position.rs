@@ -10,7 +10,7 @@ use super::{
     cursor::{Cursor, PARTITIONS_MAX},
     newest,
 };
-use crate::problem::Problem;
+use crate::{budget::ReadersBudget, problem::Problem};
 
 /// The number of partitions whose offsets are queried concurrently.
 const ASKED_AT_ONCE: usize = 16;
@@ -100,6 +100,7 @@ pub(crate) fn unknown_partition(topic: &TopicInfo, partition: PartitionIndex) ->
 
 /// The offsets that a position means now.
 pub(crate) async fn resolve(
+    budget: &ReadersBudget,
     client: &Client,
     topic: &TopicInfo,
     partitions: &[PartitionIndex],
@@ -108,7 +109,7 @@ pub(crate) async fn resolve(
     let mut cursor = match position {
         Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
         Position::After(cursor) => resume(client, topic, partitions, cursor).await?,
-        Position::Newest(count) => newest::find(client, topic, partitions, count).await?,
+        Position::Newest(count) => newest::find(budget, client, topic, partitions, count).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
         Position::Last => offsets(client, topic, partitions, OffsetQuery::Last).await?,
         Position::AtTime(ms, by) => offsets_by(client, topic, partitions, OffsetQuery::AtTime { ms }, by).await?,

@@ -2,48 +2,80 @@
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use quorate::{
-    BatchError, Client, DecodeLimits, DecodedRecord, Error, PartitionIndex, Record, TopicInfo, decode_batch,
-    limits::RECORD_BYTES_MAX, split_batches,
-};
+use quorate::{Client, Error, PartitionIndex, TopicInfo, Unreadable, limits::RECORD_BYTES_MAX};
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{cursor::Cursor, encode::Lines, outage};
-use crate::{Shared, budget::ReadersBudget, problem::Problem};
+use super::{
+    cursor::Cursor,
+    encode::{Encoder, Lines},
+    fetch::{Fetch, FetchError, Fetched, OneRecord},
+    outage,
+};
+use crate::{
+    Shared,
+    budget::ReadersBudget,
+    problem::{Problem, UnreadableRecords},
+};
 
 /// The result of reading a partition from an offset.
 #[derive(Debug)]
 pub(super) enum Found {
     /// The records, none at the end of the partition; and the end, or an offset before it.
     Records(Lines, u64),
-    /// The offset has no record any more, or not yet.
+    /// The offset has no record that can be read.
     Gap(Gap),
 }
 
-/// Offsets whose records cannot be read: they were deleted, or the partition was recovered without them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
+/// Offsets whose records cannot be read: they were deleted, the partition was recovered without them, or they cannot be
+/// decoded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(super) struct Gap {
     pub(super) partition: PartitionIndex,
     /// The offset that would have been read next.
     pub(super) from: u64,
     /// The offset at which reading resumes.
     pub(super) to: u64,
+    /// Present if the records exist but cannot be decoded: their offsets and the cause, as text.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "as_text")]
+    #[schema(value_type = Option<String>)]
+    pub(super) unreadable: Option<Box<Unreadable>>,
+}
+
+fn as_text<S: serde::Serializer>(unreadable: &Option<Box<Unreadable>>, serializer: S) -> Result<S::Ok, S::Error> {
+    unreadable.as_ref().map(ToString::to_string).serialize(serializer)
 }
 
 impl Gap {
-    pub(super) fn problem(self) -> Problem {
-        let Self { partition, from, to } = self;
-        if from < to {
-            let detail = format!(
-                "offset {from} of partition {partition} is no longer available: records before {to} were deleted; resume at {to}, or use from=first"
-            );
-            return Problem::new(StatusCode::GONE, "offset-out-of-range", detail);
-        }
-        Problem::malformed(format!(
-            "offset {from} is out of range because partition {partition} ends at {to}: use from=last to read new records"
-        ))
+    /// Returns the error of a request that began at `cursor`. `link` returns the URL of the same request for another
+    /// cursor.
+    pub(super) fn problem(self, mut cursor: Cursor, link: impl FnOnce(&str) -> String) -> Problem {
+        let Some(found) = self.unreadable else { return out_of_range(self.partition, self.from, self.to) };
+        cursor.set(self.partition, self.to);
+        let next = cursor.to_string();
+        unreadable(&found, &format!("to skip it, continue with from={next}"), link(&next), Some(next))
     }
+}
+
+fn out_of_range(partition: PartitionIndex, from: u64, to: u64) -> Problem {
+    if from < to {
+        let detail = format!(
+            "offset {from} of partition {partition} is no longer available: records before {to} were deleted; resume at {to}, or use from=first"
+        );
+        return Problem::new(StatusCode::GONE, "offset-out-of-range", detail);
+    }
+    Problem::malformed(format!(
+        "offset {from} is out of range because partition {partition} ends at {to}: use from=last to read new records"
+    ))
+}
+
+/// Returns the error for records that cannot be decoded. `link` and `next` lead past them.
+pub(crate) fn unreadable(found: &Unreadable, remedy: &str, link: String, next: Option<String>) -> Problem {
+    let mut problem =
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unreadable-records", found.error(remedy).to_string());
+    let (partition, from, to) = (found.partition.index, found.offsets.start, found.offsets.end);
+    problem.unreadable = Some(Box::new(UnreadableRecords { partition, from, to, next, link }));
+    problem
 }
 
 /// The size limits of one read.
@@ -56,7 +88,7 @@ pub(super) struct Size {
 
 /// Reads some records of one partition. Waits for memory, not for records.
 ///
-/// Batches are always returned whole. `expected` is the size of the previous read, so that enough memory is reserved in
+/// Batches are always fetched whole. `expected` is the size of the previous fetch, so that enough memory is reserved in
 /// advance.
 pub(super) async fn read(
     budget: &ReadersBudget,
@@ -67,58 +99,22 @@ pub(super) async fn read(
     size: Size,
     expected: &mut usize,
 ) -> Result<Found, Problem> {
-    loop {
-        let claimed = size.read_bytes.max(*expected);
-        let claim = budget.claim(claimed + size.text_bytes).await?;
-        let read = match client.read_raw(topic, partition, from, size.read_bytes).await {
-            Ok(read) => read,
-            Err(Error::OffsetOutOfRange { log_start_offset, end_offset, .. }) => {
-                let to = if from < log_start_offset { log_start_offset } else { end_offset };
-                return Ok(Found::Gap(Gap { partition, from, to }));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        *expected = read.raw.batches.len();
-        if *expected > claimed {
-            // Release the data before waiting for more memory, to avoid deadlock.
-            continue;
+    let fetch = Fetch { budget, client, topic, partition, from, bytes: size.read_bytes, timeout: None };
+    let encoder = Encoder::new(topic.name.to_string(), partition, size.text_bytes, size.records);
+    let (to, unreadable) = match fetch.run(encoder, size.read_bytes.max(*expected) + size.text_bytes).await {
+        Ok(Fetched { decoded, bytes, end_offset, .. }) => {
+            *expected = bytes;
+            let lines = decoded.sink.finish(decoded.claim).unwrap_or_else(|| Lines::missing(partition, from));
+            return Ok(Found::Records(lines, end_offset));
         }
-        let mut damage = None;
-        let records =
-            records(read.raw.batches, from).map_while(|record| record.map_err(|error| damage = Some(error)).ok());
-        let lines = Lines::write(&topic.name.to_string(), partition, from, size.text_bytes, records.take(size.records));
-        // Return the records before the corruption first.
-        if let Some(error) = damage.filter(|_| lines.len() == 0) {
-            return Err(damaged(partition, from, &error));
+        Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
+            (if from < log_start_offset { log_start_offset } else { end_offset }, None)
         }
-        let lines = if lines.len() == 0 { lines } else { lines.held(claim) };
-        return Ok(Found::Records(lines, read.end_offset));
-    }
-}
-
-/// The records from an offset on, decoded one by one: a batch can have far more than are wanted.
-///
-/// One batch is decompressed at a time and may expand a thousandfold, so callers must not wait while holding the
-/// iterator.
-pub(crate) fn records(batches: Bytes, from: u64) -> impl Iterator<Item = Result<Record, BatchError>> {
-    decoded(batches, from).map(|record| record.map(|decoded| decoded.record))
-}
-
-/// The same with their offsets.
-pub(super) fn decoded(batches: Bytes, from: u64) -> impl Iterator<Item = Result<DecodedRecord, BatchError>> {
-    let limits = DecodeLimits::default();
-    let decoded = split_batches(batches).map(move |batch| batch.and_then(|batch| decode_batch(batch, &limits)));
-    let records = decoded.flat_map(|batch| {
-        let (records, error) = match batch {
-            Ok(records) => (Some(records), None),
-            Err(error) => (None, Some(Err(error))),
-        };
-        records.into_iter().flatten().chain(error)
-    });
-    let is_wanted = move |record: &Result<DecodedRecord, _>| {
-        record.as_ref().map_or(true, |record| u64::try_from(record.offset).is_ok_and(|offset| offset >= from))
+        Err(FetchError::Unreadable(found)) => (found.offsets.end, Some(found)),
+        Err(FetchError::Client(error)) => return Err(error.into()),
+        Err(FetchError::Problem(problem)) => return Err(problem),
     };
-    records.filter(is_wanted)
+    Ok(Found::Gap(Gap { partition, from, to, unreadable }))
 }
 
 /// Checks for permanent errors, such as a missing permission, before a stream starts. Transient errors are ignored,
@@ -142,25 +138,26 @@ pub(super) async fn value(
     partition: PartitionIndex,
     offset: u64,
 ) -> Result<Option<Bytes>, Problem> {
-    let claim = shared.read_bytes.claim(RECORD_BYTES_MAX).await?;
-    match client.read_raw(topic, partition, offset, 1).await {
-        Ok(read) => match records(read.raw.batches, offset).next() {
-            // Copy the value, so that it does not keep its whole batch in memory.
-            Some(Ok(record)) => Ok(record.value.map(|value| claim.hold(Bytes::copy_from_slice(&value)))),
-            Some(Err(error)) => Err(damaged(partition, offset, &error)),
-            None => Err(not_yet(partition, offset, read.end_offset)),
-        },
-        Err(Error::OffsetOutOfRange { log_start_offset, end_offset, .. }) if offset >= log_start_offset => {
-            Err(not_yet(partition, offset, end_offset))
+    let fetch = Fetch::of_record(&shared.read_bytes, client, topic, partition, offset);
+    match fetch.run(OneRecord::default(), RECORD_BYTES_MAX).await {
+        Ok(Fetched { decoded, end_offset, .. }) => {
+            let record = decoded.sink.0.ok_or_else(|| not_yet(partition, offset, end_offset))?;
+            Ok(record.value.map(|value| decoded.claim.hold(value)))
         }
-        Err(Error::OffsetOutOfRange { log_start_offset: to, .. }) => Err(Gap { partition, from: offset, to }.problem()),
-        Err(error) => Err(error.into()),
+        Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
+            Err(match offset < log_start_offset {
+                true => out_of_range(partition, offset, log_start_offset),
+                false => not_yet(partition, offset, end_offset),
+            })
+        }
+        Err(FetchError::Unreadable(found)) => {
+            // The offset is the last segment of the path, so it is a relative reference to its record.
+            let next = found.offsets.end.to_string();
+            Err(unreadable(&found, &format!("continue at offset {next}"), next, None))
+        }
+        Err(FetchError::Client(error)) => Err(error.into()),
+        Err(FetchError::Problem(problem)) => Err(problem),
     }
-}
-
-pub(super) fn damaged(partition: PartitionIndex, offset: u64, error: &BatchError) -> Problem {
-    let detail = format!("received corrupt data for partition {partition} at offset {offset}: {error}; retry the read");
-    Problem::new(StatusCode::BAD_GATEWAY, "corrupt-batch", detail)
 }
 
 fn not_yet(partition: PartitionIndex, offset: u64, end_offset: u64) -> Problem {

@@ -1,20 +1,48 @@
 //! Subscriptions over WebSocket, with one text message per record. The socket is read-only; writes use `POST`.
+//!
+//! It uses tungstenite directly, because axum cannot send a message in fragments.
 
 use std::time::Duration;
 
 use axum::{
     body::Bytes,
-    extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, close_code},
+    extract::{FromRequestParts, ws::WebSocketUpgrade},
+    http::{StatusCode, header, request::Parts},
+    response::{IntoResponse, Response},
 };
-use futures::SinkExt;
+use futures::{SinkExt, StreamExt};
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
-use tokio_tungstenite::tungstenite::{Error, error::ProtocolError};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{
+        Error, Message, Utf8Bytes,
+        error::ProtocolError,
+        handshake::derive_accept_key,
+        protocol::{
+            CloseFrame, Role, WebSocketConfig,
+            frame::{
+                Frame,
+                coding::{CloseCode, Data, OpCode},
+            },
+        },
+    },
+};
 
 use super::{
+    encode::Line,
     stream::{Notice, STALLED_MAX},
     subscriber::{Step, Subscriber},
 };
+use crate::problem::Problem;
 
+type WebSocket = WebSocketStream<TokioIo<Upgraded>>;
+
+/// The size of the read buffer and of a client's message. Clients only read, and there may be thousands.
+const READ_BYTES_MAX: usize = 4 << 10;
+/// The number of buffered bytes at which a socket writes.
+const WRITE_BUFFER_BYTES: usize = 16 << 10;
 /// The ping interval.
 const BEAT: Duration = Duration::from_secs(15);
 /// The time limit of the closing handshake. A slow reader must first get through megabytes in the socket buffers.
@@ -23,13 +51,47 @@ const CLOSING_MAX: Duration = Duration::from_secs(60);
 /// The ways in which a subscription ends.
 enum End {
     /// The node closes the connection, with this code and reason.
-    Close(u16, &'static str),
+    Close(CloseCode, &'static str),
     /// The client has sent a Close.
     ClosedByClient,
 }
 
+/// Accepts the opening handshake, and serves the socket in the background.
+pub(super) async fn upgrade(
+    request: &mut Parts,
+    subscriber: Subscriber,
+    limit: Option<usize>,
+) -> Result<Response, Problem> {
+    let upgrade = request.extensions.get::<OnUpgrade>().cloned();
+    // The extractor checks the request.
+    if let Err(rejected) = WebSocketUpgrade::from_request_parts(request, &()).await {
+        let version = [(header::SEC_WEBSOCKET_VERSION, "13")];
+        return Ok((version, Problem::malformed(rejected.body_text())).into_response());
+    }
+    let (Some(upgrade), Some(key)) = (upgrade, request.headers.get(header::SEC_WEBSOCKET_KEY)) else {
+        return Err(Problem::malformed("this connection cannot be upgraded to a WebSocket: use HTTP/1.1"));
+    };
+    tokio::spawn(async move {
+        let Ok(upgraded) = upgrade.await else { return };
+        let config = WebSocketConfig::default()
+            .read_buffer_size(READ_BYTES_MAX)
+            .max_message_size(Some(READ_BYTES_MAX))
+            .max_frame_size(Some(READ_BYTES_MAX))
+            .write_buffer_size(WRITE_BUFFER_BYTES);
+        let socket = WebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
+        serve(socket, subscriber, limit).await;
+    });
+    let accept = derive_accept_key(key.as_bytes());
+    let headers = [
+        (header::CONNECTION, "upgrade"),
+        (header::UPGRADE, "websocket"),
+        (header::SEC_WEBSOCKET_ACCEPT, accept.as_str()),
+    ];
+    Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
+}
+
 /// Sends at most `limit` records, until the client disconnects, the subscription ends or the node shuts down.
-pub(super) async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: Option<usize>) {
+async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: Option<usize>) {
     let Some(end) = run(&mut socket, subscriber, limit.unwrap_or(usize::MAX)).await else { return };
     if let End::Close(code, reason) = end {
         let close = Message::Close(Some(CloseFrame { code, reason: Utf8Bytes::from_static(reason) }));
@@ -45,7 +107,7 @@ pub(super) async fn serve(mut socket: WebSocket, subscriber: Subscriber, limit: 
 /// If the socket were dropped earlier, the next ping would reset the connection and discard undelivered records. After
 /// invalid input, nothing more can be parsed, and the node discards the rest when it closes the connection.
 async fn finish_closing(socket: &mut WebSocket) {
-    let reading = async { while let Some(Ok(_)) = socket.recv().await {} };
+    let reading = async { while let Some(Ok(_)) = socket.next().await {} };
     drop(timeout(CLOSING_MAX, reading).await);
 }
 
@@ -60,13 +122,13 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
             loop {
                 tokio::select! {
                     biased;
-                    () = &mut stopping => return Some(End::Close(close_code::RESTART, "the node is shutting down: connect to another node")),
-                    received = socket.recv() => match received {
+                    () = &mut stopping => return Some(End::Close(CloseCode::Restart, "the node is shutting down: connect to another node")),
+                    received = socket.next() => match received {
                         None => return None,
                         Some(Ok(Message::Close(_))) => return Some(End::ClosedByClient),
                         Some(Err(error)) => return failure(error),
-                        Some(Ok(Message::Text(_) | Message::Binary(_))) => {
-                            return Some(End::Close(close_code::UNSUPPORTED, "this connection is read-only: use POST to write"));
+                        Some(Ok(Message::Text(_) | Message::Binary(_) | Message::Frame(_))) => {
+                            return Some(End::Close(CloseCode::Unsupported, "this connection is read-only: use POST to write"));
                         }
                         Some(Ok(Message::Ping(_) | Message::Pong(_))) => is_heard = true,
                     },
@@ -85,39 +147,51 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
         };
         match &step {
             Ok(Step::Records(lines)) => {
-                for (_, line) in lines.iter().take(left) {
-                    // What serde_json writes is UTF-8.
-                    let Ok(text) = Utf8Bytes::try_from(line) else { continue };
-                    if !taken(socket.feed(Message::Text(text))).await {
+                for index in 0..lines.len().min(left) {
+                    if !feed_line(socket, lines.line(index)).await {
                         return None;
                     }
                 }
                 left = left.saturating_sub(lines.len());
             }
             Ok(Step::Gap(gap)) => {
-                if !taken(socket.feed(Message::text(Notice::Gap(*gap).json()))).await {
+                if !taken(socket.feed(Message::text(Notice::Gap(gap).json()))).await {
                     return None;
                 }
             }
             Err(problem) => {
                 taken(socket.feed(Message::text(Notice::Problem(problem).json()))).await;
-                return Some(End::Close(close_code::ERROR, "the subscription failed: see the last message"));
+                return Some(End::Close(CloseCode::Error, "the subscription failed: see the last message"));
             }
         }
         if !taken(socket.flush()).await {
             return None;
         }
     }
-    Some(End::Close(close_code::NORMAL, "the record limit was reached"))
+    Some(End::Close(CloseCode::Normal, "the record limit was reached"))
+}
+
+/// Sends a text message with one fragment per piece, because the socket copies each frame into a buffer that it keeps.
+/// Returns true if the client accepted every fragment in time.
+async fn feed_line(socket: &mut WebSocket, line: Line<'_>) -> bool {
+    let (mut pieces, mut kind) = (line.peekable(), Data::Text);
+    while let Some(piece) = pieces.next() {
+        let frame = Frame::message(piece, OpCode::Data(kind), pieces.peek().is_none());
+        if !taken(socket.feed(Message::Frame(frame))).await {
+            return false;
+        }
+        kind = Data::Continue;
+    }
+    true
 }
 
 /// Returns the close code for invalid input (RFC 6455, section 7.4.1), or `None` if the connection is broken.
-fn failure(error: axum::Error) -> Option<End> {
-    Some(match *error.into_inner().downcast::<Error>().ok()? {
-        Error::Capacity(_) => End::Close(close_code::SIZE, "the message is too large: use POST to write"),
-        Error::Utf8(_) => End::Close(close_code::INVALID, "the text is not valid UTF-8"),
+fn failure(error: Error) -> Option<End> {
+    Some(match error {
+        Error::Capacity(_) => End::Close(CloseCode::Size, "the message is too large: use POST to write"),
+        Error::Utf8(_) => End::Close(CloseCode::Invalid, "the text is not valid UTF-8"),
         Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => return None,
-        Error::Protocol(_) => End::Close(close_code::PROTOCOL, "the frame violates the WebSocket protocol"),
+        Error::Protocol(_) => End::Close(CloseCode::Protocol, "the frame violates the WebSocket protocol"),
         _ => return None,
     })
 }

@@ -1,6 +1,6 @@
 //! Streaming responses: NDJSON and server-sent events.
 
-use std::{convert::Infallible, io::Write, time::Duration};
+use std::{convert::Infallible, io::Write, mem::take, time::Duration};
 
 use axum::{
     body::{Body, Bytes},
@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     cursor::Cursor,
-    encode::Lines,
+    encode::{Line, Lines},
     read::Gap,
     subscriber::{Step, Subscriber},
 };
@@ -25,10 +25,8 @@ use crate::problem::Problem;
 
 /// The interval of keep-alive comments. Proxies close connections that are idle for a minute.
 const BEAT: Duration = Duration::from_secs(15);
-/// The maximum time that a client may stall.
+/// The maximum time that a client may take for one piece.
 pub(super) const STALLED_MAX: Duration = Duration::from_secs(10);
-/// The number of bytes that a client must accept within that time.
-const PIECE_BYTES: usize = 64 << 10;
 /// Events are joined up to this size. Each subscriber has its own copy of them, which no budget counts.
 const JOINED_BYTES_MAX: usize = 8 << 10;
 
@@ -45,7 +43,7 @@ pub(super) enum Form {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Notice<'a> {
-    Gap(Gap),
+    Gap(&'a Gap),
     Problem(&'a Problem),
 }
 
@@ -75,11 +73,11 @@ pub(super) fn answer(subscriber: Subscriber, form: Form, limit: Option<usize>) -
 /// Returns a large body in parts. Its memory is released once the client has received it or has timed out.
 pub(super) fn whole(parts: Vec<Lines>) -> Body {
     let (client, body) = channel();
-    let size: usize = parts.iter().map(|lines| lines.text().len()).sum();
+    let size: usize = parts.iter().map(Lines::size).sum();
     let allowed = STALLED_MAX + Duration::from_secs(size as u64 / u64::from(CLIENT_BYTES_PER_SECOND_MIN));
     tokio::spawn(timeout(allowed, async move {
         for lines in parts {
-            if !send(&client, lines.text().clone()).await {
+            if !send_all(&client, lines.pieces()).await {
                 return;
             }
         }
@@ -126,19 +124,16 @@ async fn write(mut subscriber: Subscriber, form: Form, mut left: usize, client: 
             (Ok(Step::Records(lines)), form) => {
                 let lines = lines.part(lines.first, left);
                 left -= lines.len();
-                match form {
-                    Form::Lines => lines.text().clone(),
-                    Form::Events => {
-                        for piece in events(before, &lines) {
-                            if !send(&client, piece).await {
-                                return;
-                            }
-                        }
-                        continue;
-                    }
+                let is_sent = match form {
+                    Form::Lines => send_all(&client, lines.pieces()).await,
+                    Form::Events => send_events(&client, before, &lines).await,
+                };
+                if is_sent {
+                    continue;
                 }
+                return;
             }
-            (Ok(Step::Gap(gap)), Form::Lines) => format!("{}\n", Notice::Gap(gap).json()).into(),
+            (Ok(Step::Gap(gap)), Form::Lines) => format!("{}\n", Notice::Gap(&gap).json()).into(),
             (Ok(Step::Gap(gap)), Form::Events) => {
                 let data = serde_json::to_string(&gap).unwrap_or_default();
                 format!("event: gap\nid: {}\ndata: {data}\n\n", subscriber.cursor()).into()
@@ -158,38 +153,44 @@ async fn write(mut subscriber: Subscriber, form: Form, mut left: usize, client: 
     }
 }
 
+/// Returns true if the client accepted the piece in time.
+async fn send(client: &mpsc::Sender<Bytes>, piece: Bytes) -> bool {
+    matches!(timeout(STALLED_MAX, client.send(piece)).await, Ok(Ok(())))
+}
+
 /// Returns true if the client accepted every piece in time.
-async fn send(client: &mpsc::Sender<Bytes>, mut part: Bytes) -> bool {
-    while !part.is_empty() {
-        let piece = part.split_to(part.len().min(PIECE_BYTES));
-        if !matches!(timeout(STALLED_MAX, client.send(piece)).await, Ok(Ok(()))) {
+async fn send_all(client: &mpsc::Sender<Bytes>, pieces: impl Iterator<Item = Bytes>) -> bool {
+    for piece in pieces {
+        if !send(client, piece).await {
             return false;
         }
     }
     true
 }
 
-/// Encodes one event per record, in pieces. Each ID is the cursor after the record. Large records are not copied.
-fn events(mut cursor: Cursor, lines: &Lines) -> impl Iterator<Item = Bytes> {
-    let mut records = lines.iter();
-    let pieces = std::iter::from_fn(move || {
-        let mut text = Vec::new();
-        while text.len() < JOINED_BYTES_MAX
-            && let Some((offset, line)) = records.next()
-        {
-            cursor.set(lines.partition, offset + 1);
-            // Writing into memory does not fail.
-            let written = write!(text, "id: {cursor}\ndata: ");
-            debug_assert!(written.is_ok(), "{written:?}");
-            if line.len() > JOINED_BYTES_MAX {
-                return Some(vec![text.into(), line, Bytes::from_static(b"\n\n")]);
+/// Sends one event per record. Each ID is the cursor after the record. Large records are not copied.
+async fn send_events(client: &mpsc::Sender<Bytes>, mut cursor: Cursor, lines: &Lines) -> bool {
+    let mut text = Vec::new();
+    for index in 0..lines.len() {
+        cursor.set(lines.partition, lines.first + index as u64 + 1);
+        // Writing into memory does not fail.
+        let written = write!(text, "id: {cursor}\ndata: ");
+        debug_assert!(written.is_ok(), "{written:?}");
+        match lines.line(index) {
+            Line::Encoded(line) if line.len() <= JOINED_BYTES_MAX => text.extend_from_slice(&line),
+            line => {
+                if !send(client, take(&mut text).into()).await || !send_all(client, line).await {
+                    return false;
+                }
             }
-            text.extend_from_slice(&line);
-            text.extend_from_slice(b"\n\n");
         }
-        (!text.is_empty()).then(|| vec![text.into()])
-    });
-    pieces.flatten()
+        text.extend_from_slice(b"\n\n");
+        let is_due = text.len() >= JOINED_BYTES_MAX || index + 1 == lines.len();
+        if is_due && !send(client, take(&mut text).into()).await {
+            return false;
+        }
+    }
+    true
 }
 
 #[cfg(test)]
@@ -198,11 +199,12 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn each_event_says_where_to_go_on() {
-        let records = [Record::new("a\nb", 0), Record::default()];
-        let lines = Lines::write("orders", 1, 17, usize::MAX, &records);
-        let text = events([(0, 42), (1, 17)].into_iter().collect(), &lines).collect::<Vec<_>>().concat();
+    #[tokio::test]
+    async fn each_event_says_where_to_go_on() {
+        let lines = Lines::of(1, 17, &[Record::new("a\nb", 0), Record::default()]);
+        let (client, mut sent) = mpsc::channel(1);
+        assert!(send_events(&client, [(0, 42), (1, 17)].into_iter().collect(), &lines).await);
+        let text = sent.recv().await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let events: Vec<_> = text.split_terminator("\n\n").collect();
         assert_eq!(events.len(), 2);

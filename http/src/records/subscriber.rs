@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) enum Step {
     Records(Lines),
-    /// Records are missing, and reading resumes after them.
+    /// Records are missing or unreadable, and reading resumes after them.
     Gap(Gap),
 }
 

@@ -22,9 +22,9 @@ use tokio::{
 };
 
 use super::{
-    encode::Lines,
+    encode::{Encoder, Lines},
+    fetch::decode,
     outage::{self, LeftOut},
-    read::decoded,
 };
 use crate::{budget::ReadersBudget, caller::Caller, problem::Problem};
 
@@ -172,12 +172,7 @@ async fn broadcast_records(
             }
         };
         for raw in polled {
-            for lines in parts(&topic, raw) {
-                let lines = match bytes.claim(lines.text().len()).await {
-                    Ok(claim) => lines.held(claim),
-                    // Each subscriber reads these records once memory is available.
-                    Err(_) => Lines::missing(lines.partition, lines.next_offset()),
-                };
+            for lines in parts(&bytes, &topic, raw).await {
                 // There may be no subscribers left.
                 drop(subscribers.send(Arc::new(lines)));
             }
@@ -185,23 +180,19 @@ async fn broadcast_records(
     }
 }
 
-/// Encodes the records. Compressed batches can expand a thousandfold, so records beyond the size limit are marked as
-/// missing, and subscribers read them within the memory budget.
-fn parts(topic: &str, raw: RawBatches) -> Vec<Lines> {
+/// Encodes the records. Those that exceed the size limit or the free memory, or cannot be decoded, are marked as
+/// missing. Each subscriber then reads them itself.
+async fn parts(budget: &ReadersBudget, topic: &str, raw: RawBatches) -> Vec<Lines> {
     let RawBatches { partition, batches, next_offset } = raw;
-    let mut records = decoded(batches, 0).map_while(Result::ok).peekable();
-    let (mut parts, mut text_bytes, mut next) = (Vec::new(), 0, None);
-    while let Some(first) = records.peek().and_then(|first| u64::try_from(first.offset).ok()) {
-        let wanted = records.by_ref().map(|decoded| decoded.record);
-        let lines = Lines::write(topic, partition, first, PART_BYTES, wanted);
-        text_bytes += lines.text().len();
-        if text_bytes > TEXT_BYTES_MAX {
-            break;
-        }
-        next = Some(lines.next_offset());
-        parts.push(lines);
-    }
-    if next != Some(next_offset) {
+    let encoded = async {
+        let claim = budget.claim(batches.len()).await.ok()?;
+        let encoder = Encoder::new(topic.to_owned(), partition, TEXT_BYTES_MAX, usize::MAX);
+        let decoded = decode(budget, claim, batches, 0, encoder).await.ok()?;
+        // The memory of a large line covers only one subscriber.
+        decoded.sink.finish(decoded.claim).filter(|lines| !lines.is_large())
+    };
+    let mut parts = encoded.await.map_or_else(Vec::new, |lines| lines.split(PART_BYTES));
+    if parts.last().map(Lines::next_offset) != Some(next_offset) {
         parts.push(Lines::missing(partition, next_offset));
     }
     parts

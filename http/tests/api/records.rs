@@ -92,7 +92,7 @@ impl Reading {
     }
 
     /// The next event with the offsets of its id, and its data, leaving out comments.
-    async fn event(&mut self) -> (String, String) {
+    pub(crate) async fn event(&mut self) -> (String, String) {
         loop {
             let event = self.next("\n\n").await.unwrap();
             let field =

@@ -10,7 +10,10 @@ use tokio::{
     net::{TcpListener, TcpStream},
     time::timeout,
 };
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
+use tokio_tungstenite::{
+    MaybeTlsStream, WebSocketStream, connect_async_with_config,
+    tungstenite::{Message, protocol::WebSocketConfig},
+};
 
 use crate::{records::start, support::Api};
 
@@ -19,15 +22,20 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-async fn connect(api: &Api, query: &str) -> Socket {
+pub(crate) async fn connect(api: &Api, query: &str) -> Socket {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let visitor = Visitor { from: address, is_encrypted: false, certified: None };
     tokio::spawn(axum::serve(listener, api.router.clone().layer(Extension(visitor))).into_future());
-    connect_async(format!("ws://{address}/v1/topics/orders/records{query}")).await.unwrap().0
+    // Larger frames would each be copied into the node's socket.
+    let config = WebSocketConfig::default().max_frame_size(Some(128 << 10));
+    connect_async_with_config(format!("ws://{address}/v1/topics/orders/records{query}"), Some(config), false)
+        .await
+        .unwrap()
+        .0
 }
 
-async fn next(socket: &mut Socket) -> Message {
+pub(crate) async fn next(socket: &mut Socket) -> Message {
     timeout(TIMEOUT, socket.next()).await.unwrap().unwrap().unwrap()
 }
 

@@ -93,6 +93,12 @@ impl Api {
         self.router = quorate_http::router(Arc::new(Open(client)), Settings::default());
     }
 
+    /// Executes all further requests within this memory budget.
+    pub(crate) fn limit_memory(&mut self, bytes_in_flight: usize) {
+        let settings = Settings { bytes_in_flight, ..Settings::default() };
+        self.router = quorate_http::router(Arc::new(Open(self.client.clone())), settings);
+    }
+
     /// Sends a request and returns the response without reading its body, for streams.
     pub(crate) async fn begin(&self, mut request: Request<Body>) -> axum::response::Response {
         let from = SocketAddr::from(([127, 0, 0, 1], 50_000));

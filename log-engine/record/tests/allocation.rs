@@ -19,7 +19,7 @@ use proptest::sample::Index;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
 use quorate_record::{
     BatchBuilder, BatchError, BatchHeader, Codec, Compression, DecodeLimits, HEADER_SIZE, Header, ProducerStamp,
-    Record, RecordsIter, decode_batch, layout,
+    ReadStep, Record, RecordReader, RecordsIter, decode_batch, layout,
 };
 
 const CODECS: [Compression; 3] = [Compression::None, Compression::Lz4, Compression::Zstd];
@@ -227,6 +227,37 @@ fn claims_take_no_memory() {
         assert!(decoded.is_err() || decoded.is_ok_and(|records| records.last().unwrap().is_err()), "{claim}");
         assert!(info.bytes_max <= 8192, "{claim}, {} bytes: {info:?}", batch.len());
         check_bounds(&batch, &limits);
+    }
+}
+
+#[test]
+fn a_record_reader_takes_no_more_than_it_has_reserved_whatever_the_size_of_the_batch() {
+    let many_headers =
+        Record { headers: vec![Header { key: String::new(), value: None }; 20_000], ..Record::default() };
+    for (record, record_count) in
+        [(Record::new(vec![1; 900_000], 7), 20), (Record::default(), 500_000), (many_headers, 50)]
+    {
+        let ours = |compression| build(BatchBuilder::new(compression), &record, record_count);
+        let foreign = |codec| repaired(recompressed(&ours(Compression::None), codec));
+        for batch in [ours(Compression::Lz4), ours(Compression::Zstd), foreign(Codec::Gzip), foreign(Codec::Snappy)] {
+            let (mut reserved, mut count) = (0, 0);
+            let (info, end) = measured(|| {
+                let mut reader = RecordReader::new(batch.clone(), 0, DecodeLimits::default());
+                loop {
+                    match reader.read(|bytes| {
+                        reserved = bytes.max(reserved);
+                        true
+                    }) {
+                        ReadStep::Record { record: read, .. } => count += usize::from(read == record),
+                        end => break end,
+                    }
+                }
+            });
+            let codec = BatchHeader::parse(&batch).unwrap().compression;
+            assert_eq!((end, count), (ReadStep::End, record_count), "{codec}");
+            // A buffer that grows exists twice for a moment.
+            assert!(reserved < 5 << 20 && info.bytes_max <= 2 * reserved as u64, "{codec}: {reserved}, {info:?}");
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use bytes::{BufMut, Bytes};
 use quorate_record::{
     BatchBuilder, BatchError, BatchHeader, BatchLimits, Compression, DecodeLimits, DecodedRecord, ProducerStamp,
-    Record, RecordError, RecordsCheck, decode_batch, validate, validate_of_kafka,
+    ReadStep, Record, RecordError, RecordReader, RecordsCheck, decode_batch, validate, validate_of_kafka,
 };
 
 const LIMITS: DecodeLimits = DecodeLimits { decompressed_bytes_max: 1 << 20, header_count_max: 3 };
@@ -188,4 +188,44 @@ fn header_keys_must_be_text() {
     // A null key.
     let source = RecordError::InvalidLength { field: "header key length", found: -1, remaining: 1 };
     assert_eq!(record_error(1, &[16, 0, 0, 0, 1, 1, 2, 1, 1]), (0, source));
+}
+
+/// Reads a batch to its end, and continues after each undecodable range. Returns the readable offsets, and the ranges
+/// as start, end and cause.
+fn read_skipping(batch: &Bytes) -> (Vec<u64>, Vec<(u64, u64, String)>) {
+    let (mut reader, mut read, mut skipped) = (RecordReader::new(batch.clone(), 0, LIMITS), Vec::new(), Vec::new());
+    loop {
+        match reader.read(|_| true) {
+            ReadStep::Record { offset, .. } => read.push(offset),
+            ReadStep::Undecodable(found) => {
+                reader = RecordReader::new(batch.clone(), found.offsets.end, LIMITS);
+                skipped.push((found.offsets.start, found.offsets.end, found.to_string()));
+            }
+            ReadStep::Denied | ReadStep::End => return (read, skipped),
+        }
+    }
+}
+
+#[test]
+fn a_record_reader_skips_no_more_than_it_must() {
+    let four_headers = |delta: u8| [28, 0, 0, delta << 1, 1, 1, 8, 0, 1, 0, 1, 0, 1, 0, 1];
+    let records = [&record(0)[..], &four_headers(1), &four_headers(2), &record(3), &record(9), &record(5)].concat();
+    for batch in [batch_of(0, 6, &records), batch_of(ZSTD, 6, &zstd::encode_all(&records[..], 3).unwrap())] {
+        let skipped = [
+            (1, 3, "the record has 4 headers, the limit is 3".to_owned()),
+            (4, 6, "the record is malformed (the offset delta is 9, expected 4)".to_owned()),
+        ];
+        assert_eq!(read_skipping(&batch), (vec![0, 3], skipped.to_vec()));
+    }
+    for attributes in [GZIP, SNAPPY, LZ4, ZSTD] {
+        let (read, skipped) = read_skipping(&batch_of(attributes, 6, &records));
+        assert!(
+            read.is_empty() && matches!(&skipped[..], [(0, 6, cause)] if cause.contains("not valid")),
+            "{skipped:?}"
+        );
+    }
+    // A record of 2 MiB follows the first one.
+    let large = [&record(0)[..], &[0x80, 0x80, 0x80, 0x02, 0, 0, 2], &vec![0; 2 << 20]].concat();
+    let (read, skipped) = read_skipping(&batch_of(ZSTD, 3, &zstd::encode_all(&large[..], 3).unwrap()));
+    assert!(read == [0] && matches!(&skipped[..], [(1, 3, cause)] if cause.contains("the limit")), "{skipped:?}");
 }

@@ -198,6 +198,23 @@ fn damage_is_an_error_and_noted() {
 }
 
 #[test]
+fn a_lookup_does_not_decode_headers() {
+    let fixture = Fixture::new(20_000);
+    let mut builder = BatchBuilder::new(Compression::None);
+    builder.push(&Record::new("", 5).with_header("key", ""));
+    builder.push(&Record::new("", 8));
+    let mut payload = builder.build(ProducerStamp::NONE).unwrap().to_vec();
+    let key = payload.windows(3).rposition(|bytes| bytes == b"key").unwrap();
+    payload[key] = 0xff;
+    let crc = crc32c::crc32c(&payload[layout::ATTRIBUTES..]);
+    payload[layout::CRC..layout::ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());
+    fixture
+        .append(vec![Frame { payload: Bytes::from(payload), ..dated(0, 0, &[5, 8], Compression::None, None) }])
+        .unwrap();
+    assert_eq!(find(&fixture, RecordTime::From(6), 0, 1), Some(TimedRecord { offset: 1, timestamp_ms: 8, term: 1 }));
+}
+
+#[test]
 fn a_batch_that_cannot_be_decoded_counts_as_its_header_says() {
     let fixture = Fixture::new(20_000);
     let sound = dated(0, 0, &[5], Compression::None, None);

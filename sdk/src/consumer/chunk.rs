@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_cluster_config::{PartitionId, TopicName};
-use quorate_record::{BatchError, BatchHeader, DecodeLimits, decode_batch, split_batches, verify_crc};
+use quorate_record::{BatchError, BatchHeader, DecodeLimits, ReadStep, RecordReader, split_batches, verify_crc};
 
-use super::handle::ConsumedRecord;
+use super::{handle::ConsumedRecord, unreadable::Unreadable};
 use crate::{error::Error, place::Place};
 
-/// The maximum memory that the records of one compressed batch may take. Kafka's clients limit only the compressed
-/// size.
-const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
+/// The memory of decoded records at which decoding of a chunk stops. A small chunk can hold many batches that each
+/// expand a thousandfold.
+const DECODED_BYTES_MAX: usize = 128 << 20;
 
 /// Whole batches of one partition with consecutive offsets, beginning at or before `offset`.
 #[derive(Debug)]
@@ -26,13 +26,25 @@ pub(super) struct Chunk {
     epochs: Option<(i32, i32)>,
 }
 
-/// The records of a chunk, up to its end or the first corrupt batch.
+/// The first records of a chunk.
 #[derive(Debug)]
 pub(super) struct Decoded {
     pub(super) records: Vec<ConsumedRecord>,
     /// The offset of the next read.
     pub(super) next_offset: u64,
-    pub(super) error: Option<Error>,
+    /// The reason why decoding stopped before the end of the chunk, if it did.
+    pub(super) stop: Option<Stop>,
+}
+
+/// A reason to stop decoding a chunk.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The records have reached their memory limit.
+    Full,
+    /// The next batch was damaged in transit.
+    Corrupt(Error),
+    /// The next records cannot be decoded as they were written.
+    Unreadable(Unreadable),
 }
 
 impl Chunk {
@@ -88,48 +100,30 @@ impl Chunk {
 
     /// The records from the wanted offset on.
     pub(super) fn decode(self, id: PartitionId, topic: &Arc<TopicName>) -> Decoded {
-        let mut records = Vec::new();
-        let mut next_offset = self.offset;
-        let limits = DecodeLimits { decompressed_bytes_max: DECOMPRESSED_BYTES_MAX, ..DecodeLimits::default() };
-        for batch in split_batches(self.batches) {
-            let error = match batch.and_then(|batch| decode_batch(batch, &limits)) {
-                Ok(decoded) => decode_into(&mut records, id, topic, &mut next_offset, decoded),
-                Err(error) => Err(error),
-            };
-            if let Err(error) = error {
-                let error = Some(corrupt(&self.place, next_offset, &error));
-                return Decoded { records, next_offset, error };
+        let mut reader = RecordReader::new(self.batches, self.offset, DecodeLimits::of_readers());
+        let (mut records, mut next_offset, mut bytes) = (Vec::new(), self.offset, 0);
+        let stop = loop {
+            if bytes >= DECODED_BYTES_MAX && next_offset < self.next_offset {
+                break Some(Stop::Full);
             }
-        }
-        Decoded { records, next_offset: self.next_offset, error: None }
+            match reader.read(|_| true) {
+                ReadStep::Record { offset, record, memory_size } => {
+                    (next_offset, bytes) = (offset + 1, bytes + size_of::<ConsumedRecord>() + memory_size);
+                    records.push(ConsumedRecord { topic: Arc::clone(topic), partition: id.index, offset, record, id });
+                }
+                ReadStep::Undecodable(found) if matches!(found.cause, BatchError::CrcMismatch { .. }) => {
+                    break Some(Stop::Corrupt(corrupt(&self.place, next_offset, &found.cause)));
+                }
+                ReadStep::Undecodable(found) => break Some(Stop::Unreadable(Unreadable::new(topic, id, found))),
+                ReadStep::Denied | ReadStep::End => break None,
+            }
+        };
+        Decoded { records, next_offset, stop }
     }
-}
-
-fn decode_into(
-    records: &mut Vec<ConsumedRecord>,
-    id: PartitionId,
-    topic: &Arc<TopicName>,
-    next_offset: &mut u64,
-    decoded: quorate_record::RecordsIter,
-) -> Result<(), BatchError> {
-    for record in decoded {
-        let record = record?;
-        let offset = u64::try_from(record.offset).unwrap_or(0);
-        if offset >= *next_offset {
-            *next_offset = offset + 1;
-            let (topic, partition, record) = (Arc::clone(topic), id.index, record.record);
-            records.push(ConsumedRecord { topic, partition, offset, record, id });
-        }
-    }
-    Ok(())
 }
 
 fn corrupt(place: &Place, offset: u64, error: &BatchError) -> Error {
-    let mut reason = error.to_string();
-    if let Some(source) = std::error::Error::source(error) {
-        reason = format!("{reason}: {source}");
-    }
-    Error::Corrupt { place: Box::new(place.clone()), offset, reason }
+    Error::Corrupt { place: Box::new(place.clone()), offset, reason: error.to_string() }
 }
 
 #[cfg(test)]
@@ -165,7 +159,7 @@ mod tests {
         let decoded = decode(Chunk::check(Box::default(), 11, batches.into()).unwrap());
         assert_eq!(offsets(&decoded), [11, 12, 13, 14]);
         assert_eq!(decoded.records[0].record.value.as_deref(), Some(b"11".as_slice()));
-        assert_eq!((decoded.next_offset, decoded.error), (15, None));
+        assert_eq!((decoded.next_offset, decoded.stop), (15, None));
     }
 
     #[test]
@@ -180,7 +174,7 @@ mod tests {
             end += 3;
         }
         let decoded = decode(Chunk::check(Box::default(), 0, batches.into()).unwrap());
-        assert_eq!((end, &decoded.error), (3 * 39, &None));
+        assert_eq!((end, &decoded.stop), (3 * 39, &None));
         assert!(offsets(&decoded).into_iter().eq(0..end.cast_unsigned()));
         let is_whole = |record: &ConsumedRecord| {
             let number = record.offset % 3;
@@ -208,8 +202,18 @@ mod tests {
         let check = || Chunk::check(Box::default(), 0, batches.clone().into()).unwrap();
         let decoded = decode(check());
         assert_eq!((offsets(&decoded), decoded.next_offset), (vec![0, 1], 2));
-        assert!(matches!(decoded.error, Some(Error::Corrupt { offset: 2, .. })));
+        assert!(matches!(decoded.stop, Some(Stop::Corrupt(Error::Corrupt { offset: 2, .. }))));
         assert!(matches!(check().verified(), Err(Error::Corrupt { offset: 2, .. })));
+    }
+
+    #[test]
+    fn decoding_stops_once_the_records_take_too_much_memory() {
+        let mut builder = BatchBuilder::new(Compression::Zstd);
+        builder.push(&Record::new(vec![0; DECODED_BYTES_MAX / 16], 0));
+        let batch = builder.build(ProducerStamp::NONE).unwrap();
+        let batches = (0..100).flat_map(|offset| [&stamp(&batch, offset, 1)[..], &batch[UNPROTECTED_SIZE..]].concat());
+        let decoded = decode(Chunk::check(Box::default(), 0, batches.collect()).unwrap());
+        assert_eq!((decoded.records.len(), decoded.next_offset, decoded.stop), (16, 16, Some(Stop::Full)));
     }
 
     #[test]

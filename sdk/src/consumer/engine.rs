@@ -19,10 +19,11 @@ use tokio::{
 
 use super::{
     builder::FetchSettings,
-    chunk::Chunk,
+    chunk::{Chunk, Stop},
     fetch_task::{FetchTask, Fetched, divided_wait},
     handle::ConsumedRecord,
     partition_watcher::PartitionWatcher,
+    unreadable::Unreadable,
 };
 use crate::{client::Client, error::Error, routing::ReplicaChoice};
 
@@ -49,6 +50,8 @@ pub(crate) struct Engine {
     watcher: Option<PartitionWatcher>,
     /// Partitions in which an unsafe recovery lost records that were already returned to the caller.
     lost: BTreeSet<PartitionId>,
+    /// The records that made the last call fail.
+    unreadable: Option<Unreadable>,
 }
 
 /// The range of a partition to read.
@@ -119,6 +122,7 @@ impl Engine {
             ready,
             watcher: None,
             lost: BTreeSet::new(),
+            unreadable: None,
         }
     }
 
@@ -181,6 +185,23 @@ impl Engine {
     /// Returns the partitions in which an unsafe recovery lost already returned records, since the last call.
     pub(crate) fn take_lost(&mut self) -> BTreeSet<PartitionId> {
         std::mem::take(&mut self.lost)
+    }
+
+    /// Returns the records that made the last call fail, while their partition is still positioned at them.
+    pub(crate) fn unreadable(&self) -> Option<&Unreadable> {
+        self.unreadable.as_ref().filter(|found| self.position(found.partition) == Some(found.offsets.start))
+    }
+
+    /// Forgets the failure of the last call.
+    pub(crate) fn forget_unreadable(&mut self) {
+        self.unreadable = None;
+    }
+
+    /// Continues after the records that made the last call fail.
+    pub(crate) fn skip_unreadable(&mut self) -> Option<Unreadable> {
+        let found = self.unreadable()?.clone();
+        self.partitions.get_mut(&found.partition)?.advance(found.offsets.end);
+        self.unreadable.take()
     }
 
     /// The next offset that is handed out.
@@ -251,12 +272,18 @@ impl Engine {
         if let Some(end) = assigned.end {
             decoded.records.truncate(decoded.records.partition_point(|record| record.offset < end));
         }
-        // Return the records before the corruption first; the next call reports the error.
-        if let Some(error) = decoded.error {
+        if decoded.stop.is_some() {
+            // The rest of the chunk is fetched again.
             (assigned.task, assigned.read_epoch) = (None, None);
-            if decoded.records.is_empty() {
-                return Err(error);
+        }
+        // Return the records before a failure first; the next call reports it.
+        match decoded.stop.filter(|_| decoded.records.is_empty()) {
+            Some(Stop::Corrupt(error)) => return Err(error),
+            Some(Stop::Unreadable(found)) => {
+                let remedy = format!("call skip_unreadable, or seek to offset {}", found.offsets.end);
+                return Err(self.unreadable.insert(found).error(&remedy));
             }
+            Some(Stop::Full) | None => {}
         }
         self.ready = decoded.records.into_iter();
         Ok(())
@@ -282,6 +309,7 @@ impl Engine {
 
     /// The next chunk that is not out of date, or `None` once all is read.
     fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<(PartitionId, Chunk), Error>>> {
+        self.forget_unreadable();
         while let Some((new, topic)) = self.watcher.as_mut().and_then(|watcher| watcher.poll_new(context)) {
             for partition in new {
                 self.add(

@@ -14,7 +14,7 @@ use quorate_cluster_config::{PartitionId, PartitionIndex, TopicId, TopicName};
 use quorate_protocol::{ErrorCode, OffsetQuery};
 use quorate_record::Record;
 
-use super::{builder::OFFSETS_IN_FLIGHT_MAX, chunk::Chunk, engine::Engine, position::Position};
+use super::{builder::OFFSETS_IN_FLIGHT_MAX, chunk::Chunk, engine::Engine, position::Position, unreadable::Unreadable};
 use crate::{error::Error, place::Place, time::bounded};
 
 /// A record with its topic, partition and offset.
@@ -76,7 +76,8 @@ impl Consumer {
     /// The error of a single partition, such as [`Error::OffsetOutOfRange`] if the next record was deleted before it
     /// was read, or [`Error::TimedOut`] while the partition has no leader. The next poll retries. A partition that is
     /// read from [`Position::First`] does not report deleted records before it has returned any: it starts at the first
-    /// remaining record.
+    /// remaining record. Records that cannot be decoded fail every poll of their partition until they are
+    /// [skipped](Self::skip_unreadable).
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumedRecord>, Error> {
         self.engine.next_records(Instant::now() + bounded(timeout)).await
     }
@@ -111,6 +112,18 @@ impl Consumer {
         self.engine.hand_out(partition, verified.as_ref().ok().map(|(_, next_offset)| *next_offset));
         let partition = partition.index;
         verified.map(|(batches, next_offset)| RawBatches { partition, batches, next_offset })
+    }
+
+    /// Returns the records that cannot be decoded, if the last poll failed because of them.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<&Unreadable> {
+        self.engine.unreadable()
+    }
+
+    /// Skips and returns the records that cannot be decoded, if the last poll failed because of them. All records before
+    /// them have been returned. After any other result, it does nothing and returns `None`.
+    pub fn skip_unreadable(&mut self) -> Option<Unreadable> {
+        self.engine.skip_unreadable()
     }
 
     /// Returns true if all partitions have been read up to their end positions.

@@ -12,6 +12,7 @@ mod position;
 mod read;
 mod recovered;
 mod time_kind;
+mod unreadable;
 
 pub use builder::ConsumerBuilder;
 pub(crate) use builder::{FetchSettings, OFFSETS_IN_FLIGHT_MAX};
@@ -21,3 +22,4 @@ pub use handle::{ConsumedRecord, Consumer, RawBatches};
 pub use position::{OnTruncated, Position};
 pub use read::{ReadBatches, ReadRecords};
 pub use time_kind::TimeKind;
+pub use unreadable::Unreadable;

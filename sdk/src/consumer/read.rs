@@ -10,7 +10,7 @@ use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ServeFrom, TopicInf
 
 use super::{
     builder::FetchSettings,
-    chunk::Chunk,
+    chunk::{Chunk, Stop},
     handle::{ConsumedRecord, RawBatches},
 };
 use crate::{
@@ -46,6 +46,8 @@ impl Client {
     /// [`Error::OffsetOutOfRange`] if the record was deleted or the partition ends before the offset;
     /// [`Error::InvalidArgument`] if `bytes` is not between 1 and `FETCH_BYTES_MAX`; [`Error::Refused`] with
     /// [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader before the timeout.
+    /// For [`Unreadable`](crate::Unreadable) records, the message gives the offset at which to continue. To obtain it as a
+    /// number, pass the result of [`read_raw`](Self::read_raw) to a [`RecordReader`](crate::RecordReader).
     pub async fn read(
         &self,
         topic: &TopicInfo,
@@ -56,9 +58,10 @@ impl Client {
         let (chunk, end_offset) = self.read_chunk(topic, partition, offset, bytes).await?;
         let id = PartitionId { topic: topic.id, index: partition };
         let decoded = chunk.decode(id, &Arc::new(topic.name.clone()));
-        match decoded.error {
-            // Return the records before the corruption first; the next read reports the error.
-            Some(error) if decoded.records.is_empty() => Err(error),
+        // Return the records before a failure first; the next read reports it.
+        match decoded.stop.filter(|_| decoded.records.is_empty()) {
+            Some(Stop::Corrupt(error)) => Err(error),
+            Some(Stop::Unreadable(found)) => Err(found.error(&format!("continue at offset {}", found.offsets.end))),
             _ => Ok(ReadRecords { records: decoded.records, next_offset: decoded.next_offset, end_offset }),
         }
     }

@@ -21,7 +21,7 @@ use super::{
     membership::{Membership, Shared},
 };
 use crate::{
-    consumer::{ConsumedRecord, Engine, OFFSETS_IN_FLIGHT_MAX, Position, not_read},
+    consumer::{ConsumedRecord, Engine, OFFSETS_IN_FLIGHT_MAX, Position, Unreadable, not_read},
     error::Error,
     time::bounded,
 };
@@ -103,6 +103,7 @@ impl GroupConsumer {
     /// or of a commit under [`CommitMode::AfterProcessing`]. The next poll retries.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumedRecord>, Error> {
         self.note_processed();
+        self.engine.forget_unreadable();
         let deadline = Instant::now() + bounded(timeout);
         loop {
             if self.follow().await? {
@@ -138,6 +139,7 @@ impl GroupConsumer {
 
     async fn next_record(&mut self) -> Result<ConsumedRecord, Error> {
         self.note_processed();
+        self.engine.forget_unreadable();
         let record = loop {
             let shared = Arc::clone(self.shared());
             // Between the records of one fetch there is seldom other work, so skip it.
@@ -161,6 +163,20 @@ impl GroupConsumer {
         };
         self.handed_out.insert(record.id, record.offset + 1);
         Ok(record)
+    }
+
+    /// Returns the records that cannot be decoded, if the last poll failed because of them.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<&Unreadable> {
+        self.engine.unreadable()
+    }
+
+    /// Like [`Consumer::skip_unreadable`](crate::Consumer::skip_unreadable). The skipped records count as returned, so
+    /// they are committed like the records of a poll, and no other member encounters them again.
+    pub fn skip_unreadable(&mut self) -> Option<Unreadable> {
+        let skipped = self.engine.skip_unreadable()?;
+        self.handed_out.insert(skipped.partition, skipped.offsets.end);
+        Some(skipped)
     }
 
     /// Returns the partitions currently assigned to this member.

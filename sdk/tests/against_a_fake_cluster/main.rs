@@ -22,3 +22,4 @@ mod reading;
 mod recovered;
 mod releasing;
 mod trimming;
+mod unreadable;

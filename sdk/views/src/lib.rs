@@ -14,6 +14,7 @@ mod newest;
 mod node;
 mod record;
 mod record_parser;
+mod record_pieces;
 mod recovery;
 mod replica;
 mod reset;

@@ -65,7 +65,14 @@ impl GroupRead<'_> {
         let is_endless = self.is_endless;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
-            let records = member.poll(POLL_INTERVAL).await?;
+            let records = match member.poll(POLL_INTERVAL).await {
+                Ok(records) => records,
+                Err(error) => {
+                    self.skip_unreadable(error, member, writer).await?;
+                    idle = Duration::ZERO;
+                    continue;
+                }
+            };
             self.ends.update(context, &records).await?;
             let mut written = None;
             for record in &records {
@@ -110,6 +117,26 @@ impl GroupRead<'_> {
                     crate::commands::group::last_argument(self.group)
                 )));
             }
+        }
+        Ok(())
+    }
+
+    /// Handles the `error` of a poll. Succeeds if unreadable records caused it, and they are skipped or lie past the end.
+    async fn skip_unreadable(
+        &self,
+        error: quorate::Error,
+        member: &mut GroupConsumer,
+        writer: &mut RecordWriter,
+    ) -> Result<(), Failure> {
+        let Some(found) = member.unreadable().cloned() else { return Err(error.into()) };
+        let end = if self.is_endless { u64::MAX } else { self.ends.of(found.partition.index) };
+        if found.offsets.start < end {
+            writer.report_skip(&found)?;
+            member.skip_unreadable();
+            commit(member, (found.partition, found.offsets.end)).await?;
+        }
+        if found.offsets.end >= end {
+            member.pause(found.partition)?;
         }
         Ok(())
     }

@@ -86,6 +86,9 @@ pub(crate) struct ConsumeArgs {
     /// Wait for new records after reaching the end
     #[arg(long, short)]
     follow: bool,
+    /// Skip records that cannot be decoded, and report their offsets on stderr
+    #[arg(long)]
+    skip_unreadable: bool,
     /// Output format of each record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
@@ -114,6 +117,7 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     let waits = args.until.is_none() && (args.follow || args.count.is_some());
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
     let mut writer = RecordWriter::new(topic.to_string(), format, args.count)?;
+    writer.skips_unreadable = args.skip_unreadable;
     if let Some(group) = &args.group {
         let read = GroupRead {
             group,
@@ -200,8 +204,7 @@ async fn follow(
 ) -> Result<(), Failure> {
     let mut idle = Duration::ZERO;
     while !writer.is_full() {
-        let records = poll(consumer, writer).await?;
-        idle = idle_after(idle, &records);
+        let records = poll(consumer, writer, &mut idle).await?;
         if !patient && idle >= context.timeout() {
             return Err(Failure::message(format!(
                 "no records received for {}, the topic has fewer records than --count requests, add --follow to wait \
@@ -234,8 +237,7 @@ async fn read_until_end(
             consumer.pause(range.partition)?;
         }
         let Some(&waiting_for) = ends.ranges.first() else { break };
-        let records = poll(consumer, writer).await?;
-        idle = idle_after(idle, &records);
+        let records = poll(consumer, writer, &mut idle).await?;
         if !patient && idle >= context.timeout() {
             return Err(Failure::message(format!(
                 "no records received from partition {} for {} although it has records up to offset {}, check `quorate \
@@ -255,21 +257,29 @@ async fn read_until_end(
     Ok(())
 }
 
-/// Returns the time since the last record arrived. Counts polling time, not wall-clock time, so that time spent
-/// suspended is excluded.
-fn idle_after(idle: Duration, polled: &[ConsumedRecord]) -> Duration {
-    if polled.is_empty() { idle + POLL_WAIT } else { Duration::ZERO }
-}
-
-/// Returns the next records. If none are ready, flushes the output first so that the reader sees it.
-async fn poll(consumer: &mut Consumer, writer: &mut RecordWriter) -> Result<Vec<ConsumedRecord>, Failure> {
-    let polled = consumer.poll(POLL_WAIT);
-    tokio::pin!(polled);
-    if let std::task::Poll::Ready(records) = futures::poll!(&mut polled) {
-        return Ok(records?);
-    }
-    writer.flush()?;
-    Ok(polled.await?)
+/// Returns the next records, or none after unreadable records were skipped. If none are ready, flushes the output first
+/// so that the reader sees it. Updates `idle`, the time since the last record arrived.
+async fn poll(
+    consumer: &mut Consumer,
+    writer: &mut RecordWriter,
+    idle: &mut Duration,
+) -> Result<Vec<ConsumedRecord>, Failure> {
+    let polled = {
+        let mut polled = std::pin::pin!(consumer.poll(POLL_WAIT));
+        match futures::poll!(&mut polled) {
+            std::task::Poll::Ready(polled) => polled,
+            std::task::Poll::Pending => {
+                writer.flush()?;
+                polled.await
+            }
+        }
+    };
+    // Counts polling time, not wall-clock time, so that time spent suspended is excluded.
+    *idle = if polled.as_ref().is_ok_and(Vec::is_empty) { *idle + POLL_WAIT } else { Duration::ZERO };
+    polled.or_else(|error| {
+        writer.report_skip(&consumer.skip_unreadable().ok_or(error)?)?;
+        Ok(Vec::new())
+    })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, Position, TopicInfo};
+use quorate::{Client, DecodeLimits, OffsetQuery, Position, ReadStep, RecordReader, TopicInfo};
 use quorate_cluster_config::TopicName;
 use quorate_views::{NewestError, ResetOffsets, newest_offsets};
 
@@ -90,10 +90,21 @@ async fn newest(client: &Client, topic: &TopicInfo, partitions: &[u32], count: u
     let read_times = async |partition, mut left: std::ops::Range<u64>| {
         let mut times = Vec::new();
         while !left.is_empty() {
-            let read = client.read(topic, partition, left.start, READ_BYTES).await?;
-            let wanted = read.records.iter().filter(|consumed| consumed.offset < left.end);
-            times.extend(wanted.map(|consumed| consumed.record.timestamp_ms));
-            left.start = if read.records.is_empty() { left.end } else { read.next_offset };
+            let batches = client.read_raw(topic, partition, left.start, READ_BYTES).await?.raw.batches;
+            if batches.is_empty() {
+                break;
+            }
+            let mut reader = RecordReader::new(batches, left.start, DecodeLimits::of_readers());
+            while !left.is_empty() {
+                let (end, time) = match reader.read(|_| true) {
+                    ReadStep::Record { offset, record, .. } => (offset + 1, record.timestamp_ms),
+                    // They count as new, so that the read reports them.
+                    ReadStep::Undecodable(found) => (found.offsets.end.min(left.end), i64::MAX),
+                    ReadStep::Denied | ReadStep::End => break,
+                };
+                times.extend((left.start..end).map(|_| time));
+                left.start = end;
+            }
         }
         Ok::<_, Failure>(times)
     };

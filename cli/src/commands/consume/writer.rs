@@ -2,10 +2,10 @@
 
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 
-use quorate::ConsumedRecord;
+use quorate::{ConsumedRecord, Unreadable};
 use quorate_views::RecordView;
 
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
 
 const BUFFER_BYTES: usize = 256 * 1024;
@@ -19,6 +19,8 @@ pub(super) struct RecordWriter {
     wanted: Option<u64>,
     /// True if stdout is a terminal. Files and pipes receive the records byte for byte, except as CSV.
     is_terminal: bool,
+    /// True with `--skip-unreadable`.
+    pub(super) skips_unreadable: bool,
     out: BufWriter<StdoutLock<'static>>,
 }
 
@@ -29,7 +31,7 @@ impl RecordWriter {
         let is_terminal = out.is_terminal();
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         out.write_all(format.header()).map_err(Failure::Output)?;
-        Ok(Self { topic, format, wanted, is_terminal, out })
+        Ok(Self { topic, format, wanted, is_terminal, skips_unreadable: false, out })
     }
 
     /// Whether all wanted records are written.
@@ -46,6 +48,16 @@ impl RecordWriter {
         };
         written.map_err(Failure::Output)?;
         self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));
+        Ok(())
+    }
+
+    /// Reports that unreadable records are skipped, or fails if that is not allowed.
+    pub(super) fn report_skip(&mut self, unreadable: &Unreadable) -> Result<(), Failure> {
+        if !self.skips_unreadable {
+            return Err(unreadable.error("add --skip-unreadable to continue with the next record").into());
+        }
+        self.flush()?;
+        warn(&format!("skipped {unreadable}"));
         Ok(())
     }
 

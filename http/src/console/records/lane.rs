@@ -6,6 +6,8 @@
 
 use std::{collections::VecDeque, ops::Range};
 
+use quorate::Unreadable;
+
 use super::row::Row;
 
 /// The cursor offset of a partition that has not reported its end offset. The next page queries it again.
@@ -32,6 +34,8 @@ pub(super) struct Lane {
     reached_ms: Option<i64>,
     /// The reason why the partition is currently unreadable.
     pub(super) trouble: Option<String>,
+    /// The scanned records that cannot be decoded.
+    pub(super) unreadable: Vec<Unreadable>,
     /// True if the end offset is known. Otherwise the partition may hold any number of records.
     has_end: bool,
     /// The number of records to scan next.
@@ -52,7 +56,8 @@ pub(super) enum Next {
 
 impl Lane {
     pub(super) fn new(partition: u32, left: Range<u64>, step: u64) -> Self {
-        Self { partition, left, rows: VecDeque::new(), reached_ms: None, trouble: None, has_end: true, step }
+        let (rows, unreadable) = (VecDeque::new(), Vec::new());
+        Self { partition, left, rows, reached_ms: None, trouble: None, unreadable, has_end: true, step }
     }
 
     /// Creates a lane for a partition whose end offset is unavailable.

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicRight};
+use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicRight, Unreadable};
 
 use super::{
     cursor::Cursor,
@@ -16,7 +16,7 @@ use super::{
     paths,
     plan::{Begin, Plan},
     row,
-    scan::{Found, MEMORY_BYTES, PAGE, Scan},
+    scan::{Found, PAGE, Scan},
     search::{self, Search},
 };
 use crate::{
@@ -36,7 +36,7 @@ use crate::{
 
 /// The maximum time that a search waits for a slot.
 const TURN_TIME: Duration = Duration::from_secs(10);
-/// The maximum number of unavailable partitions that are listed.
+/// The maximum number of unavailable partitions, or ranges of unreadable records, that are listed.
 const NAMED_MAX: usize = 10;
 
 pub(super) async fn show(
@@ -80,13 +80,13 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         })?),
         false => None,
     };
-    let _memory = shared.read_bytes.claim(MEMORY_BYTES).await?;
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
     let plan = Plan::new(&caller.client, topic, &search, in_all, by, begin).await?;
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
-    let scan = Scan { client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
+    let budget = &shared.read_bytes;
+    let scan = Scan { budget, client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
     let found = scan.page(lanes, &before).await;
     let address = |name: &str, cursor: &Cursor| {
         let (all, by) = (if in_all { "&all" } else { "" }, if by == TimeKind::Arrival { "&by=arrival" } else { "" });
@@ -100,6 +100,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     Ok(html! {
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
         (troubles(&found.troubles))
+        (unreadable(&found.unreadable))
         section #found {
             p #progress role="status" { (said(&search, by, walk, &found, is_first_page)) }
             (row::table(&topic.name, &found.rows, "Records"))
@@ -149,7 +150,7 @@ fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page:
                 (number(looked)) " of " (count(looked + found.left, "record")) " scanned, "
                 strong { (number(found_until_now)) " found" } " so far."
             },
-            _ if found.rows.is_empty() && !found.troubles.is_empty() => {},
+            _ if found.rows.is_empty() && !(found.troubles.is_empty() && found.unreadable.is_empty()) => {},
             (Search::Newest, _) if found.rows.is_empty() => "No records yet.",
             (Search::Time { ms }, Walk::Forward) => {
                 @if !found.rows.is_empty() { "Records" } @else if found.left > 0 { "So far, no records" } @else { "No records" }
@@ -191,6 +192,25 @@ fn troubles(troubles: &[(PartitionIndex, String)]) -> Markup {
                 @for (at, partition) in partitions.iter().take(NAMED_MAX).enumerate() { @if at > 0 { ", " } (partition) }
                 @if partitions.len() > NAMED_MAX { " and " (partitions.len() - NAMED_MAX) " more" }
                 ": " (text(why))
+            }
+        }
+    }
+}
+
+/// Lists the records that the scan skipped because they cannot be decoded.
+fn unreadable(found: &[Unreadable]) -> Markup {
+    let mut sorted: Vec<&Unreadable> = found.iter().collect();
+    sorted.sort_by_key(|found| (found.partition.index, found.offsets.start));
+    // Each block that overlaps a range reports it from its own start on.
+    sorted.dedup_by_key(|found| (found.partition.index, found.offsets.end));
+    html! {
+        @for found in sorted.iter().take(NAMED_MAX) {
+            p.problem role="alert" { "Skipped unreadable " (text(&found.to_string())) "." }
+        }
+        @if sorted.len() > NAMED_MAX {
+            p.problem role="alert" {
+                "Skipped " (count((sorted.len() - NAMED_MAX) as u64, "more range")) " of unreadable records. "
+                code { "quorate consume --skip-unreadable" } " lists them all."
             }
         }
     }

@@ -1,12 +1,13 @@
 //! The detail page of a record.
 
 use axum::{
+    body::to_bytes,
     extract::{Path, State},
     http::{HeaderMap, StatusCode},
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{Header, PartitionIndex, Record, TopicName, limits::BATCH_BYTES_MAX};
+use quorate::{Header, PartitionIndex, Record, TopicName, limits::RECORD_BYTES_MAX};
 
 use super::{
     paths,
@@ -15,6 +16,7 @@ use super::{
 };
 use crate::{
     Shared,
+    budget::{ReadersClaim, exhausted},
     caller::Caller,
     console::{
         display::{number, size, when},
@@ -24,11 +26,13 @@ use crate::{
     },
     problem::Problem,
     proxy,
-    records::records,
+    records::{Fetch, FetchError, OneRecord, unreadable},
 };
 
-/// A record and its position. It keeps its whole decompressed batch in memory, so it is rendered immediately and
-/// dropped.
+/// The maximum number of headers that are shown.
+const HEADERS_SHOWN_MAX: usize = 200;
+
+/// A record and its position.
 #[derive(Debug)]
 struct Found {
     topic: TopicName,
@@ -44,10 +48,25 @@ pub(super) async fn show(
     headers: HeaderMap,
     fields: Fields,
 ) -> Response {
-    let found = find(&shared, &caller, &topic, partition, offset).await;
-    let page = found
-        .map(|found| topics::page(&caller, &found.topic, Tab::Records, content(&found, &caller, &headers, &fields)));
+    let page = async {
+        let (found, claim) = find(&shared, &caller, &topic, partition, offset).await?;
+        let page = topics::page(&caller, &found.topic, Tab::Records, content(&found, &caller, &headers, &fields));
+        drop(found);
+        within_budget(page, claim).await
+    };
+    let page = page.await;
     layout::page_or_problem(&caller, Section::Topics, page)
+}
+
+/// Moves the reservation of a record to its page, which can be many times as large.
+async fn within_budget(page: Response, mut claim: ReadersClaim) -> Result<Response, Problem> {
+    let (head, body) = page.into_parts();
+    let body = to_bytes(body, usize::MAX).await.map_err(|error| Problem::internal(error.to_string()))?;
+    if !claim.try_grow(body.len()) {
+        return Err(exhausted());
+    }
+    claim.shrink(body.len());
+    Ok(Response::from_parts(head, claim.hold(body).into()))
 }
 
 async fn find(
@@ -56,19 +75,22 @@ async fn find(
     topic: &str,
     partition: PartitionIndex,
     offset: u64,
-) -> Result<Found, Problem> {
+) -> Result<(Found, ReadersClaim), Problem> {
     let topic = caller.client.topic(&named(topic)?).await?;
-    let _memory = shared.read_bytes.claim(BATCH_BYTES_MAX).await?;
-    // One byte is the whole batch with the record.
-    let read = caller.client.read_raw(&topic, partition, offset, 1).await?;
+    let fetch = Fetch::of_record(&shared.read_bytes, &caller.client, &topic, partition, offset);
+    let decoded = match fetch.run(OneRecord::default(), RECORD_BYTES_MAX).await {
+        Ok(fetched) => fetched.decoded,
+        Err(FetchError::Unreadable(found)) => {
+            let next = found.offsets.end;
+            let link = paths::record(&topic.name, partition, next);
+            return Err(unreadable(&found, &format!("continue at offset {next}"), link, None));
+        }
+        Err(FetchError::Client(error)) => return Err(error.into()),
+        Err(FetchError::Problem(problem)) => return Err(problem),
+    };
     let topic = topic.name;
-    match records(read.raw.batches, offset).next() {
-        Some(Ok(record)) => Ok(Found { topic, partition, offset, record }),
-        Some(Err(error)) => Err(Problem::new(
-            StatusCode::BAD_GATEWAY,
-            "corrupt-batch",
-            format!("record {partition}@{offset} cannot be read: {error}"),
-        )),
+    match decoded.sink.0 {
+        Some(record) => Ok((Found { topic, partition, offset, record }, decoded.claim)),
         None => Err(Problem::new(
             StatusCode::NOT_FOUND,
             "unknown-record",
@@ -97,10 +119,13 @@ fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields)
                 dt { "Timestamp" } dd { (when(record.timestamp_ms)) }
                 dt { "Key" }
                 dd.mono { (part(record.key.as_deref())) }
-                @for Header { key, value } in &record.headers {
+                @for Header { key, value } in record.headers.iter().take(HEADERS_SHOWN_MAX) {
                     dt { "Header " (part(Some(key.as_bytes()))) }
                     dd.mono { (part(value.as_deref())) }
                 }
+            }
+            @if record.headers.len() > HEADERS_SHOWN_MAX {
+                p.note { "Only the first " (HEADERS_SHOWN_MAX) " of " (number(record.headers.len() as u64)) " headers are shown." }
             }
         }
         (value_of(found, record, fields))
@@ -139,7 +164,7 @@ fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
                 span.muted { (size(value.len() as u64)) }
                 div.row {
                     // The clipboard holds text: other bytes would be changed.
-                    @if str::from_utf8(value).is_ok() {
+                    @if value.len() <= RECORD_BYTES_MAX && str::from_utf8(value).is_ok() {
                         button.quiet type="button" hidden data-copy=(paths::value(topic, partition, offset)) { "Copy" }
                     }
                     a.button.quiet href=(paths::value(topic, partition, offset)) download { "Download" }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use quorate::{Client, Error, Record, TopicInfo};
+use quorate::{Client, Error, Record, TopicInfo, Unreadable};
 
 use super::{
     cursor::Cursor,
@@ -17,7 +17,10 @@ use super::{
     row::Row,
     throttle::Throttle,
 };
-use crate::records::records;
+use crate::{
+    budget::ReadersBudget,
+    records::{Added, Fetch, FetchError, Memory, Sink},
+};
 
 /// The number of records per page.
 pub(super) const PAGE: usize = 50;
@@ -35,10 +38,10 @@ const FEW_BYTES: usize = 64 << 10;
 const DECOMPRESSED_BYTES: u64 = 32 << 20;
 /// The cost charged for an empty record.
 const RECORD_BYTES_MIN: u64 = 8;
+/// The cost charged for a range of records that cannot be decoded.
+const UNREADABLE_BYTES: u64 = 128 << 10;
 /// A block larger than this is abandoned for a smaller one, so that the time limit is checked in between.
 const BLOCK_BYTES_MAX: u64 = 4 * READ_BYTES as u64;
-/// The maximum read memory of a page.
-pub(super) const MEMORY_BYTES: usize = AT_ONCE * READ_BYTES;
 /// The maximum number of records scanned before switching to another partition.
 const STEP_MAX: u64 = 100_000;
 
@@ -52,11 +55,14 @@ pub(super) struct Found {
     pub(super) left: u64,
     /// Partitions that cannot be read now, and why.
     pub(super) troubles: Vec<(u32, String)>,
+    /// The scanned records that cannot be decoded.
+    pub(super) unreadable: Vec<Unreadable>,
 }
 
 /// Reads records.
 #[derive(Debug)]
 pub(super) struct Scan<'a> {
+    pub(super) budget: &'a ReadersBudget,
     pub(super) client: &'a Client,
     pub(super) topic: &'a TopicInfo,
     pub(super) walk: Walk,
@@ -100,8 +106,9 @@ impl Scan<'_> {
             looked: counts * (before.looked + left_before.saturating_sub(left)),
             found: counts * (before.found + rows.len() as u64),
         };
+        let unreadable = lanes.iter_mut().flat_map(|lane| std::mem::take(&mut lane.unreadable)).collect();
         let troubles = lanes.into_iter().filter_map(|lane| Some((lane.partition, lane.trouble?))).collect();
-        Found { rows, until, left, troubles }
+        Found { rows, until, left, troubles, unreadable }
     }
 
     /// Scans the next block of a lane.
@@ -115,6 +122,8 @@ impl Scan<'_> {
                     let records = (looked.record_count * READ_BYTES as u64 / looked.bytes.max(1)).max(looked.at_once);
                     lane.step = (records / 10 * 9).clamp(PAGE as u64, STEP_MAX);
                 }
+                lane.unreadable
+                    .extend(looked.unreadable.into_iter().filter(|found| found.offsets.end > looked.at.start));
                 lane.take(self.walk, looked.at, looked.edge_ms, looked.rows);
             }
             Err(why) => lane.trouble = Some(why),
@@ -126,34 +135,32 @@ impl Scan<'_> {
         // Without a filter, a page needs few bytes, and reading more would be wasted.
         let bytes = if *self.wanted == Filter::All { FEW_BYTES } else { READ_BYTES };
         while looked.at.end < block.end {
-            let from = looked.at.end;
-            let read = self.client.read_raw(self.topic, partition, from, bytes);
-            let read = match tokio::time::timeout(READ_TIME, read).await {
-                Ok(Ok(read)) => read.raw,
+            let Self { budget, client, topic, walk, .. } = *self;
+            let (from, bytes_before) = (looked.at.end, looked.bytes);
+            let fetch = Fetch { budget, client, topic, partition, from, bytes, timeout: Some(READ_TIME) };
+            let wanted = self.wanted.clone();
+            let sink = BlockSink { looked: looked.clone(), partition, end: block.end, wanted, walk, bytes_before };
+            match fetch.run(sink, bytes).await {
+                Ok(fetched) if fetched.decoded.count == 0 => looked.at.end = block.end,
+                Ok(fetched) => {
+                    looked = fetched.decoded.sink.looked;
+                    if looked.at.end == fetched.next_offset.min(block.end) {
+                        looked.at_once = looked.at_once.max(fetched.next_offset - from);
+                    }
+                }
                 // Retention deleted these records during the scan.
-                Ok(Err(Error::OffsetOutOfRange { offset, log_start_offset, .. })) if offset < log_start_offset => {
+                Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, .. }))
+                    if from < log_start_offset =>
+                {
                     looked.at.end = log_start_offset.min(block.end);
-                    continue;
                 }
-                Ok(Err(error)) => return Err(error.to_string()),
-                Err(_) => return Err(format!("no leader responded within {READ_TIME:?}")),
-            };
-            if read.batches.is_empty() {
-                looked.at.end = block.end;
-            }
-            let (next_offset, bytes_before) = (read.next_offset.min(block.end), looked.bytes);
-            let mut is_cut = false;
-            for (offset, record) in (from..next_offset).zip(records(read.batches, from)) {
-                let record = record.map_err(|error| format!("record {partition}@{offset} cannot be read: {error}"))?;
-                looked.add(partition, offset, &record, self.wanted, self.walk);
-                is_cut = looked.is_full(self.walk) || looked.bytes - bytes_before > DECOMPRESSED_BYTES;
-                if is_cut {
-                    break;
+                Err(FetchError::Unreadable(found)) => {
+                    looked.at.end = found.offsets.end.min(block.end);
+                    looked.bytes += UNREADABLE_BYTES;
+                    looked.unreadable.push(*found);
                 }
-            }
-            if !is_cut {
-                looked.at.end = looked.at.end.max(next_offset);
-                looked.at_once = looked.at_once.max(read.next_offset.saturating_sub(from));
+                Err(FetchError::Client(error)) => return Err(error.to_string()),
+                Err(FetchError::Problem(problem)) => return Err(problem.detail),
             }
             self.throttle.pay(looked.bytes - bytes_before).await;
             if looked.is_full(self.walk) {
@@ -170,12 +177,35 @@ impl Scan<'_> {
     }
 }
 
+/// A sink that continues the scan of a block with the records of one read.
+struct BlockSink {
+    looked: ScannedBlock,
+    partition: u32,
+    /// The end of the block.
+    end: u64,
+    wanted: Filter,
+    walk: Walk,
+    /// The bytes that earlier reads have scanned.
+    bytes_before: u64,
+}
+
+impl Sink for BlockSink {
+    fn add(&mut self, offset: u64, record: Record, _: &mut Memory) -> Added {
+        let looked = &mut self.looked;
+        looked.add(self.partition, offset, &record, &self.wanted, self.walk);
+        let is_cut = looked.is_full(self.walk) || looked.bytes - self.bytes_before > DECOMPRESSED_BYTES;
+        if is_cut || looked.at.end >= self.end { Added::Last } else { Added::More }
+    }
+}
+
 /// The result of scanning one block.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct ScannedBlock {
     at: Range<u64>,
     /// The matches, in offset order.
     rows: Vec<Row>,
+    /// The records that cannot be decoded.
+    unreadable: Vec<Unreadable>,
     /// The timestamp of the last record in scan order.
     edge_ms: Option<i64>,
     record_count: u64,

@@ -1,7 +1,7 @@
 //! Rendering of a record value as text, indented JSON or hex.
 
 use maud::{Markup, html};
-use quorate_cluster_config::is_control;
+use quorate_cluster_config::{is_control, limits::RECORD_BYTES_MAX};
 
 use super::json;
 use crate::console::control_chars::signs;
@@ -31,6 +31,12 @@ pub(super) const FORMS: [(Form, &str, &str); 3] =
 impl Form {
     /// The one that suits a value best.
     pub(super) fn of(value: &[u8]) -> Self {
+        if value.len() > RECORD_BYTES_MAX {
+            // Examining all of it would block the thread for too long.
+            let first = value[..FIRST_BYTES].utf8_chunks().next().map_or("", |chunk| chunk.valid());
+            let is_text = first.len() + char::MAX.len_utf8() > FIRST_BYTES && is_readable(first);
+            return if is_text { Self::Text } else { Self::Hex };
+        }
         match str::from_utf8(value) {
             Ok(text) if json::indented(text, 1).is_some() => Self::Json,
             Ok(text) if is_readable(text) => Self::Text,
@@ -51,6 +57,7 @@ pub(super) fn show(value: &[u8], form: Form, is_whole: bool) -> Option<(Markup, 
     let first = &value[..value.len().min(bytes_max)];
     let is_all = first.len() == value.len();
     match form {
+        Form::Json if value.len() > RECORD_BYTES_MAX => None,
         Form::Json => {
             let bytes_max = if is_whole && is_all { bytes_max * JSON_GROWTH } else { bytes_max };
             let (text, is_all) = json::indented(str::from_utf8(value).ok()?, bytes_max)?;

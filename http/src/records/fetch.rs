@@ -1,0 +1,230 @@
+//! Fetching and decoding of records within the HTTP memory budget. Every read of the API and the console passes here.
+//!
+//! A read claims the memory that it expects to need, and grows its claim without waiting while it decodes. If that
+//! fails, it returns the records that it has. If it has none, it releases everything, waits for the larger amount, and
+//! starts again. So no read waits for memory while it holds any.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate::{
+    Client, DecodeLimits, Error, PartitionId, PartitionIndex, ReadStep, Record, RecordReader, TopicInfo, Undecodable,
+    Unreadable, split_batches,
+};
+
+use crate::{
+    budget::{ReadersBudget, ReadersClaim},
+    problem::Problem,
+};
+
+/// The largest record that is decoded, in bytes. It bounds the overdraft of the budget.
+const DECODED_RECORD_BYTES_MAX: usize = 64 << 20;
+/// Uncompressed batches of at most this size are decoded on the async thread.
+const INLINE_BYTES_MAX: usize = 256 << 10;
+/// The position and the mask of the codec in the header of a batch.
+const CODEC: (usize, u8) = (22, 0b111);
+
+/// A receiver of decoded records.
+pub(crate) trait Sink: Send + 'static {
+    /// Records of at least this size get their own buffer. Only those may be kept.
+    const KEPT_RECORD_BYTES_MIN: usize = usize::MAX;
+
+    /// Takes the next record, unless `memory` denies what the sink would keep of it.
+    fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added;
+}
+
+/// The result of offering a record to a [`Sink`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Added {
+    /// The sink took the record and wants more.
+    More,
+    /// The sink took the record and is full.
+    Last,
+    /// The sink did not take the record. It may reject the first one only for lack of memory.
+    Rejected,
+}
+
+/// The memory of one read, in bytes.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    claim: ReadersClaim,
+    fetched: usize,
+    /// Decompression and the current record.
+    decoding: usize,
+    /// The current record.
+    record: usize,
+    /// The contents of the sink.
+    kept: usize,
+    /// The total that was denied.
+    denied: Option<usize>,
+}
+
+impl Memory {
+    fn reserve(&mut self, decoding: usize, kept: usize) -> bool {
+        let total = self.fetched + decoding + kept;
+        if !self.claim.try_grow(total) {
+            self.denied = Some(total);
+            return false;
+        }
+        (self.decoding, self.kept) = (decoding, kept);
+        true
+    }
+
+    /// Reserves `bytes` for data that the sink keeps. Returns false if they are not available.
+    pub(crate) fn keep(&mut self, bytes: usize) -> bool {
+        self.reserve(self.decoding, self.kept + bytes)
+    }
+
+    /// Returns unused bytes of an earlier [`keep`](Self::keep).
+    pub(crate) fn release(&mut self, bytes: usize) {
+        self.kept -= bytes;
+    }
+
+    /// Extends the reservation of the current record, which the sink keeps.
+    pub(crate) fn keep_record(&mut self) {
+        (self.decoding, self.kept) = (self.decoding - self.record, self.kept + self.record);
+    }
+}
+
+/// A sink after decoding.
+#[derive(Debug)]
+pub(crate) struct Decoded<S> {
+    pub(crate) sink: S,
+    /// The reservation for the contents of the sink.
+    pub(crate) claim: ReadersClaim,
+    /// The number of records that the sink took.
+    pub(crate) count: u64,
+    /// The records after those, if they cannot be decoded.
+    undecodable: Option<Undecodable>,
+    /// The number of bytes that the read needed but did not get.
+    denied: Option<usize>,
+}
+
+/// Passes the records from offset `from` on to `sink`, as far as `claim` can grow without waiting.
+pub(super) async fn decode<S: Sink>(
+    budget: &ReadersBudget,
+    claim: ReadersClaim,
+    batches: Bytes,
+    from: u64,
+    mut sink: S,
+) -> Result<Decoded<S>, Problem> {
+    let is_plain = |batch: Bytes| batch.get(CODEC.0).is_some_and(|attributes| attributes & CODEC.1 == 0);
+    let is_light = batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
+    let mut memory = Memory { claim, fetched: batches.len(), decoding: 0, record: 0, kept: 0, denied: None };
+    // Do not wait for a thread with batches that the claim does not cover.
+    let is_covered = memory.reserve(0, 0);
+    let work = move || {
+        let mut reader = RecordReader::new(batches, from, DecodeLimits::of_readers())
+            .record_size_max(DECODED_RECORD_BYTES_MAX)
+            .copied_size_min(S::KEPT_RECORD_BYTES_MIN);
+        let (mut count, mut undecodable, mut added) = (0, None, Added::More);
+        while is_covered && added == Added::More {
+            match reader.read(|bytes| memory.reserve(bytes, memory.kept)) {
+                ReadStep::Record { offset, record, memory_size } => {
+                    memory.record = memory_size;
+                    added = sink.add(offset, record, &mut memory);
+                    count += u64::from(added != Added::Rejected);
+                }
+                ReadStep::Undecodable(found) => undecodable = Some(found),
+                ReadStep::Denied | ReadStep::End => break,
+            }
+        }
+        drop(reader);
+        let Memory { mut claim, kept, denied, .. } = memory;
+        claim.shrink(kept);
+        Decoded { sink, claim, count, undecodable, denied }
+    };
+    if is_light || !is_covered { Ok(work()) } else { budget.decode(work).await }
+}
+
+/// A read of one partition. It waits for memory, but not for records.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fetch<'a> {
+    pub(crate) budget: &'a ReadersBudget,
+    pub(crate) client: &'a Client,
+    pub(crate) topic: &'a TopicInfo,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) from: u64,
+    /// The approximate size of the batches to fetch. The first batch is always fetched whole.
+    pub(crate) bytes: usize,
+    /// The time to wait for the leader, if it is shorter than the client's timeout.
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// The result of a [`Fetch`].
+#[derive(Debug)]
+pub(crate) struct Fetched<S> {
+    /// The records. There are none only at the end of the partition.
+    pub(crate) decoded: Decoded<S>,
+    /// The size of the fetched batches in bytes.
+    pub(crate) bytes: usize,
+    /// The offset after the fetched batches.
+    pub(crate) next_offset: u64,
+    /// The end of the partition, or an offset before it.
+    pub(crate) end_offset: u64,
+}
+
+/// The reason why a [`Fetch`] returns no record.
+#[derive(Debug)]
+pub(crate) enum FetchError {
+    /// The first record cannot be decoded.
+    Unreadable(Box<Unreadable>),
+    Client(Error),
+    Problem(Problem),
+}
+
+impl Fetch<'_> {
+    /// Passes records to `sink`. `expected` is the memory to claim in advance, in bytes.
+    pub(crate) async fn run<S: Sink>(self, mut sink: S, mut expected: usize) -> Result<Fetched<S>, FetchError> {
+        let Self { budget, client, topic, partition, from, bytes, timeout } = self;
+        loop {
+            let claim = budget.claim(expected).await.map_err(FetchError::Problem)?;
+            let reading = client.read_raw(topic, partition, from, bytes);
+            let read = match timeout {
+                Some(limit) => tokio::time::timeout(limit, reading).await.map_err(|_| {
+                    FetchError::Problem(Problem::not_ready(format!("no leader responded within {limit:?}")))
+                })?,
+                None => reading.await,
+            };
+            let read = read.map_err(FetchError::Client)?;
+            let (bytes, next_offset, end_offset) = (read.raw.batches.len(), read.raw.next_offset, read.end_offset);
+            let decoded = decode(budget, claim, read.raw.batches, from, sink).await.map_err(FetchError::Problem)?;
+            match decoded {
+                Decoded { count: 0, undecodable: Some(found), .. } => {
+                    let id = PartitionId { topic: topic.id, index: partition };
+                    return Err(FetchError::Unreadable(Box::new(Unreadable::new(&topic.name, id, found))));
+                }
+                // The denied total exceeds the claim, so each attempt gets further.
+                Decoded { count: 0, denied: Some(needed), sink: empty, .. } => (sink, expected) = (empty, needed),
+                decoded => return Ok(Fetched { decoded, bytes, next_offset, end_offset }),
+            }
+        }
+    }
+}
+
+/// A sink for one record.
+#[derive(Debug, Default)]
+pub(crate) struct OneRecord(pub(crate) Option<Record>);
+
+impl Sink for OneRecord {
+    const KEPT_RECORD_BYTES_MIN: usize = 0;
+
+    fn add(&mut self, _: u64, record: Record, memory: &mut Memory) -> Added {
+        memory.keep_record();
+        self.0 = Some(record);
+        Added::Last
+    }
+}
+
+impl<'a> Fetch<'a> {
+    /// Returns a fetch of the batch that contains the record at `offset`.
+    pub(crate) fn of_record(
+        budget: &'a ReadersBudget,
+        client: &'a Client,
+        topic: &'a TopicInfo,
+        partition: PartitionIndex,
+        offset: u64,
+    ) -> Self {
+        Self { budget, client, topic, partition, from: offset, bytes: 1, timeout: None }
+    }
+}
