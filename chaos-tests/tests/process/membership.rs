@@ -297,7 +297,11 @@ async fn a_dead_node_is_removed_and_comes_back_as_another() {
     assert!(hasty.code == Some(1) && hasty.stderr.contains("--dead"), "{hasty:?}");
     traffic.goes_on().await;
 
-    run(&cluster, &["node", "remove", &id.to_string(), "--dead"]).await;
+    let health = until("the health check names the last resort", WITHIN, async || {
+        let said = String::from_utf8(cluster.cli().run(&["cluster", "health"], b"").await.stdout).unwrap();
+        if said.contains("--dead") { Ok(said) } else { Err(said) }
+    });
+    run(&cluster, &recommended(&health.await.0, "node remove")).await;
     let left: Vec<u64> = (1..=4).filter(|node| *node != id as u64).collect();
     assert_eq!(ids(&info(&cluster).await), left);
     let client = cluster.client().await;

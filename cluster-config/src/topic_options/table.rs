@@ -224,7 +224,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         "Only a replica that has all acknowledged records becomes the leader.",
         Rejected(
             "a replica that lacks acknowledged records is never elected; omit the option, and see `quorate topic \
-             recover` for the loss of a majority",
+             recover --help` for the loss of a majority",
         ),
     )
     .default("false")
