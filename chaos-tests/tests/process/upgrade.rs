@@ -10,7 +10,7 @@ use crate::{assert_exactly_once, show, wait_until_healthy};
 const PARTITIONS: u32 = 6;
 const WITHIN: Duration = Duration::from_secs(30);
 /// The highest metadata level that this build understands.
-const LEVEL: u32 = 6;
+const LEVEL: u32 = 7;
 /// Makes a node claim to understand one more metadata level and one more peer protocol version than this build does.
 const LATER: (&str, &str) = ("CHAOS_NODE_LATER", "1");
 

@@ -10,8 +10,6 @@ use quorate_metadata::{Assignment, MetadataState};
 use quorate_node_cluster::{Member, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 
-use crate::session::ClientSession;
-
 /// The replicas as this node sees them, for one request of a client in a rack.
 #[derive(Debug)]
 pub struct RackView {
@@ -38,11 +36,11 @@ pub struct LocalFollower {
 
 impl RackView {
     /// Returns `None` if the rack has no node that could serve the client.
-    pub fn new(member: &Member, session: &ClientSession, rack: &str) -> Option<Self> {
+    pub fn new(member: &Member, rack: &str, is_reachable: impl Fn(NodeId) -> bool) -> Option<Self> {
         let state = member.metadata.state();
         let in_rack = state.nodes().filter(|node| node.place.rack.as_ref().is_some_and(|own| own.as_str() == rack));
         let staying = in_rack.filter(|node| !node.drained && node.leaving.is_none()).map(|node| node.id);
-        let nearby: Vec<NodeId> = staying.filter(|node| session.listener.reaches(member, *node)).collect();
+        let nearby: Vec<NodeId> = staying.filter(|node| is_reachable(*node)).collect();
         if nearby.is_empty() {
             return None;
         }

@@ -61,7 +61,7 @@ impl ClientListener {
     }
 
     /// Returns true if clients of this listener can reach a node.
-    pub(crate) fn reaches(&self, member: &Member, node: NodeId) -> bool {
+    pub fn reaches(&self, member: &Member, node: NodeId) -> bool {
         match self {
             Self::First | Self::Owner => true,
             Self::Further(listener) => member.listener_address(node, &listener.name).is_some(),

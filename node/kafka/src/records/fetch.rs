@@ -116,7 +116,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
     let state = member.metadata.state();
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
-    let rack = rack.and_then(|rack| RackView::new(member, &session.client, rack));
+    let rack = rack.and_then(|rack| RackView::new(member, rack, |node| session.client.listener.reaches(member, node)));
     let (mut topics, mut fetches, mut seen) =
         (Vec::with_capacity(request.topics.len()), Vec::new(), SeenPartitions::default());
     for topic in request.topics {
