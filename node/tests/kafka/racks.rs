@@ -85,7 +85,9 @@ async fn a_follower_serves_the_clients_in_its_rack() {
     // Only the leader makes a consumer reset its position.
     let beyond = follower.fetch(&near, 9).await;
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_NOT_AVAILABLE, leader.id));
-    let beyond = leader.fetch(&near, 9).await;
+    // The leader first has a majority confirm its end, and gives a retriable error until it does.
+    let is_final = |found: &FetchResponsePartition| found.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let beyond = eventually(async || Some(leader.fetch(&near, 9).await).filter(is_final)).await;
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
     for (epoch, expected) in [(0, ErrorCode::FENCED_LEADER_EPOCH), (i32::MAX, ErrorCode::UNKNOWN_LEADER_EPOCH)] {
         let mut request = from_rack(&near, 0, Duration::ZERO);
