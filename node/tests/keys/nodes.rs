@@ -243,7 +243,12 @@ impl Nodes {
 
 /// The node that leads the metadata.
 pub(crate) async fn metadata_leader(client: &Client) -> u64 {
-    let info = client.cluster_info().await.unwrap();
-    let NodeId(leader) = info.metadata_leader.unwrap();
-    leader
+    let began = Instant::now();
+    loop {
+        if let Some(NodeId(leader)) = client.cluster_info().await.unwrap().metadata_leader {
+            return leader;
+        }
+        assert!(began.elapsed() < PATIENCE, "the metadata has no leader");
+        sleep(PAUSE).await;
+    }
 }
