@@ -22,7 +22,8 @@ const NOT_COMMANDS: [&str; 4] =
     ["quorate cluster secret,", "quorate invitation,", "quorate {version}", "quorate --output json`"];
 
 /// The placeholders for which `1`, which is a valid number, name and path, will not do.
-const PLACEHOLDERS: [(&str, &str); 6] = [
+const PLACEHOLDERS: [(&str, &str); 7] = [
+    ("sha256:…", "sha256:8f2e5846667c67e529e3bcf7b3fba58cf406c11fd076db17c95c6394bdb3704e"),
     ("{dir_flag}", " --dir 1"),
     ("{wanted}", "read orders"),
     ("PERMISSION", "read"),

@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Examples for error messages.
-pub const EXAMPLES: &str = "2026-01-31 or 2026-01-31T12:00 (UTC unless an offset such as +01:00 follows), \
+pub const EXAMPLES: &str = "2026-01-31, 2026-01-31T12:00 (UTC unless an offset such as +01:00 follows), \
     @1700000000 (s, ms, us or ns since 1970) or @-1h";
 
 /// Reads a position that is a time, as milliseconds since 1970. The `@` is optional before a date. Returns `None` if

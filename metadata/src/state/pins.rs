@@ -118,7 +118,10 @@ impl MetadataState {
         let mut rows = Vec::new();
         if factor != topic.config.replication_factor {
             if name.is_system() {
-                let why = format!("{name} is a system topic: change its replication factor with `quorate topic alter`");
+                let why = format!(
+                    "{name} is a system topic: change its replication factor with `quorate topic alter {name} \
+                     --replication-factor {factor}`"
+                );
                 return Err(invalid(why));
             }
             let alteration = TopicAlteration { replication_factor: Some(factor), ..TopicAlteration::default() };

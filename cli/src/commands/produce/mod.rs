@@ -40,8 +40,8 @@ With Windows line endings (\\r\\n), \\r stays in the value unless --crlf is give
 Input that looks like a JSON dump, a JSON array or JSON that spans lines is stored line by line, too, with a warning \
 that --format lines turns off.
 
-With --format json, each line is an object as printed by `quorate consume --format json`. Its key, value, headers, \
-timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
+With --format json, each line is an object as printed by `quorate consume TOPIC --format json`. Its key, value, \
+headers, timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
 headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
 
 The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
