@@ -184,6 +184,12 @@ async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
     // The group has waited for the leader of its own partition only.
     until("all partitions of the groups have leaders", WITHIN, async || has_replicas(&client, 3).await).await;
 
+    let lower = ["topic", "alter", "_quorate/consumer-groups", "--replication-factor", "2"];
+    let lowered = cluster.cli().run(&lower, b"").await;
+    // The command can finish before the cluster undoes the change, but it must not wait forever.
+    assert!(lowered.code == Some(0) || lowered.stderr.contains("to 3 again"), "{lowered:?}");
+    until("the groups have three replicas again", WITHIN, async || has_replicas(&client, 3).await).await;
+
     // The user's topic needs three nodes. The message names only this topic.
     let refused = cluster.cli().refused(1, &["node", "remove", "3"], b"").await;
     assert!(refused.contains("replication factor of orders;"), "{refused}");

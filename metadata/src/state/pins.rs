@@ -119,8 +119,8 @@ impl MetadataState {
         if factor != topic.config.replication_factor {
             if name.is_system() {
                 let why = format!(
-                    "{name} is a system topic: change its replication factor with `quorate topic alter {name} \
-                     --replication-factor {factor}`"
+                    "{name} is a system topic: keep its replication factor, or raise it with `quorate topic alter \
+                     {name} --replication-factor N`"
                 );
                 return Err(invalid(why));
             }

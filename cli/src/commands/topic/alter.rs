@@ -109,6 +109,13 @@ async fn wait_for_replicas(
         let idle = |tasks: &Tasks, _: &ClusterInfo| tasks.moves.iter().all(|info| info.topic != topic);
         let followed = follow(context, client, left, idle).await?;
         let info = context.renewed().within("looking up the topic", client.topic(name)).await?;
+        if name.is_system() && info.config.replication_factor > factor {
+            return Err(Failure::message(format!(
+                "the cluster raised the replication factor of the internal topic {name} to {} again, which is the \
+                 minimum for its number of nodes, use that or more",
+                info.config.replication_factor
+            )));
+        }
         // Also compare the number of replicas: right after the change, no move has begun yet.
         let all = info.partitions.iter().all(|partition| partition.replicas.len() == factor as usize);
         if followed.done && all {
