@@ -32,16 +32,16 @@ class Tools:
         self.is_quorate = isinstance(cluster, Quorate)
         self.count = 0
 
-    def run(self, tool: str, *arguments: str, text: str = "") -> tuple[int | None, str]:
+    def run(self, tool: str, *arguments: str, text: str = "", seconds: float = TOOL_SECONDS) -> tuple[int | None, str]:
         """Returns the exit code and the output of a tool that reads `text`."""
-        servers = ["--bootstrap-server", self.servers]
+        servers = ["--broker-list" if tool == "ReplicaVerificationTool" else "--bootstrap-server", self.servers]
         # This tool takes the address after its subcommand.
         words = [*arguments, *servers] if tool == "ClusterTool" else [*servers, *arguments]
         printed, typed = self.work / f"{self.name}.out", self.work / f"{self.name}.typed"
         typed.write_text(text)
         with open(printed, "w") as out, open(typed) as lines:
             command = [*JAVA, "-cp", self.classes, f"org.apache.kafka.tools.{tool}", *words]
-            code = processes.run(command, TOOL_SECONDS, cwd=self.work, stdin=lines, stdout=out, stderr=out)
+            code = processes.run(command, seconds, cwd=self.work, stdin=lines, stdout=out, stderr=out)
         output = printed.read_text(errors="replace")
         with open(self.work / f"{self.name}.log", "a") as log:
             log.write(f"$ {tool} {shlex.join(arguments)}\n{output}exit code {code}\n")
@@ -190,11 +190,14 @@ def placement_commands(tools: Tools, topic: str, brokers: list[int]) -> None:
 
 def load_commands(tools: Tools, topic: str, _brokers: list[int]) -> None:
     name = f"{topic}-load"
-    tools.shows("TopicCommand", f"--create --topic {name} --partitions 2", "Created topic")
+    tools.shows("TopicCommand", f"--create --topic {name} --partitions 1", "Created topic")
     tools.shows("VerifiableProducer", f"--topic {name} --max-messages 100", '"sent":100,"acked":100')
     tools.shows("VerifiableConsumer", f"--topic {name} --group-id {name} --max-messages 100", '"offsets_committed".*"success":true')
     tools.shows("ProducerPerformance", f"--topic {name} --num-records 900 --record-size 100 --throughput -1", "^900 records sent")
     tools.shows("ConsumerPerformance", f"--topic {name} --num-records 1000 --timeout 60000", r", 1000, ")
+    # This tool never exits. Its offset advances only once it has compared the records of all replicas.
+    _, printed = tools.run("ReplicaVerificationTool", "--topics-include", name, "--time", "-2", "--report-interval-ms", "1000", seconds=20)
+    judge.expect(f"max lag is 0 for partition {name}-0 at offset 1000" in printed, f"ReplicaVerificationTool: {printed[-500:]}")
     tools.shows("EndToEndLatency", f"--topic {name} --num-records 20 --producer-acks all --record-size 100", "Avg latency")
     tools.shows("TopicCommand", f"--delete --topic {name}")
 

@@ -8,8 +8,8 @@ use quorate_kafka_protocol::{
     messages::{
         AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsRequestPartition,
         AlterPartitionReassignmentsRequestTopic, DescribeQuorumRequest, DescribeQuorumRequestPartition,
-        DescribeQuorumRequestTopic, ElectLeadersRequest, ElectLeadersRequestTopic, ListPartitionReassignmentsRequest,
-        MetadataRequest,
+        DescribeQuorumRequestTopic, ElectLeadersRequest, ElectLeadersRequestTopic, FetchRequest,
+        ListPartitionReassignmentsRequest, MetadataRequest,
     },
 };
 use quorate_record::ProducerStamp;
@@ -161,6 +161,49 @@ async fn any_node_describes_the_metadata_quorum() {
                 == 3
         };
         until("all voters have the log", is_caught_up).await;
+    }
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reassignment_to_a_stopped_node_is_listed_survives_a_restart_and_is_canceled() {
+    let (mut nodes, mut clients) = cluster(1, 1).await;
+    let from = placement(&mut clients[0]).await[0].0;
+    let to = from % 3 + 1;
+    let brokers = clients[0].call(12, &MetadataRequest::default()).await.brokers;
+    let number = |id: i32| {
+        let port = brokers.iter().find(|broker| broker.node_id == id).unwrap().port;
+        (0..3).find(|number| i32::from(nodes.config(*number).listen.port()) == port).unwrap()
+    };
+    let (source, target) = (number(from), number(to));
+    nodes.stop_one(target).await;
+    let client = &mut clients[from as usize - 1];
+    until("it starts", async || codes(client, &reassignment(&[&[from, to]])).await == [ErrorCode::NONE]).await;
+    nodes.restart(source).await;
+    let client = &mut Client::connect(&nodes.config(source).listen).await;
+    let list = ListPartitionReassignmentsRequest::default();
+    until("it is listed", async || !client.call(0, &list).await.topics.is_empty()).await;
+    let listed = client.call(0, &list).await.topics.remove(0).partitions.remove(0);
+    assert_eq!((listed.replicas, listed.adding_replicas, listed.removing_replicas), (vec![from, to], vec![to], vec![]));
+    assert_eq!(codes(client, &reassignment(&[&[]])).await, [ErrorCode::NONE]);
+    until("it is rolled back", async || client.call(0, &list).await.topics.is_empty()).await;
+    assert_eq!(placement(client).await[0].1, [from]);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_verification_tool_reads_every_replica() {
+    let (nodes, mut clients) = cluster(1, 3).await;
+    let leader = placement(&mut clients[0]).await[0].0;
+    let appended = clients[leader as usize - 1].produce(TOPIC, 0, batch(["copied"], ProducerStamp::NONE)).await;
+    assert_eq!(appended.error_code, ErrorCode::NONE);
+    let request = FetchRequest { replica_id: -2, ..fetch(TOPIC, [(0, 0)], Duration::ZERO) };
+    for client in &mut clients {
+        let has_record = async || {
+            let partition = client.fetch(&request).await.remove(0);
+            partition.error_code == ErrorCode::NONE && records(&partition) == [(0, "copied".to_owned())]
+        };
+        until("the replica serves the record", has_record).await;
     }
     nodes.stop().await;
 }

@@ -41,12 +41,18 @@ impl RackView {
         let in_rack = state.nodes().filter(|node| node.place.rack.as_ref().is_some_and(|own| own.as_str() == rack));
         let staying = in_rack.filter(|node| !node.drained && node.leaving.is_none()).map(|node| node.id);
         let nearby: Vec<NodeId> = staying.filter(|node| is_reachable(*node)).collect();
-        if nearby.is_empty() {
-            return None;
-        }
+        (!nearby.is_empty()).then(|| Self::of(member, state, nearby))
+    }
+
+    /// Returns the view for a client that reads this node's own replicas, in whichever rack.
+    pub fn of_this_node(member: &Member) -> Self {
+        Self::of(member, member.metadata.state(), vec![member.identity.node])
+    }
+
+    fn of(member: &Member, state: Arc<MetadataState>, nearby: Vec<NodeId>) -> Self {
         let us = member.identity.node;
         let others = member.peer_statuses.up().into_iter().map(|status| (status.node, status.replicas.clone()));
-        Some(Self { us, state, nearby, statuses: others.chain([(us, member.replicas.statuses())]).collect() })
+        Self { us, state, nearby, statuses: others.chain([(us, member.replicas.statuses())]).collect() }
     }
 
     /// Returns the follower from which the client should read at `offset`, instead of the leader on this node.

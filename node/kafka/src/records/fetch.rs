@@ -36,6 +36,9 @@ use crate::{
     },
 };
 
+/// The replica id with which `kafka-replica-verification` reads the replicas of each node.
+const DEBUGGING_REPLICA: i32 = -2;
+
 /// The polling interval of a fetch when the node has no capacity left to watch its partitions for changes.
 const FALLBACK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -116,7 +119,12 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
     let state = member.metadata.state();
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
-    let rack = rack.and_then(|rack| RackView::new(member, rack, |node| session.client.listener.reaches(member, node)));
+    let rack = match [request.replica_id, request.replica_state.replica_id].contains(&DEBUGGING_REPLICA) {
+        true => Some(RackView::of_this_node(member)),
+        false => {
+            rack.and_then(|rack| RackView::new(member, rack, |node| session.client.listener.reaches(member, node)))
+        }
+    };
     let (mut topics, mut fetches, mut seen) =
         (Vec::with_capacity(request.topics.len()), Vec::new(), SeenPartitions::default());
     for topic in request.topics {
