@@ -303,7 +303,7 @@ fn the_kafka_layer_logs_to_its_documented_target() {
     let kafka = sources().into_iter().filter(|(path, _)| path.starts_with(root().join("node/kafka")));
     let mut calls = 0;
     for (path, text) in kafka {
-        for call in text.split("tracing::").skip(1) {
+        for call in text.split("tracing::").skip(1).filter(|call| !call.starts_with("level_filters")) {
             let has_target = call.split_once("!(").is_some_and(|(_, rest)| rest.trim_start().starts_with("target: "));
             assert!(has_target, "{}: call the macro by its path, with `target: log::TARGET`", path.display());
             calls += 1;

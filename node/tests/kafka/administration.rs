@@ -92,7 +92,7 @@ async fn everything_advertised_is_answered_in_every_version() {
             ApiKey::SaslAuthenticate => call_all(client, SaslAuthenticateRequest::default()).await,
         }
     }
-    assert_eq!(advertised.len(), 37);
+    assert_eq!(advertised.len(), ApiKey::ALL.len());
     server.stop().await;
 }
 

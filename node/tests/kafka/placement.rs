@@ -63,7 +63,13 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
 
 /// Starts three nodes with a topic, and connects to each. The clients are ordered by broker id.
 async fn cluster(partitions: u32, replication_factor: u32) -> (Nodes, Vec<Client>) {
-    let nodes = Nodes::start(3, |_, _, _| {}).await;
+    // Reassignments and quorum reads need heartbeats, which must outlast the delay for connecting to another node.
+    let nodes = Nodes::start(3, |_, config, _| {
+        config.raft.heartbeat_interval = Duration::from_millis(300);
+        config.raft.election_timeout_min = Duration::from_secs(1);
+        config.raft.election_timeout_max = Duration::from_secs(2);
+    })
+    .await;
     let sdk = nodes.sdk(&nodes.config(0).listen).await;
     let config = TopicConfig { partitions, replication_factor, ..TopicConfig::default() };
     sdk.create_topic(&TopicName::parse(TOPIC).unwrap(), config).await.unwrap();
