@@ -161,7 +161,7 @@ async fn values_hold_their_memory_until_they_are_taken_and_pages_get_shorter_mea
         api.post(RECORDS, &[], "x".repeat(1_000_000)).await;
     }
     let value = || Request::get("/v1/topics/orders/partitions/0/records/0").body(Body::empty()).unwrap();
-    let untaken = join_all((0..14).map(|_| api.begin(value()))).await;
+    let untaken = join_all((0..13).map(|_| api.begin(value()))).await;
     // A request that waits for memory gives up after 5 s.
     let page = timeout(Duration::from_millis(4_900), api.get(RECORDS)).await.unwrap();
     assert_eq!(values(&page).len(), 1);

@@ -94,7 +94,9 @@ async fn pages_end_before_unreadable_records_and_the_error_links_past_them() {
     assert_eq!(problem["unreadable"]["next"], failed.header("quorate-next"));
     let rest = values(&follow(&api, &failed).await);
     assert!(rest.len() == 2 && rest.contains(&json!("after")) && rest.contains(&json!("other")), "{rest:?}");
-    assert_eq!(api.get(&format!("{RECORDS}?from=-4")).await.status, 200);
+    assert_eq!(values(&api.get(&format!("{RECORDS}?from=-2")).await).len(), 2);
+    let proxied = api.call("GET", &format!("{RECORDS}?from=0.1"), &[("x-forwarded-prefix", "/log")], "").await;
+    assert!(proxied.json()["unreadable"]["link"].as_str().unwrap().starts_with("/log/v1/"), "{}", proxied.text());
 
     let one = api.get("/v1/topics/orders/partitions/0/records/1").await;
     assert_eq!((one.status.as_u16(), one.header("link")), (422, "<3>; rel=\"next\""));

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicRight, Unreadable};
+use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, TopicRight, Unreadable};
 
 use super::{
     cursor::Cursor,
@@ -100,7 +100,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     Ok(html! {
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
         (troubles(&found.troubles))
-        (unreadable(&found.unreadable))
+        (unreadable(&topic.name, &found.unreadable))
         section #found {
             p #progress role="status" { (said(&search, by, walk, &found, is_first_page)) }
             (row::table(&topic.name, &found.rows, "Records"))
@@ -198,7 +198,7 @@ fn troubles(troubles: &[(PartitionIndex, String)]) -> Markup {
 }
 
 /// Lists the records that the scan skipped because they cannot be decoded.
-fn unreadable(found: &[Unreadable]) -> Markup {
+fn unreadable(topic: &TopicName, found: &[Unreadable]) -> Markup {
     let mut sorted: Vec<&Unreadable> = found.iter().collect();
     sorted.sort_by_key(|found| (found.partition.index, found.offsets.start));
     // Each block that overlaps a range reports it from its own start on.

@@ -156,6 +156,7 @@ impl Scan<'_> {
                 }
                 Err(FetchError::Unreadable(found)) => {
                     looked.at.end = found.offsets.end.min(block.end);
+                    looked.record_count += 1;
                     looked.bytes += UNREADABLE_BYTES;
                     looked.unreadable.push(*found);
                 }
