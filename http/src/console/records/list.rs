@@ -210,7 +210,7 @@ fn unreadable(topic: &TopicName, found: &[Unreadable]) -> Markup {
         @if sorted.len() > NAMED_MAX {
             p.problem role="alert" {
                 "Skipped " (count((sorted.len() - NAMED_MAX) as u64, "more range")) " of unreadable records. "
-                code { "quorate consume TOPIC --skip-unreadable" } " lists them all."
+                code { (format!("quorate consume {topic} --skip-unreadable")) } " lists them all."
             }
         }
     }
