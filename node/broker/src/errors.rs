@@ -8,7 +8,7 @@ use quorate_metadata::MetadataRefusal;
 use quorate_node_cluster::{ExecuteError, InviteError};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::{AppendError, LookupError, Outcome, ProposeError};
-use quorate_record::{BatchError, RecordError};
+use quorate_record::BatchError;
 
 pub(crate) fn not_ready() -> ApiError {
     ApiError::new(ErrorCode::NotReady, "the node is not part of a cluster yet; try again")
@@ -99,14 +99,10 @@ pub(crate) fn of_batch(error: &BatchError) -> ApiError {
         BatchError::TooLarge { .. }
         | BatchError::TooManyRecords { .. }
         | BatchError::DecompressedTooLarge { .. }
-        | BatchError::ForeignTooLarge { .. }
-        | BatchError::MalformedRecord { source: RecordError::TooLargeToRead { .. }, .. } => ErrorCode::TooLarge,
+        | BatchError::ForeignTooLarge { .. } => ErrorCode::TooLarge,
         _ => ErrorCode::CorruptBatch,
     };
     let cause = match error {
-        BatchError::MalformedRecord { index, source: RecordError::TooLargeToRead { size, size_max } } => {
-            format!("record {index} has {size} bytes once decompressed, the limit is {size_max}")
-        }
         BatchError::MalformedRecord { index, source } => format!("record {index} would be unreadable: {source}"),
         error => error.to_string(),
     };

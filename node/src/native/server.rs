@@ -142,7 +142,8 @@ impl Server {
 
     fn check(&self, append: ProduceRequest) -> Result<append::Checked, append::AppendRejection> {
         let member = self.session.member()?;
-        append::check(member, &self.session, append, append::Author::Sdk(self.version), None)
+        let (budget, validation) = (self.session.append_budget(), self.session.validation_budget());
+        append::check(member, &budget, validation, append, append::Author::Sdk(self.version), None)
     }
 }
 

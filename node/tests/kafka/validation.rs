@@ -63,7 +63,7 @@ async fn batches_that_readers_could_not_decode_are_rejected() {
         (changed(&compressed, |batch| batch[layout::RECORDS] ^= 1), invalid, "not valid zstd"),
         (changed(&compressed, |batch| batch[layout::LAST_OFFSET_DELTA - 1] |= 8), invalid, "log-append"),
         (build(&zeros(1 << 20, 64), Compression::Zstd), too_large, "67108864 bytes"),
-        (build(&zeros(8 << 20, 1), Compression::Zstd), too_large, "the limit is 8388608"),
+        (build(&zeros(64 << 20, 1), Compression::Lz4), too_large, "67108864 bytes"),
     ];
     for (batch, code, cause) in rejected {
         let response = client.produce("strict", 0, batch).await;
@@ -77,13 +77,14 @@ async fn batches_that_readers_could_not_decode_are_rejected() {
         build(&zeros(1 << 20, 63), Compression::Zstd),
         batch(["small"], ProducerStamp::NONE),
         build(&headers(65_536), Compression::Lz4),
+        build(&zeros(9 << 20, 1), Compression::Zstd),
         compressed,
     ];
     let mut waiting = Vec::new();
     for batch in accepted {
         waiting.push(client.send(PRODUCE, &produce("strict", [(0, batch)], -1)).await);
     }
-    for (sent, offset) in waiting.iter().zip([0, 63, 64, 65]) {
+    for (sent, offset) in waiting.iter().zip([0, 63, 64, 65, 66]) {
         let response: ProduceResponse = client.receive(sent).await;
         assert_eq!(response.responses[0].partition_responses[0].base_offset, offset, "{response:?}");
     }

@@ -231,9 +231,10 @@ impl Producer {
         check_headers(record).map_err(ProduceError::Encode)?;
         let empty = &self.handle.empty;
         let size = empty.size_after(record) - empty.estimated_size();
-        if self.handle.shared.size_limits.needs_lookup(size) {
+        let limits = &self.handle.shared.size_limits;
+        if limits.needs_lookup(size) {
             // Boxed, so that the future of every `send` stays small.
-            Box::pin(self.look_up_limits()).await;
+            Box::pin(limits.refresh(size, self.look_up_limits())).await;
         }
         match self.record_bytes_max() {
             size_max if size > size_max => Err(ProduceError::RecordTooLarge { size, size_max }),

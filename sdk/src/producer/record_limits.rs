@@ -7,6 +7,7 @@ use quorate_cluster_config::{
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
 use quorate_record::{Compression, DecodeLimits, HEADER_SIZE, Record};
+use tokio::sync::Mutex;
 
 /// Returns the size above which the SDK does not send a record to a topic with these options, in bytes as encoded.
 ///
@@ -33,6 +34,8 @@ pub(super) struct SizeLimits {
     batch_bytes_max: AtomicUsize,
     /// True if the leader has rejected a batch as too large since the last lookup.
     is_outdated: AtomicBool,
+    /// Held during a lookup, so that concurrent senders wait for its result.
+    lookup: Mutex<()>,
 }
 
 impl SizeLimits {
@@ -58,7 +61,15 @@ impl SizeLimits {
 
     /// Returns true if the options must be looked up before a record of this size is accepted or rejected.
     pub(super) fn needs_lookup(&self, record_bytes: usize) -> bool {
-        (self.is_outdated.load(Relaxed) && self.is_outdated.swap(false, Relaxed))
-            || record_bytes > self.record_bytes_max()
+        record_bytes > self.record_bytes_max() || self.is_outdated.load(Relaxed)
+    }
+
+    /// Runs `look_up`, unless a concurrent lookup makes it unnecessary.
+    pub(super) async fn refresh(&self, record_bytes: usize, look_up: impl Future<Output = ()>) {
+        let _turn = self.lookup.lock().await;
+        if self.needs_lookup(record_bytes) {
+            look_up.await;
+            self.is_outdated.store(false, Relaxed);
+        }
     }
 }

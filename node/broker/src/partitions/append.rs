@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub use super::validation::AppendRejection;
 use super::validation::{self, TopicRules};
-use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change, session::ClientSession};
+use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
 
 /// The maximum number of records in a batch, in addition to the limit on its size.
 const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
@@ -114,11 +114,12 @@ pub fn leads(member: &Member, partition: PartitionId) -> bool {
     find_leader(member, partition).is_ok()
 }
 
-/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's budget.
+/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from `budget`.
 /// All checks that need no waiting happen here.
 pub fn check(
     member: &Member,
-    client: &ClientSession,
+    budget: &ClientBudget,
+    validation_memory: ClientBudget,
     request: ProduceRequest,
     author: Author,
     claimed: Option<&mut Claim>,
@@ -149,7 +150,7 @@ pub fn check(
     let size = request.batch.len();
     let bytes = match claimed {
         Some(claimed) => claimed.split(size),
-        None => client.append_budget().try_claim(size),
+        None => budget.try_claim(size),
     };
     let bytes = bytes.ok_or_else(|| {
         let message = format!(
@@ -160,7 +161,7 @@ pub fn check(
     })?;
     member.space.take(size as u64);
     let rules = TopicRules::of(member.metadata.state().topic_options(partition.topic));
-    let (validation_memory, arrived) = (client.validation_budget(), Instant::now());
+    let arrived = Instant::now();
     Ok(Checked { partition, replica, request, header, author, rules, bytes, validation_memory, arrived, term: None })
 }
 
@@ -252,8 +253,8 @@ impl Checked {
         let timestamps = match validation::records_at_once(batch, self.header) {
             Some(checked) => checked?,
             None => {
-                let wait = (self.arrived + CLAIM_MAX).saturating_duration_since(Instant::now());
-                let checked = validation::records_on_thread(batch, self.header, &self.validation_memory, wait).await;
+                let until = self.arrived + CLAIM_MAX;
+                let checked = validation::records_on_thread(batch, self.header, &self.validation_memory, until).await;
                 *admit_until = Instant::now() + ADMISSION_MAX;
                 checked?
             }

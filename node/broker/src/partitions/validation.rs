@@ -6,14 +6,14 @@ use bytes::Bytes;
 use quorate_cluster_config::{TopicOptions, limits::BATCH_BYTES_MAX};
 use quorate_node_cluster::budget::ClientBudget;
 use quorate_protocol::{ApiError, ErrorCode};
-use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordsCheck};
-use tokio::time::timeout;
+use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck};
+use tokio::time::{Instant, timeout_at};
 
 /// The memory for batches that are being decompressed on blocking threads.
 pub(crate) const VALIDATION_BYTES: u64 = 64 << 20;
-/// The maximum size of a record after decompression: that of the largest uncompressed batch, which all readers handle.
-/// Each thread claims this much for a copy of one record, which also limits the number of threads.
-const RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
+/// The memory that each thread claims for a copy of one record, which also limits the number of threads. A batch with a
+/// larger record is checked again with the whole budget.
+const USUAL_RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
 /// The size up to which a compressed batch is first tried on the async worker: a change of threads would cost more.
 const INLINE_BATCH_BYTES_MAX: usize = 16 << 10;
 /// The decompressed size at which that attempt ends.
@@ -119,23 +119,36 @@ pub(super) fn records_at_once(batch: &Bytes, header: BatchHeader) -> Option<Resu
         return None;
     }
     let limits = DecodeLimits { decompressed_bytes_max: INLINE_DECOMPRESSED_BYTES_MAX, ..DecodeLimits::default() };
-    match RecordsCheck::new(batch, header, &limits, RECORD_BYTES_MAX).and_then(RecordsCheck::run) {
+    match RecordsCheck::new(batch, header, &limits, USUAL_RECORD_BYTES_MAX).and_then(RecordsCheck::run) {
         // Any error may be a consequence of the lower limit.
         Err(_) if header.compression != Codec::None => None,
         checked => Some(checked.map_err(AppendRejection::Batch)),
     }
 }
 
-/// Checks that readers can decode the records of a batch, on a blocking thread. Waits up to `wait` for memory.
+/// Checks that readers can decode the records of a batch, on a blocking thread. Waits for memory up to `until`.
 pub(super) async fn records_on_thread(
     batch: &Bytes,
     header: BatchHeader,
     memory: &ClientBudget,
-    wait: Duration,
+    until: Instant,
 ) -> Result<Timestamps, AppendRejection> {
-    let check =
-        RecordsCheck::new(batch, header, &DecodeLimits::default(), RECORD_BYTES_MAX).map_err(AppendRejection::Batch)?;
-    let claim = timeout(wait, memory.claim(check.memory_size())).await.map_err(|_| {
+    let limits = DecodeLimits::default();
+    let check = |record_bytes| RecordsCheck::new(batch, header, &limits, record_bytes).map_err(AppendRejection::Batch);
+    match run_on_thread(check(USUAL_RECORD_BYTES_MAX)?, memory, until).await {
+        Err(AppendRejection::Batch(BatchError::MalformedRecord {
+            source: RecordError::TooLargeToRead { .. }, ..
+        })) => run_on_thread(check(limits.decompressed_bytes_max)?, memory, until).await,
+        checked => checked,
+    }
+}
+
+async fn run_on_thread(
+    check: RecordsCheck,
+    memory: &ClientBudget,
+    until: Instant,
+) -> Result<Timestamps, AppendRejection> {
+    let claim = timeout_at(until, memory.claim(check.memory_size())).await.map_err(|_| {
         ApiError::new(ErrorCode::Overloaded, "the node is validating too many compressed batches; try again")
     })?;
     let checked = tokio::task::spawn_blocking(move || {

@@ -102,7 +102,8 @@ impl ClientSession {
     }
 
     /// The client's share of the memory for decompressing appended batches.
-    pub(crate) fn validation_budget(&self) -> ClientBudget {
+    #[must_use]
+    pub fn validation_budget(&self) -> ClientBudget {
         self.broker.validation_bytes.of(self.origin)
     }
 

@@ -109,7 +109,8 @@ pub(crate) async fn begin(
                 let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
-                Ok::<_, KafkaError>(append::check(member, &session.client, append, author, claimed.as_mut())?)
+                let validation = session.client.validation_budget();
+                Ok::<_, KafkaError>(append::check(member, &budget, validation, append, author, claimed.as_mut())?)
             };
             let started = match check() {
                 Ok(checked) => {
