@@ -30,9 +30,9 @@ use crate::{
 
 const APPLIED: &[u8] = &[family::METADATA, b'a'];
 const ROWS: &[u8] = &[family::METADATA, b'r'];
-/// The key of a row that an upgrade writes. Older builds do not read it, so they report the level that they do not
-/// support instead of a malformed row.
-const CLUSTER_UUIDS: &[u8] = &[family::METADATA, b'u'];
+/// The prefix of the rows of level 7. Older builds do not read them, so they report the level that they do not support
+/// instead of a malformed row.
+const LEVEL_7_ROWS: &[u8] = &[family::METADATA, b'u'];
 
 /// The metadata as this replica has applied it.
 #[derive(Debug)]
@@ -178,7 +178,7 @@ type StoredRow = (Vec<u8>, Vec<u8>);
 
 fn stored_rows(store: &dyn KvStore) -> Result<Vec<StoredRow>, KvError> {
     let mut rows = store.scan(ROWS)?;
-    rows.extend(store.scan(CLUSTER_UUIDS)?);
+    rows.extend(store.scan(LEVEL_7_ROWS)?);
     Ok(rows)
 }
 
@@ -213,12 +213,16 @@ fn row_key(kind: u8, id: u64) -> Vec<u8> {
     [ROWS, &[kind], &id.to_be_bytes()].concat()
 }
 
+fn level_7_key(kind: u8, id: u64) -> Vec<u8> {
+    [LEVEL_7_ROWS, &[kind], &id.to_be_bytes()].concat()
+}
+
 fn move_key(partition: PartitionId) -> Vec<u8> {
     [row_key(b'v', partition.topic.0).as_slice(), &partition.index.to_be_bytes()].concat()
 }
 
 fn pin_key(partition: PartitionId) -> Vec<u8> {
-    [row_key(b'w', partition.topic.0).as_slice(), &partition.index.to_be_bytes()].concat()
+    [level_7_key(b'w', partition.topic.0).as_slice(), &partition.index.to_be_bytes()].concat()
 }
 
 fn user_key(user: &Name) -> Vec<u8> {
@@ -266,7 +270,7 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::Recovery(row) => row_key(b'y', row.to.replica.0),
         Row::MetadataRecovery(row) => row_key(b'z', row.index),
         Row::Level(_) => row_key(b'l', 0),
-        Row::ClusterUuidsFrom(_) => CLUSTER_UUIDS.to_vec(),
+        Row::ClusterUuidsFrom(_) => LEVEL_7_ROWS.to_vec(),
         Row::Authority(_) => row_key(b'a', 0),
         Row::Peers(_) => row_key(b'p', 0),
         Row::Invitations(_) => row_key(b'i', 0),
@@ -285,8 +289,10 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         Row::ClientKey(row) => client_key(&row.login),
         Row::RevokedKey { key, revoked_at: None } => return Ok(batch.delete(revoked_key(key))),
         Row::RevokedKey { key, .. } => revoked_key(key),
-        Row::TopicOptions { topic, options } if options.is_empty() => return Ok(batch.delete(row_key(b'o', topic.0))),
-        Row::TopicOptions { topic, .. } => row_key(b'o', topic.0),
+        Row::TopicOptions { topic, options } if options.is_empty() => {
+            return Ok(batch.delete(level_7_key(b'o', topic.0)));
+        }
+        Row::TopicOptions { topic, .. } => level_7_key(b'o', topic.0),
     };
     Ok(batch.put(key, bincode::serialize(row).map_err(|error| KvError(error.to_string()))?))
 }
