@@ -2,7 +2,7 @@
 //!
 //! It uses tungstenite directly, because axum cannot send a message in fragments.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
 use axum::{
     body::Bytes,
@@ -10,7 +10,7 @@ use axum::{
     http::{StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
@@ -123,15 +123,11 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
                 tokio::select! {
                     biased;
                     () = &mut stopping => return Some(End::Close(CloseCode::Restart, "the node is shutting down: connect to another node")),
-                    received = socket.next() => match received {
-                        None => return None,
-                        Some(Ok(Message::Close(_))) => return Some(End::ClosedByClient),
-                        Some(Err(error)) => return failure(error),
-                        Some(Ok(Message::Text(_) | Message::Binary(_) | Message::Frame(_))) => {
-                            return Some(End::Close(CloseCode::Unsupported, "this connection is read-only: use POST to write"));
+                    received = socket.next() => {
+                        if let ControlFlow::Break(end) = handle_input(received, &mut is_heard) {
+                            return end;
                         }
-                        Some(Ok(Message::Ping(_) | Message::Pong(_))) => is_heard = true,
-                    },
+                    }
                     step = &mut next => break step,
                     () = sleep(BEAT) => {
                         if !is_heard {
@@ -148,8 +144,8 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
         match &step {
             Ok(Step::Records(lines)) => {
                 for index in 0..lines.len().min(left) {
-                    if !feed_line(socket, lines.line(index)).await {
-                        return None;
+                    if let ControlFlow::Break(end) = feed_line(socket, lines.line(index), &mut is_heard).await {
+                        return end;
                     }
                 }
                 left = left.saturating_sub(lines.len());
@@ -171,18 +167,41 @@ async fn run(socket: &mut WebSocket, mut subscriber: Subscriber, mut left: usize
     Some(End::Close(CloseCode::Normal, "the record limit was reached"))
 }
 
+/// Handles the result of a read. Breaks with the result of [`run`] if it ends the subscription.
+fn handle_input(received: Option<Result<Message, Error>>, is_heard: &mut bool) -> ControlFlow<Option<End>> {
+    let end = match received {
+        Some(Ok(Message::Ping(_) | Message::Pong(_))) => {
+            *is_heard = true;
+            return ControlFlow::Continue(());
+        }
+        None => None,
+        Some(Ok(Message::Close(_))) => Some(End::ClosedByClient),
+        Some(Err(error)) => failure(error),
+        Some(Ok(Message::Text(_) | Message::Binary(_) | Message::Frame(_))) => {
+            Some(End::Close(CloseCode::Unsupported, "this connection is read-only: use POST to write"))
+        }
+    };
+    ControlFlow::Break(end)
+}
+
 /// Sends a text message with one fragment per piece, because the socket copies each frame into a buffer that it keeps.
-/// Returns true if the client accepted every fragment in time.
-async fn feed_line(socket: &mut WebSocket, line: Line<'_>) -> bool {
+/// Breaks like [`handle_input`], or if the client did not accept a fragment in time.
+async fn feed_line(socket: &mut WebSocket, line: Line<'_>, is_heard: &mut bool) -> ControlFlow<Option<End>> {
     let (mut pieces, mut kind) = (line.peekable(), Data::Text);
     while let Some(piece) = pieces.next() {
+        // A large message can take longer than a client waits for a pong.
+        if kind == Data::Continue
+            && let Some(received) = socket.next().now_or_never()
+        {
+            handle_input(received, is_heard)?;
+        }
         let frame = Frame::message(piece, OpCode::Data(kind), pieces.peek().is_none());
         if !taken(socket.feed(Message::Frame(frame))).await {
-            return false;
+            return ControlFlow::Break(None);
         }
         kind = Data::Continue;
     }
-    true
+    ControlFlow::Continue(())
 }
 
 /// Returns the close code for invalid input (RFC 6455, section 7.4.1), or `None` if the connection is broken.

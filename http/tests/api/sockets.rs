@@ -60,6 +60,22 @@ async fn a_websocket_reader_that_pings_gets_all_records_and_a_normal_close() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_ping_gets_its_pong_in_the_middle_of_a_large_message() {
+    let api = start(1, 1).await;
+    let options = r#"{"options": {"max.message.bytes": 8000000}}"#;
+    assert_eq!(api.call("PATCH", "/v1/topics/orders", &[], options).await.status, 200);
+    // Escaping makes the message much larger than the socket buffers.
+    let value = format!("{}\n", "\u{1}".repeat(4 << 20));
+    assert_eq!(api.post("/v1/topics/orders/records?split=lines", &[], value).await.status, 200);
+    let mut socket = connect(&api, "?limit=1").await;
+    let MaybeTlsStream::Plain(stream) = socket.get_ref() else { panic!("the connection is encrypted") };
+    assert_eq!(stream.peek(&mut [0]).await.unwrap(), 1, "the message has begun");
+    socket.send(Message::Ping(Bytes::new())).await.unwrap();
+    assert!(next(&mut socket).await.is_pong());
+    assert!(next(&mut socket).await.is_text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_close_of_a_websocket_client_gets_a_reply() {
     let api = start(1, 1).await;
     let mut socket = connect(&api, "").await;
