@@ -1,14 +1,17 @@
 //! The advice for an append that is too large. A command is recommended only if it stores what the request would have.
 
 use axum::http::{
-    HeaderMap, Uri,
+    HeaderMap, StatusCode, Uri,
     header::{IF_MATCH, IF_NONE_MATCH},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate::limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX};
+use quorate::{
+    TopicInfo,
+    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
+};
 
 use super::decode::Parsed;
-use crate::{caller::Caller, proxy};
+use crate::{caller::Caller, problem::Problem, proxy};
 
 /// The limits of a part: its size in MiB, its lines, and the copies of `?key` in bytes. Together they fit in a batch.
 const PART_MIB: usize = 7;
@@ -45,8 +48,25 @@ pub(super) struct Upload<'a> {
 }
 
 impl Upload<'_> {
+    /// Adds advice to the error for an oversized request. Other errors are unchanged.
+    pub(super) async fn advise(&self, topic: &TopicInfo, mut problem: Problem) -> Problem {
+        if problem.status != StatusCode::PAYLOAD_TOO_LARGE {
+            return problem;
+        }
+        let Ok(options) = self.caller.client.topic_options(topic).await else { return problem };
+        let advice = match options.max_message_bytes() {
+            // A low limit rejects the command's parts. A high one accepts the pieces of a line that `split` has cut.
+            Some(bytes) => {
+                format!("send whole lines in several requests, each within the topic's max.message.bytes of {bytes}")
+            }
+            None => self.in_parts(),
+        };
+        problem.detail = format!("{}; {advice}", problem.detail);
+        problem
+    }
+
     /// Returns advice on how to send the same records in several requests.
-    pub(super) fn in_parts(&self) -> String {
+    fn in_parts(&self) -> String {
         if [IF_MATCH.as_str(), IF_NONE_MATCH.as_str(), "idempotency-key"]
             .into_iter()
             .any(|name| self.headers.contains_key(name))

@@ -111,7 +111,11 @@ pub(super) async fn append(
         Form::Lines | Form::Json => BATCH_BYTES_MAX,
     };
     let too_large = || too_large(form, bytes_max, &upload);
-    let mut received = receive(&shared.bytes, &headers, body, bytes_max, too_large).await?;
+    let mut received = match receive(&shared.bytes, &headers, body, bytes_max, too_large).await {
+        Ok(received) => received,
+        Err(problem) if form == Form::One => return Err(problem),
+        Err(problem) => return Err(upload.advise(&found, problem).await),
+    };
     let bytes = std::mem::take(&mut received.bytes);
     if form == Form::One {
         let record = Record { key, value: Some(bytes), headers: Vec::new(), timestamp_ms: now_ms() };
@@ -123,7 +127,7 @@ pub(super) async fn append(
     // Each line gets a copy of the key.
     let keys_bytes = count.saturating_mul(key_bytes);
     if count > RECORDS_MAX || keys_bytes > BATCH_BYTES_MAX {
-        return Err(too_large());
+        return Err(upload.advise(&found, too_large()).await);
     }
     received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
     let records = match form {
@@ -135,13 +139,12 @@ pub(super) async fn append(
     }
     let warning = if form == Form::Lines { misread(&bytes) } else { None };
     let parts_help = do_parts_help(&records);
-    let appended = distribute(&caller.client, &found, &options, records).await.map_err(|mut problem| {
+    let appended = match distribute(&caller.client, &found, &options, records).await {
+        Ok(appended) => appended,
         // A record is a few bytes larger in a batch than in the request body.
-        if problem.status == StatusCode::PAYLOAD_TOO_LARGE && parts_help {
-            problem.detail = format!("{}; {}", problem.detail, upload.in_parts());
-        }
-        problem
-    })?;
+        Err(problem) if parts_help => return Err(upload.advise(&found, problem).await),
+        Err(problem) => return Err(problem),
+    };
     json(&Answer { appended, warning })
 }
 
@@ -187,7 +190,7 @@ impl Form {
     }
 }
 
-/// Returns the error for an oversized request, with advice on how to split it.
+/// Returns the error for an oversized request. [`Upload::advise`] adds how to split one with several records.
 fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
     if form == Form::One {
         let separator = if upload.uri.query().is_some() { '&' } else { '?' };
@@ -195,8 +198,9 @@ fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
             "a record is limited to {bytes_max} bytes: split it or store a reference; if each line of the body is a record, add {separator}split=lines to the URL"
         ));
     }
-    let bounds = format!("a request is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes");
-    Problem::too_large(format!("{bounds}; {}", upload.in_parts()))
+    Problem::too_large(format!(
+        "a request is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes"
+    ))
 }
 
 /// Decodes text as `quorate produce` does: removes a byte-order mark and converts UTF-16 to UTF-8. Input without a

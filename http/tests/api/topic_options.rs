@@ -35,6 +35,16 @@ async fn topic_options_are_set_compared_and_reset() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn split_is_not_recommended_for_a_topic_with_its_own_size_limit() {
+    let api = Api::start(1).await;
+    assert_eq!(api.call("PUT", TOPIC, &[], r#"{"options": {"max.message.bytes": 8000000}}"#).await.status, 201);
+    let answer = api.post("/v1/topics/orders/records?split=lines", &[], "x".repeat(9 << 20)).await;
+    assert_eq!(answer.status, 413);
+    let text = answer.text();
+    assert!(text.contains("max.message.bytes of 8000000") && !text.contains("split -C"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_console_edits_topic_options_and_asks_before_they_reduce_retention() {
     let api = Api::start(1).await;
     let settings = "/console/topics/orders/settings";
