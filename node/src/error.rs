@@ -74,10 +74,10 @@ impl NodeError {
         matches!(self, Self::Form(FormError::Removed { .. }))
     }
 
-    /// Returns true if another process is running as this node. A restart could take its place with stale data.
+    /// Returns true if another process is or was running as this node. A restart could take its place with stale data.
     #[must_use]
     pub fn is_duplicate(&self) -> bool {
-        matches!(self, Self::Form(FormError::Duplicate { .. }))
+        matches!(self, Self::Form(FormError::Duplicate { .. }) | Self::DataDir(DataDirError::RejectedCopy { .. }))
     }
 }
 

@@ -123,7 +123,8 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     let workers = loaded.config.worker_threads.map_or_else(workers_default, |threads| threads as usize);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build()?;
     let seams = Seams { build: Build { commit: args::commit(), ..Build::default() }, ..Seams::default() };
-    runtime.block_on(async {
+    let data_dir = loaded.config.data_dir.clone();
+    let ended: Result<ExitCode, Box<dyn std::error::Error>> = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
         let node = tokio::select! {
@@ -171,7 +172,14 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
             Some(Expulsion::Disowned) => Ok(ExitCode::from(EXIT_REJECTED)),
             Some(Expulsion::Removed) | None => Ok(ExitCode::SUCCESS),
         }
-    })
+    });
+    if let Err(error) = &ended
+        && matches!(error.downcast_ref::<NodeError>(), Some(NodeError::Form(FormError::Duplicate { .. })))
+        && let Err(error) = quorate_node_cluster::data_dir::DataDir::mark_as_copy(&data_dir)
+    {
+        tracing::warn!(%error, "cannot mark the data directory as a copy; make sure that this process is not restarted");
+    }
+    ended
 }
 
 #[cfg(test)]

@@ -108,8 +108,14 @@ async fn of_a_node_and_its_copy_the_one_that_comes_later_exits() {
     assert_exits_as_duplicate(&mut copy, &cluster.nodes[2].peer_address()).await;
     assert!(cluster.nodes[2].log().contains("rejected a second process"));
 
-    // A node that does not respond cannot be told from one that has moved.
+    // A rejected copy stays out when it is restarted while the original does not respond.
     cluster.nodes[2].pause();
+    copy.start();
+    let status = copy.exited(REFUSED_WITHIN).await;
+    assert!(status.code() == Some(3) && copy.log().contains("was rejected earlier"), "{}", copy.log());
+
+    // Any other copy cannot be told from a node that has moved.
+    fs::remove_file(copy.data_dir.join("rejected-copy")).unwrap();
     copy.start();
     let registered = async || {
         let nodes = client.cluster_info().await.map_err(|error| error.to_string())?.nodes;

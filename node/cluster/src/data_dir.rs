@@ -20,6 +20,8 @@ use crate::advice;
 const STORE: &str = "store";
 const REPLICAS: &str = "replicas";
 const JOURNAL: &str = "journal";
+/// An empty file that marks the data as a copy of a running node's.
+const REJECTED_COPY: &str = "rejected-copy";
 /// The set-group-ID and sticky bits, which mark a directory that was prepared for sharing.
 const SHARED: u32 = 0o3000;
 
@@ -37,6 +39,15 @@ pub enum DataDirError {
     /// Another process holds the lock.
     #[error("{path}: in use by another quorate-node; stop that process or choose another --data-dir", path = path.display())]
     InUse {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// See [`DataDir::mark_as_copy`].
+    #[error(
+        "{path}: was rejected earlier because another process was running as the same node, so its data is out of date; start with an empty data directory and --join, or delete the file {REJECTED_COPY} in it if the other process never took part in the cluster",
+        path = path.display()
+    )]
+    RejectedCopy {
         /// The directory.
         path: PathBuf,
     },
@@ -72,7 +83,20 @@ impl DataDir {
     /// # Errors
     /// See [`DataDirError`].
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
+        if path.join(REJECTED_COPY).exists() {
+            return Err(DataDirError::RejectedCopy { path: path.to_owned() });
+        }
         Self::open_syncing(path, &mut sync_names)
+    }
+
+    /// Prevents any further use of a directory whose node is running elsewhere. A process that is restarted
+    /// automatically would otherwise take that node's place, with stale data, as soon as the node is down.
+    ///
+    /// # Errors
+    /// Fails if the marker cannot be written.
+    pub fn mark_as_copy(path: &Path) -> io::Result<()> {
+        File::create(path.join(REJECTED_COPY))?;
+        sync_names(path)
     }
 
     /// Syncs the path to the directory first: without it, a crash would lose everything that was synced in the directory.

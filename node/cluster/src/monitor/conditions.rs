@@ -120,7 +120,7 @@ impl Member {
     fn copy_started(&self) -> Option<Condition> {
         let address = self.directory.recent_copy()?;
         let message = format!(
-            "a second process, which advertises {address}, was started with a copy of its data directory and was rejected; make sure that it is not started again, because it would be accepted while this node is down"
+            "a second process, which advertises {address}, was started with a copy of its data directory and was rejected; make sure that no other copy is started, because it would be accepted while this node is down"
         );
         // Not unhealthy: the copy takes no part in the cluster.
         Some(Condition { unhealthy: false, ..self.unhealthy("duplicate_node", message) })
