@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Client, PATIENCE, batch, fetch, records},
-    nodes::Nodes,
+    nodes::{Nodes, outlast_connecting},
 };
 
 pub(crate) const TOPIC: &str = "orders";
@@ -63,13 +63,7 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
 
 /// Starts three nodes with a topic, and connects to each. The clients are ordered by broker id.
 async fn cluster(partitions: u32, replication_factor: u32) -> (Nodes, Vec<Client>) {
-    // Reassignments and quorum reads need heartbeats, which must outlast the delay for connecting to another node.
-    let nodes = Nodes::start(3, |_, config, _| {
-        config.raft.heartbeat_interval = Duration::from_millis(300);
-        config.raft.election_timeout_min = Duration::from_secs(1);
-        config.raft.election_timeout_max = Duration::from_secs(2);
-    })
-    .await;
+    let nodes = Nodes::start(3, |_, config, _| outlast_connecting(config)).await;
     let sdk = nodes.sdk(&nodes.config(0).listen).await;
     let config = TopicConfig { partitions, replication_factor, ..TopicConfig::default() };
     sdk.create_topic(&TopicName::parse(TOPIC).unwrap(), config).await.unwrap();
