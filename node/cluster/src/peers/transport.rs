@@ -50,7 +50,7 @@ impl NodeTransport {
             let mut lanes = self.lanes.lock();
             lanes.entry((node, kind)).or_default().clone()
         };
-        let mut slot = slot.lock().await;
+        let mut slot = slot.lock_owned().await;
         let Some(address) = self.directory.get(node) else {
             // The node is no longer in the cluster.
             slot.lane = None;
@@ -68,19 +68,24 @@ impl NodeTransport {
         if slot.backoff.waits(Instant::now()) {
             return Err(PeerUnreachable(format!("node {node} was unreachable on the last attempt")));
         }
-        match connect(&self.dialer, &address, self.us, Some(node), purpose(kind)).await {
-            Ok((link, _)) => {
-                let lane = Lane::start(link);
-                slot.backoff.succeeded();
-                slot.lane = Some(lane.clone());
-                Ok(lane)
+        let (dialer, us, directory) = (self.dialer.clone(), self.us, self.directory.clone());
+        // In its own task: connecting takes several round trips, and a heartbeat may time out before they complete.
+        let connecting = tokio::spawn(async move {
+            match connect(&dialer, &address, us, Some(node), purpose(kind)).await {
+                Ok((link, _)) => {
+                    let lane = Lane::start(link);
+                    slot.backoff.succeeded();
+                    slot.lane = Some(lane.clone());
+                    Ok(lane)
+                }
+                Err(error) => {
+                    directory.record_error(node, &error);
+                    slot.backoff.failed(Instant::now());
+                    Err(PeerUnreachable(error.to_string()))
+                }
             }
-            Err(error) => {
-                self.directory.record_error(node, &error);
-                slot.backoff.failed(Instant::now());
-                Err(PeerUnreachable(error.to_string()))
-            }
-        }
+        });
+        connecting.await.unwrap_or_else(|error| Err(PeerUnreachable(error.to_string())))
     }
 
     /// Switches all connections to a node to TLS. Each is replaced only after the new connection is established.
