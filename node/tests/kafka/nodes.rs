@@ -17,13 +17,6 @@ use crate::client::PATIENCE;
 /// The delay for connecting to another node, long enough for clients to connect first.
 const CONNECTED_AFTER: Duration = Duration::from_millis(200);
 
-/// Makes heartbeats outlast the delay for connecting to another node. Reassignments and quorum reads need them.
-pub(crate) fn outlast_connecting(config: &mut NodeConfig) {
-    config.raft.heartbeat_interval = Duration::from_millis(300);
-    config.raft.election_timeout_min = Duration::from_secs(1);
-    config.raft.election_timeout_max = Duration::from_secs(2);
-}
-
 #[derive(Debug)]
 struct SlowNet;
 

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Client, PATIENCE, batch, fetch, records},
-    nodes::{Nodes, outlast_connecting},
+    nodes::Nodes,
 };
 
 pub(crate) const TOPIC: &str = "orders";
@@ -63,7 +63,7 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
 
 /// Starts three nodes with a topic, and connects to each. The clients are ordered by broker id.
 async fn cluster(partitions: u32, replication_factor: u32) -> (Nodes, Vec<Client>) {
-    let nodes = Nodes::start(3, |_, config, _| outlast_connecting(config)).await;
+    let nodes = Nodes::start(3, |_, _, _| {}).await;
     let sdk = nodes.sdk(&nodes.config(0).listen).await;
     let config = TopicConfig { partitions, replication_factor, ..TopicConfig::default() };
     sdk.create_topic(&TopicName::parse(TOPIC).unwrap(), config).await.unwrap();

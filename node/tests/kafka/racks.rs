@@ -11,7 +11,7 @@ use quorate_record::ProducerStamp;
 
 use crate::{
     client::{Client, FETCH, PATIENCE, batch, eventually, fetch, records},
-    nodes::{Nodes, outlast_connecting},
+    nodes::Nodes,
 };
 
 /// A connection to a node. Its rack is named after its index.
@@ -34,11 +34,7 @@ fn from_rack(rack: &str, offset: i64, max_wait: Duration) -> FetchRequest {
 
 /// Starts three nodes in three racks. Returns once the leader sends clients to a follower that has one record.
 async fn leader_and_follower() -> (Nodes, Broker, Broker) {
-    let nodes = Nodes::start(3, |index, config, _| {
-        config.rack = Name::parse(&index.to_string()).ok();
-        outlast_connecting(config);
-    })
-    .await;
+    let nodes = Nodes::start(3, |index, config, _| config.rack = Name::parse(&index.to_string()).ok()).await;
     let sdk = nodes.sdk(&nodes.config(0).listen).await;
     let config = TopicConfig { partitions: 1, replication_factor: 3, ..TopicConfig::default() };
     sdk.create_topic(&TopicName::parse("orders").unwrap(), config).await.unwrap();
@@ -89,7 +85,9 @@ async fn a_follower_serves_the_clients_in_its_rack() {
     // Only the leader makes a consumer reset its position.
     let beyond = follower.fetch(&near, 9).await;
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_NOT_AVAILABLE, leader.id));
-    let beyond = leader.fetch(&near, 9).await;
+    // The leader first has a majority confirm its end, and gives a retriable error until it does.
+    let is_final = |found: &FetchResponsePartition| found.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let beyond = eventually(async || Some(leader.fetch(&near, 9).await).filter(is_final)).await;
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
     for (epoch, expected) in [(0, ErrorCode::FENCED_LEADER_EPOCH), (i32::MAX, ErrorCode::UNKNOWN_LEADER_EPOCH)] {
         let mut request = from_rack(&near, 0, Duration::ZERO);
