@@ -286,13 +286,16 @@ impl Node {
     /// # Panics
     /// If it does not.
     pub async fn exited(&mut self, within: Duration) -> ExitStatus {
-        let mut child = self.child.take().unwrap_or_else(|| panic!("the node is not running"));
+        // The node keeps the process until it has exited, so that a timeout does not leave it running.
+        let child = self.child.as_mut().unwrap_or_else(|| panic!("the node is not running"));
         let looked = until("the process exits", within, async || match child.try_wait() {
             Ok(Some(status)) => Ok(status),
             Ok(None) => Err("it is still running".to_owned()),
             Err(error) => Err(error.to_string()),
         });
-        looked.await.0
+        let (status, _) = looked.await;
+        self.child = None;
+        status
     }
 
     /// Holds or releases the syncs of a [`NodeKind::PowerLoss`] node.
