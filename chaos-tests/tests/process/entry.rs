@@ -248,7 +248,7 @@ grep 'anyone who can reach 10.83.0.2:7101 can read, write and delete everything;
 rejects 203.0.113.2 1 && eventually grep 'rejected a connection from a public address.*--open' log || exit 14
 eventually grep 'WARN.*anyone who can reach' log || exit 15
 # The peer port accepts the addresses of the nodes, and no other public address.
-"$bin/quorate-node" --data-dir stranger --listen 127.0.0.1:7103 --peer-listen 127.0.0.1:7203 --http-listen off --join 203.0.113.2:7201 2>stranger.log &
+"$bin/quorate-node" --data-dir unknown --listen 127.0.0.1:7103 --peer-listen 127.0.0.1:7203 --http-listen off --join 203.0.113.2:7201 2>unknown.log &
 node second 2 203.0.113.1 --join 203.0.113.1:7201 &
 eventually serves 10.83.0.2 2 && rejects 203.0.113.2 2 || exit 16
 "$bin/quorate" --server 10.83.0.2:7101 node list >last && ! grep :7103 last || exit 17
