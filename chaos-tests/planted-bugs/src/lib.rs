@@ -36,11 +36,21 @@ pub enum PlantedBug {
     RejoinUnderOldId,
     /// See [`what`](Self::what).
     JournalReusedUnsynced,
+    /// See [`what`](Self::what).
+    PlacementSkipsNewNode,
+    /// See [`what`](Self::what).
+    TasksFromStaleMetadata,
+    /// See [`what`](Self::what).
+    RebalanceEndsDespiteJoin,
+    /// See [`what`](Self::what).
+    CaughtUpBeforeVoting,
+    /// See [`what`](Self::what).
+    RecoveryRejectedEarly,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 17] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -53,6 +63,11 @@ impl PlantedBug {
         Self::OffsetFromLogIndex,
         Self::RejoinUnderOldId,
         Self::JournalReusedUnsynced,
+        Self::PlacementSkipsNewNode,
+        Self::TasksFromStaleMetadata,
+        Self::RebalanceEndsDespiteJoin,
+        Self::CaughtUpBeforeVoting,
+        Self::RecoveryRejectedEarly,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -71,6 +86,11 @@ impl PlantedBug {
             Self::OffsetFromLogIndex => "offset-from-log-index",
             Self::RejoinUnderOldId => "rejoin-under-old-id",
             Self::JournalReusedUnsynced => "journal-reused-unsynced",
+            Self::PlacementSkipsNewNode => "placement-skips-new-node",
+            Self::TasksFromStaleMetadata => "tasks-from-stale-metadata",
+            Self::RebalanceEndsDespiteJoin => "rebalance-ends-despite-join",
+            Self::CaughtUpBeforeVoting => "caught-up-before-voting",
+            Self::RecoveryRejectedEarly => "recovery-rejected-early",
         }
     }
 
@@ -98,6 +118,11 @@ impl PlantedBug {
             Self::OffsetFromLogIndex => "acknowledgments contain the log index of the batch instead of its offset",
             Self::RejoinUnderOldId => "a node that has lost its disk rejoins under its old id",
             Self::JournalReusedUnsynced => "the journal is overwritten before its data is synced in the segments",
+            Self::PlacementSkipsNewNode => "a new topic gets no replicas on a node that has just started",
+            Self::TasksFromStaleMetadata => "a restarted node lists tasks from the metadata it had at shutdown",
+            Self::RebalanceEndsDespiteJoin => "a rebalance ends although a node has joined since the last plan",
+            Self::CaughtUpBeforeVoting => "a replacement node has caught up before it is a metadata voter",
+            Self::RecoveryRejectedEarly => "a recovery is rejected for good while the survivors are not known yet",
         }
     }
 

@@ -64,6 +64,12 @@ fn profile(bug: PlantedBug) -> (&'static [NemesisKind], u64, u64) {
         PlantedBug::OffsetFromLogIndex => (&[Reset], 10),
         PlantedBug::RejoinUnderOldId => (&[Wipe], 30),
         PlantedBug::JournalReusedUnsynced => (&[PowerCut], 60),
+        // Only the operator procedures of simulated runs reveal these.
+        PlantedBug::PlacementSkipsNewNode
+        | PlantedBug::TasksFromStaleMetadata
+        | PlantedBug::RebalanceEndsDespiteJoin
+        | PlantedBug::CaughtUpBeforeVoting
+        | PlantedBug::RecoveryRejectedEarly => (&[Kill], 10),
     };
     (kinds, seconds, 3_500)
 }
@@ -93,6 +99,11 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
             &["replica-divergence", "rejoined under the same id", "did not complete a request"]
         }
         PlantedBug::JournalReusedUnsynced => &["lost-write", "unseen", "inconsistent-offsets", "whose disk is intact"],
+        PlantedBug::PlacementSkipsNewNode => &["is not spread over all healthy nodes"],
+        PlantedBug::TasksFromStaleMetadata => &["reported that nothing moves"],
+        PlantedBug::RebalanceEndsDespiteJoin => &["replicas are not balanced"],
+        PlantedBug::CaughtUpBeforeVoting => &["all nodes had caught up"],
+        PlantedBug::RecoveryRejectedEarly => &["an accepted recovery did not end"],
     }
 }
 

@@ -160,6 +160,10 @@ impl Member {
     /// Returns [`Member::responsive_nodes`] after giving unresponsive nodes time to respond. A node that has just
     /// started counts as unresponsive until the next ping, and would permanently miss its share of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::PlacementSkipsNewNode.is_planted() {
+            return self.responsive_nodes();
+        }
         let deadline = Instant::now() + MISSED_WAIT;
         loop {
             let answering = self.responsive_nodes();

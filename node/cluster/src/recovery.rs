@@ -184,6 +184,12 @@ pub async fn recover(
     let index = partition.index;
     let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     let outlooks = outlook_of(member, partition.topic, Some(index)).await;
+    #[cfg(feature = "planted-bugs")]
+    if let Err(reason) = &outlooks
+        && quorate_planted_bugs::PlantedBug::RecoveryRejectedEarly.is_planted()
+    {
+        return invalid(reason.clone());
+    }
     let outlooks = outlooks.map_err(|reason| ApiError::new(ErrorCode::Unavailable, reason))?;
     let Some(outlook) = outlooks.into_iter().find(|outlook| outlook.partition == partition) else {
         return invalid(format!("the topic has no partition {index}"));

@@ -71,6 +71,10 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
 /// Returns true if the next restart would cost the metadata group its majority only because `node` is not a voter yet.
 /// A dead voter is removed before its replacement is added.
 fn lacks_a_vote(members: &GroupMembers, node: NodeId) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::CaughtUpBeforeVoting.is_planted() {
+        return false;
+    }
     members.joint || (members.voters.len() == 2 && !members.voters.values().any(|voter| *voter == node))
 }
 

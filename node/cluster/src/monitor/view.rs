@@ -257,6 +257,10 @@ impl Member {
         min_metadata_index: u64,
         is_seen: impl Fn(&MetadataState, &TopicRow) -> bool,
     ) -> Result<TasksResponse, ApiError> {
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::TasksFromStaleMetadata.is_planted() {
+            return self.tasks(min_metadata_index, is_seen).await;
+        }
         if self.awaits_metadata() {
             let message =
                 format!("node {} has not reached its cluster since it started; try another node", self.identity.node);

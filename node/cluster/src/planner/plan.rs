@@ -154,6 +154,10 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
 /// Ends the rebalance, which is complete for the nodes in `planned`. A node that has joined since the plan was made
 /// still gets its share.
 async fn end_rebalance(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::RebalanceEndsDespiteJoin.is_planted() {
+        return change(member, &MetadataCommand::SetEvening { evening: false }).await;
+    }
     let one_has_joined = || member.metadata.state().nodes().any(|row| !planned.contains(&row.id));
     if one_has_joined() {
         return true;
