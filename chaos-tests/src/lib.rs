@@ -1,6 +1,7 @@
-//! Runs real node processes under faults, and checks afterwards that nothing was lost.
+//! Runs nodes under faults, and checks afterwards that nothing was lost.
 //!
 //! * [`chaos`]: seeded runs, each with a cluster, a workload, faults and a verdict.
+//! * [`simulation`]: the same runs in virtual time, inside one process, with options that the seed chooses.
 //! * [`proxy`]: the network between the nodes. Each directed link can be cut, delayed and reset.
 //! * [`netns`]: the same with kernel network namespaces, where the system lets users create them.
 //! * [`history`] and [`checker`]: the operations of all clients, and pure functions that check them.
@@ -19,3 +20,4 @@ pub mod netns;
 pub mod node_faults;
 pub mod power_loss;
 pub mod proxy;
+pub mod simulation;

@@ -19,10 +19,10 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use commands::{
     check, crowd, failover, figures, grow, list, node, overload, pipelining, power_cuts, repair, replay, retries, run,
-    verify_lines,
+    simulate, verify_lines,
 };
 
-/// Runs clusters of real processes under faults and checks the results
+/// Runs clusters under faults and checks the results
 #[derive(Debug, Parser)]
 #[command(name = "quorate-chaos", version, propagate_version = true)]
 struct Args {
@@ -45,6 +45,8 @@ enum Format {
 enum Command {
     /// Runs a cluster under faults that are planned from a seed, and checks the history of its clients
     Run(run::Arguments),
+    /// Runs clusters under faults in virtual time; each seed replays exactly
+    Simulate(simulate::Arguments),
     /// Repeats a run
     Replay(replay::Arguments),
     /// Checks the history of a run again
@@ -84,6 +86,7 @@ fn main() -> ExitCode {
     let Args { output, command } = Args::parse();
     match command {
         Command::Run(arguments) => run::run(&arguments, output),
+        Command::Simulate(arguments) => simulate::run(&arguments, output),
         Command::Replay(arguments) => replay::run(&arguments, output),
         Command::Figures(arguments) => figures::run(&arguments, output),
         Command::Crowd(arguments) => crowd::run(&arguments, output),

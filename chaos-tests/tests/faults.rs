@@ -47,7 +47,8 @@ async fn passes(run: usize) {
     // Kafka clients have a run of their own below.
     let (network, clients, secure) = (Network::Proxies, vec![ClientKind::Quorate], false);
     let faults_for = FAULTS_FOR;
-    let options = RunOptions { seed, nemeses, faults_for, pace, size, network, clients, secure, nodes, results };
+    let options =
+        RunOptions { seed, nemeses, faults_for, pace, size, network, clients, secure, nodes, results, simulated: None };
     let verdict = chaos::run(&options).await.unwrap();
     println!("{verdict}");
     assert_eq!(verdict.outcome, Outcome::Passed);

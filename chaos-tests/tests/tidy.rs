@@ -84,8 +84,10 @@ const MAY_USE: [(&str, &[&str]); 26] = [
     ("quorate-cookbook", &["quorate", "quorate-testing"]),
     ("quorate-released-8424bcc", &[]),
     ("quorate-released-cookbook-8424bcc", &["quorate", "quorate-testing"]),
-    ("quorate-testing", &["quorate", "quorate-node", "quorate-faulty-vfs", "quorate-cluster-config"]),
-    // Uses the faulty disk only for its random numbers, which never change between builds.
+    (
+        "quorate-testing",
+        &["quorate", "quorate-node", "quorate-faulty-vfs", "quorate-cluster-config", "quorate-scheduler"],
+    ),
     (
         "quorate-chaos-tests",
         &[

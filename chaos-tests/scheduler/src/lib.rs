@@ -1,12 +1,13 @@
-//! A deterministic thread scheduler with virtual time, loaded into an unmodified test binary with `LD_PRELOAD`.
+//! A deterministic thread scheduler with virtual time for unmodified test programs.
 //!
 //! One thread runs at a time. When it blocks, a seeded generator chooses the next one, and when all threads are blocked
 //! the clock jumps to the earliest timeout. The library replaces the libc functions through which std, tokio and
-//! `parking_lot` block, read clocks, get random bytes and open sockets. It is never linked into a binary.
+//! `parking_lot` block, read clocks, get random bytes and open sockets. It is either loaded with `LD_PRELOAD` or linked
+//! in through `quorate-testing`; if both, the preloaded copy schedules. No shipped binary contains it.
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `SCHEDULER_SEED` | the seed; without it the library does nothing |
+//! | `SCHEDULER_SEED` | the seed; without it each function calls the original |
 //! | `SCHEDULER_LATE` | if set, one wake-up in a hundred is delayed by up to half a second |
 //!
 //! At exit it prints a hash of all scheduling decisions, the *trace*. Two runs with the same trace had the same
@@ -15,60 +16,12 @@
 //! Not supported: pthread mutexes and condition variables (so no RocksDB), blocking socket reads, signals and child
 //! processes.
 
-#![cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
+mod control;
+#[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64", not(target_feature = "crt-static")))]
+mod linux;
 
-mod calls;
-mod random;
-mod schedule;
-mod turn;
-mod watchdog;
+pub use control::{Process, add_to_trace, is_active};
 
-use std::{
-    env,
-    ffi::{c_char, c_int},
-};
-
-#[used]
-#[unsafe(link_section = ".init_array")]
-static START: extern "C" fn(c_int, *const *const c_char) = start;
-
-#[used]
-#[unsafe(link_section = ".fini_array")]
-static FINISH: extern "C" fn() = finish;
-
-extern "C" fn start(_count: c_int, arguments: *const *const c_char) {
-    let Some(seed) = env::var_os("SCHEDULER_SEED") else { return };
-    let Some(seed) = seed.to_str().and_then(|seed| seed.parse().ok()) else {
-        fail("SCHEDULER_SEED must be a non-negative integer");
-    };
-    // SAFETY: the process has one thread, and glibc passes the null-terminated arguments of `main`.
-    unsafe {
-        // parking_lot and some hashers use addresses, so the program restarts once without address space randomization.
-        let persona = libc::personality(0xffff_ffff);
-        let wanted = persona | libc::ADDR_NO_RANDOMIZE;
-        if persona == -1 || persona != wanted {
-            if persona != -1 && libc::personality(wanted as libc::c_ulong) != -1 {
-                libc::execv(libc::getauxval(libc::AT_EXECFN) as *const c_char, arguments);
-            }
-            eprintln!("scheduler: cannot disable address space randomization, so this run may not replay exactly");
-        }
-        // Child processes run in real time.
-        env::remove_var("SCHEDULER_SEED");
-        env::remove_var("LD_PRELOAD");
-    }
-    watchdog::start();
-    turn::start(schedule::Schedule::new(seed, env::var_os("SCHEDULER_LATE").is_some()));
-}
-
-extern "C" fn finish() {
-    if let Some(summary) = turn::with(|schedule| schedule.summary()) {
-        eprintln!("scheduler: {summary}");
-    }
-}
-
-/// Ends the process with a message.
-fn fail(why: &str) -> ! {
-    eprintln!("scheduler: {why}");
-    // SAFETY: `_exit` has no preconditions. Exit handlers are skipped because they might block.
-    unsafe { libc::_exit(99) }
-}
+/// True if the scheduler supports this system: 64-bit Linux with a dynamically linked glibc.
+pub const IS_SUPPORTED: bool =
+    cfg!(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64", not(target_feature = "crt-static")));

@@ -3,12 +3,14 @@
 use std::{
     collections::BTreeMap,
     net::Ipv4Addr,
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
 use quorate::{Client, PeersState, TopicConfig, TopicInfo, TopicName};
+use quorate_faulty_vfs::SplitMix64;
 use quorate_testing::{Credentials, require_login};
 
 use super::options::TOPICS;
@@ -16,7 +18,7 @@ use crate::{
     harness::{Node, NodeKind, WayIn, all_up, create_topic, eventually, free_ports, replicas_agree, servers},
     history::PartitionKey,
     netns::{self, Router},
-    proxy::{Dialers, Link, Links, Proxy, Rule},
+    proxy::{CLIENTS, Dialers, Link, Links, Proxy, Rule},
 };
 
 pub(super) use crate::harness::try_connect as connect;
@@ -82,6 +84,8 @@ enum Way {
     Proxies(u16, u16),
     /// A network namespace behind the router.
     Namespace(netns::Namespace),
+    /// The network in memory.
+    Memory,
 }
 
 impl Endpoint {
@@ -89,6 +93,7 @@ impl Endpoint {
     fn peer_address(&self) -> String {
         match self.way {
             Way::Proxies(port, _) => format!("127.0.0.1:{port}"),
+            Way::Memory => format!("127.0.0.1:{}", self.peer),
             Way::Namespace(endpoint) => format!("{}:{}", endpoint.address(), self.peer),
         }
     }
@@ -114,6 +119,14 @@ pub enum Network {
     Proxies,
     /// A network namespace for each node, and a router between them; see [`netns`](crate::netns).
     Namespaces,
+    /// The network in memory of simulated nodes.
+    Memory,
+}
+
+/// Returns both directions of the links between all of these nodes.
+pub(super) fn links_between(nodes: RangeInclusive<u64>) -> impl Iterator<Item = Link> {
+    let pairs = nodes.clone().flat_map(move |from| nodes.clone().map(move |to| Link { from, to }));
+    pairs.filter(|link| link.from != link.to)
 }
 
 /// With namespaces, all nodes use the same ports, because each has its own address.
@@ -121,6 +134,8 @@ const CLIENT_PORT: u16 = 7001;
 const PEER_PORT: u16 = 7002;
 /// The maximum number of nodes of a run, with those that have left the cluster.
 const NODES_MAX: u64 = 200;
+/// Nodes with higher numbers, which few runs have, get links without latency.
+const LATENCY_NODES_MAX: u64 = 12;
 
 impl ChaosCluster {
     /// Starts nodes and waits until each of them knows all others and the leader of the metadata. Node `n` keeps its files in
@@ -132,7 +147,7 @@ impl ChaosCluster {
         shape.kind.program()?;
         let mut cluster = Self {
             nodes: Vec::new(),
-            links: Arc::new(Links::new(NODES_MAX)),
+            links: Arc::new(Links::with_clients()),
             router: (shape.network == Network::Namespaces).then(Router::start).transpose()?,
             proxies: BTreeMap::new(),
             endpoints: Vec::new(),
@@ -158,7 +173,13 @@ impl ChaosCluster {
             return Err(format!("the limit of {NODES_MAX} nodes has been reached"));
         }
         let directory = self.directory.join(format!("node-{number}"));
-        let mut node = Node::new(self.shape.kind, &directory, (endpoint.client, endpoint.peer), way_in);
+        let mut node = Node::on_links(
+            self.shape.kind,
+            &directory,
+            (endpoint.client, endpoint.peer),
+            way_in,
+            (number, &self.links),
+        );
         node.peer_advertise = Some(endpoint.peer_address());
         node.settings.clone_from(&self.shape.settings);
         match (endpoint.way, &mut self.router) {
@@ -167,6 +188,7 @@ impl ChaosCluster {
                 router.put(number, at);
                 router.follow(&self.links)?;
             }
+            (Way::Memory, _) => {}
             (Way::Namespace(_), None) => return Err("there is no router".to_owned()),
             (Way::Proxies(for_peers, for_clients), _) => {
                 self.listen(for_peers, Dialers::Nodes, number, endpoint.peer).await?;
@@ -186,8 +208,11 @@ impl ChaosCluster {
             let endpoint = |way| Endpoint { client: CLIENT_PORT, peer: PEER_PORT, way: Way::Namespace(way) };
             return (0..count).map(|_| router.add().map(endpoint)).collect();
         }
-        let endpoint =
-            |ports: &[u16]| Endpoint { client: ports[0], peer: ports[1], way: Way::Proxies(ports[2], ports[3]) };
+        let way = |ports: &[u16]| match self.shape.network {
+            Network::Memory => Way::Memory,
+            _ => Way::Proxies(ports[2], ports[3]),
+        };
+        let endpoint = |ports: &[u16]| Endpoint { client: ports[0], peer: ports[1], way: way(ports) };
         Ok(free_ports(4 * count).chunks_exact(4).map(endpoint).collect())
     }
 
@@ -208,6 +233,13 @@ impl ChaosCluster {
             // The first error is returned already.
             let _ = self.follow();
         })
+    }
+
+    /// Gives each direction of each link a latency between half of `latency` and all of it, for the whole run.
+    pub(super) fn set_latency(&self, latency: Duration, seed: u64) {
+        let mut random = SplitMix64::new(seed);
+        let delay = |link| (link, Rule::Delay(latency * (50 + random.below(51) as u32) / 100));
+        self.links.install(u64::MAX, links_between(CLIENTS..=LATENCY_NODES_MAX).map(delay).collect());
     }
 
     /// Ends the rules of a fault.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use quorate::{Client, OffsetQuery, PartitionIndex, ReplicaRole};
+use quorate_testing::simulation::is_simulated;
 
 use super::{
     cluster::{REPLICAS, partitions, topic_name},
@@ -65,11 +66,11 @@ pub(super) async fn recovered(
 
 /// Waits until every partition has acknowledged some new writes, of this producer or of all.
 pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Duration) -> Result<Duration, String> {
-    let before = recorder.acknowledged(of);
+    let (before, needed) = (recorder.acknowledged(of), if is_simulated() { 1 } else { WARM_WRITES });
     let acknowledged = async || {
         let now = recorder.acknowledged(of);
         let count = |partition| now.get(&partition).unwrap_or(&0) - before.get(&partition).unwrap_or(&0);
-        match partitions().find(|partition| count(*partition) < WARM_WRITES) {
+        match partitions().find(|partition| count(*partition) < needed) {
             Some(partition) => Err(format!("{partition} acknowledged {} writes", count(partition))),
             None => Ok(()),
         }

@@ -31,7 +31,7 @@ mod verdict;
 mod workload;
 
 pub use cluster::{ChaosCluster, Network, Shape};
-pub use options::{NODES, NODES_MAX, Profile, RunOptions, TOPICS};
+pub use options::{NODES, NODES_MAX, Profile, RunOptions, Simulated, TOPICS};
 pub use results::Results;
 pub use run::run;
 pub use tally::Tally;

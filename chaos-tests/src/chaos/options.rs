@@ -1,6 +1,7 @@
 //! The options of a run.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -49,6 +50,23 @@ pub struct RunOptions {
     pub nodes: NodeKind,
     /// The directory in which a directory for the results is created.
     pub results: PathBuf,
+    /// The further options of a run in virtual time.
+    pub simulated: Option<Simulated>,
+}
+
+/// The options that only simulated runs have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Simulated {
+    /// The settings of all nodes: names of environment variables and values.
+    pub settings: Vec<(String, String)>,
+    /// The one-way latency of the slowest links without a fault.
+    pub latency: Duration,
+    /// True if one more producer writes enough to fill segments.
+    pub has_bulk_writes: bool,
+    /// The numbers of the planned faults that are injected, if not all.
+    pub faults: Option<BTreeSet<u64>>,
+    /// The command that replays the run.
+    pub command: String,
 }
 
 /// Presets for how long faults are injected.
@@ -99,6 +117,8 @@ struct Asked {
     #[serde(default)]
     secure: bool,
     faults: Vec<(String, u64)>,
+    #[serde(default)]
+    command: String,
 }
 
 /// The clients of runs whose results do not name them.
@@ -116,8 +136,23 @@ impl RunOptions {
         let read = fs::read(&path).map_err(|error| error.to_string());
         let asked: Result<Asked, String> =
             read.and_then(|text| serde_json::from_slice(&text).map_err(|error| error.to_string()));
-        let Asked { seed, seconds, every_ms, role, overlap, nodes: size, netns, shipped, clients, secure, faults } =
-            asked.map_err(|why| format!("{}: {why}", path.display()))?;
+        let Asked {
+            seed,
+            seconds,
+            every_ms,
+            role,
+            overlap,
+            nodes: size,
+            netns,
+            shipped,
+            clients,
+            secure,
+            faults,
+            command,
+        } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
+        if command.starts_with("make simulate") {
+            return Err(format!("{} is a simulated run; replay it with: {command}", directory.display()));
+        }
         let known = |(name, _): &(String, u64)| {
             NemesisKind::from_name(name).ok_or_else(|| format!("{}: unknown fault {name}", path.display()))
         };
@@ -145,16 +180,20 @@ impl RunOptions {
             secure,
             nodes,
             results,
+            simulated: None,
         })
     }
 
     /// The command that repeats the run.
     #[must_use]
     pub fn command(&self) -> String {
+        if let Some(simulated) = &self.simulated {
+            return simulated.command.clone();
+        }
         let nemeses = self.nemeses.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
         let nodes = match self.nodes {
             NodeKind::Shipped => " --shipped",
-            NodeKind::PowerLoss => "",
+            NodeKind::PowerLoss | NodeKind::Simulated => "",
         };
         let size = match self.size {
             NODES => String::new(),

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::cluster::{ChaosCluster, Network, Shape, connect};
-use crate::{harness::NodeKind, proxy::Rule};
+use crate::{chaos::cluster::links_between, harness::NodeKind, proxy::Rule};
 use quorate_cluster_config::limits::SEGMENT_BYTES_DEFAULT;
 
 const NODES: u16 = 3;
@@ -113,7 +113,7 @@ pub async fn measure(settings: Settings, directory: &Path) -> Result<Measured, S
     let window = Duration::from_secs(settings.seconds);
     let plain_mb_per_second = rate(&acknowledged, window, &mut tasks).await?;
     let delay = Rule::Delay(Duration::from_millis(settings.delay_ms));
-    cluster.links.install(1, cluster.links.all().map(|link| (link, delay)).collect());
+    cluster.links.install(1, links_between(1..=cluster.nodes.len() as u64).map(|link| (link, delay)).collect());
     let delayed_mb_per_second = rate(&acknowledged, window, &mut tasks).await?;
     tasks.abort_all();
     Ok(Measured { settings, plain_mb_per_second, delayed_mb_per_second })

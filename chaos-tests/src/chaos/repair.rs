@@ -13,6 +13,8 @@ use std::{
 use quorate::{Client, ProducerRecord, Record, ReplicaId, ReplicaInfo, ReplicaRole, TopicName};
 use serde::Serialize;
 
+use quorate_log_engine::RealVfs;
+
 use super::{
     cluster::{ChaosCluster, Network, Shape, connect},
     replica_logs::{log_directory, read_log, segment_files},
@@ -135,7 +137,7 @@ pub async fn repair(mib: u64, directory: &Path) -> Result<Repair, String> {
     }
     let whole = info.partitions.iter().try_fold(true, |whole, partition| {
         let read = |replica: &ReplicaInfo| {
-            read_log(&log_directory(&cluster.nodes[replica.node.0 as usize - 1].data_dir, replica.id))
+            read_log(&RealVfs, &log_directory(&cluster.nodes[replica.node.0 as usize - 1].data_dir, replica.id))
         };
         let logs: Vec<ReplicaLog> = partition.replicas.iter().map(read).collect::<Result<_, _>>()?;
         Ok::<_, String>(whole && are_alike(&logs))
@@ -185,7 +187,7 @@ fn are_alike(logs: &[ReplicaLog]) -> bool {
 
 /// Overwrites the middle half of each segment of a log with zeros, except the last two. Returns the number of segments and bytes.
 fn overwrite(log: &Path) -> io::Result<(usize, u64)> {
-    let mut paths = segment_files(log)?;
+    let mut paths = segment_files(&RealVfs, log)?;
     // The last segment is still written, and opening the log may read from the one before it.
     paths.truncate(paths.len().saturating_sub(2));
     let mut bytes = 0;

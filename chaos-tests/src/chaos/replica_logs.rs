@@ -2,12 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
 use quorate::{ReplicaId, TopicInfo};
-use quorate_log_engine::{FrameKind, InspectOptions, InspectedFrame, RealVfs, inspect};
+use quorate_log_engine::{FrameKind, InspectOptions, InspectedFrame, Vfs, inspect};
 
 use super::{cluster::ChaosCluster, workload::FILES};
 use crate::history::{Call, FNV_OFFSET, LogEntry, Outcome, PartitionKey, Recorder, ReplicaLog, fnv1a};
@@ -29,7 +29,7 @@ pub(super) fn read(
             let outcome = match cluster.nodes.get(node as usize - 1) {
                 Some(of) => {
                     let directory = log_directory(&of.data_dir, replica.id);
-                    match read_log(&directory) {
+                    match read_log(&*of.files(), &directory) {
                         Ok(log) => Outcome::Ok(log),
                         Err(why) if damaged.contains(&(node, replica.id)) => {
                             unreadable += 1;
@@ -53,17 +53,17 @@ pub(in crate::chaos) fn log_directory(data_dir: &Path, replica: ReplicaId) -> Pa
 }
 
 /// The segment files of a log, in order.
-pub(in crate::chaos) fn segment_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths: Vec<PathBuf> = fs::read_dir(directory)?.flatten().map(|file| file.path()).collect();
+pub(in crate::chaos) fn segment_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths: Vec<PathBuf> = vfs.list(directory)?.iter().map(|name| directory.join(name)).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     paths.sort();
     Ok(paths)
 }
 
 /// The entries of a log. Verifies all checksums, also those of the records.
-pub(in crate::chaos) fn read_log(directory: &Path) -> Result<ReplicaLog, String> {
+pub(in crate::chaos) fn read_log(vfs: &dyn Vfs, directory: &Path) -> Result<ReplicaLog, String> {
     let mut entries = BTreeMap::new();
-    let inspected = inspect(&RealVfs, directory, InspectOptions { verify: true }, &mut |frame| {
+    let inspected = inspect(vfs, directory, InspectOptions { verify: true }, &mut |frame| {
         if frame.on_chain && !matches!(frame.header.kind, FrameKind::Vote | FrameKind::Start) {
             entries.insert(frame.header.index, entry(frame));
         }
@@ -103,6 +103,6 @@ mod tests {
 
     #[test]
     fn a_log_that_is_not_there_is_no_empty_log() {
-        assert!(read_log(Path::new("/nowhere")).is_err());
+        assert!(read_log(&quorate_log_engine::RealVfs, Path::new("/nowhere")).is_err());
     }
 }

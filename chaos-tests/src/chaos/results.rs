@@ -43,6 +43,11 @@ impl Results {
         Self::create_now(parent, seed)
     }
 
+    /// Uses an existing directory.
+    pub(super) fn at(directory: &Path) -> Self {
+        Self { directory: directory.to_owned() }
+    }
+
     fn create_now(parent: &Path, seed: u64) -> io::Result<Self> {
         let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace(':', "-");
         let directory = parent.join(format!("{time}-seed-{seed}"));

@@ -39,7 +39,10 @@ const SNAPSHOT_TAKEN: &str = "installed a snapshot";
 /// # Errors
 /// If the directory for the results cannot be created.
 pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
-    let results = Results::create(&options.results, options.seed)?;
+    let results = match options.simulated {
+        Some(_) => Results::at(&options.results),
+        None => Results::create(&options.results, options.seed)?,
+    };
     let (recorder, defects) = (Arc::new(Recorder::new()), Arc::new(Defects::default()));
     let mut facts = Facts {
         seed: options.seed,
@@ -51,13 +54,15 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         clients: options.clients.clone(),
         secure: options.secure,
         nemeses: options.nemeses.clone(),
+        is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
         command: options.command(),
         ..Facts::default()
     };
     let mut rescue = Rescue { recorder: Arc::clone(&recorder), path: results.history(), is_over: false };
     let mut data_dirs = Vec::new();
-    let settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    let mut settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    settings.extend(options.simulated.iter().flat_map(|simulated| simulated.settings.clone()));
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
         Ok(mut cluster) => {
@@ -75,8 +80,12 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     facts.unacknowledged = unacknowledged(&history);
     facts.defects = defects.take();
     let (journal, leaders) = (facts.journal.clone(), std::mem::take(&mut facts.leaders));
-    let report = check(&history);
-    facts.undone.extend(idle(&report, &options.clients));
+    let mut report = check(&history);
+    match options.simulated {
+        // One of many short runs need not be conclusive by itself. An unfinished final read is reported by the drain.
+        Some(_) => report.inconclusive.clear(),
+        None => facts.undone.extend(idle(&report, &options.clients)),
+    }
     let mut verdict = Verdict::new(report, facts);
     if verdict.outcome == Outcome::Passed {
         results.remove_data(data_dirs.into_iter());
@@ -120,6 +129,9 @@ async fn phases(
     defects: &Arc<Defects>,
     facts: &mut Facts,
 ) -> Result<(), String> {
+    if let Some(simulated) = options.simulated.as_ref().filter(|simulated| !simulated.latency.is_zero()) {
+        cluster.set_latency(simulated.latency, options.seed);
+    }
     if options.secure {
         cluster.require_login().await?;
         // Nodes without data would need invitations.
@@ -132,13 +144,16 @@ async fn phases(
     for (topic, (_, partitions)) in (0..).zip(TOPICS) {
         cluster.create_topic(&client, &topic_name(topic)?, partitions).await?;
     }
-    let mut workload = Workload::start(&options.clients, options.seed, cluster, recorder, defects).await?;
+    let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
     let observer = Observer::start(&servers, recorder, defects).await?;
-    let plan = plan(options.seed, &options.nemeses, options.faults_for, options.pace);
+    let mut plan = plan(options.seed, &options.nemeses, options.faults_for, options.pace);
+    if let Some(faults) = options.simulated.as_ref().and_then(|simulated| simulated.faults.as_ref()) {
+        plan.retain(|step| faults.contains(&step.fault));
+    }
     let injector = Injector::new(cluster, &observer, recorder, defects).await?;
-    let Injected { journal, damaged, failed, undone } = injector.run(&plan).await;
+    let Injected { journal, damaged, failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
     facts.undone.extend(undone);
     facts.journal = journal;
     facts.leaders = observer.changes();
@@ -167,7 +182,10 @@ async fn phases(
     find_refused(cluster, &damaged, &failed, defects);
     let read = |(topic, info): &(u32, TopicInfo)| replica_logs::read(cluster, *topic, info, &damaged, recorder);
     facts.damaged_at_the_end = topics.iter().map(read).sum();
-    if options.nemeses.contains(&NemesisKind::Snapshot) && !has_taken_a_snapshot(cluster, &topics) {
+    if options.simulated.is_none()
+        && options.nemeses.contains(&NemesisKind::Snapshot)
+        && !has_taken_a_snapshot(cluster, &topics)
+    {
         facts.undone.push("no replica installed a snapshot from another replica".to_owned());
     }
     drained

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt::{self, Display},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -111,6 +111,7 @@ pub(super) struct Facts {
     pub(super) shipped: bool,
     pub(super) clients: Vec<ClientKind>,
     pub(super) secure: bool,
+    pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
     pub(super) leaders: Vec<Led>,
@@ -136,7 +137,7 @@ impl Verdict {
         };
         let faults: Vec<_> = facts.nemeses.iter().map(|kind| (*kind, installed(kind))).collect();
         let mut inconclusive = [report.inconclusive, facts.undone].concat();
-        let missing = faults.iter().filter(|(_, count)| *count == 0);
+        let missing = faults.iter().filter(|(_, count)| *count == 0 && !facts.is_simulated);
         inconclusive.extend(missing.map(|(kind, _)| format!("{kind} was requested but never injected")));
         let outcome = match (report.findings.is_empty() && facts.defects.is_empty(), inconclusive.is_empty()) {
             (false, _) => Outcome::Violated,
@@ -211,6 +212,12 @@ impl Display for Verdict {
         let (gap, of_partition) = (self.longest_gap.as_secs_f64(), self.longest_gap_of_a_partition.as_secs_f64());
         let (writable, converged) = (self.writable_after.as_secs_f64(), self.converged_after.as_secs_f64());
         writeln!(formatter, "seed {}: {}", self.seed, self.outcome)?;
+        writeln!(
+            formatter,
+            "  cluster       {} nodes{}",
+            self.nodes,
+            if self.secure { ", with authentication" } else { "" }
+        )?;
         writeln!(formatter, "  writes        {acknowledged} acknowledged, {unknown} unknown, {failed} failed")?;
         writeln!(formatter, "  reads         {polls} polls of {records_polled} records, {end_offsets} end offsets")?;
         for kind in &self.clients {
@@ -258,7 +265,10 @@ impl Display for Verdict {
         for reason in &self.inconclusive {
             writeln!(formatter, "  inconclusive  {reason}")?;
         }
-        writeln!(formatter, "  results       {}", self.results.display())?;
+        // A simulated run does not know where its directory is.
+        if self.results != Path::new(".") {
+            writeln!(formatter, "  results       {}", self.results.display())?;
+        }
         write!(formatter, "  repeat        {}", self.command)
     }
 }

@@ -205,6 +205,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
                 secure: false,
                 nodes: NodeKind::PowerLoss,
                 results: results.clone(),
+                simulated: None,
             };
             let row = Row::new(hold, &chaos::run(&options).await?);
             if output == Format::Table {

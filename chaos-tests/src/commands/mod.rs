@@ -16,6 +16,7 @@ pub(crate) mod repair;
 pub(crate) mod replay;
 pub(crate) mod retries;
 pub(crate) mod run;
+pub(crate) mod simulate;
 pub(crate) mod verify_lines;
 
 use std::{future::Future, io, path::Path, process::ExitCode};

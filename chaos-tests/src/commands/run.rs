@@ -79,7 +79,7 @@ pub(crate) struct Arguments {
     results: Option<PathBuf>,
 }
 
-fn nemesis_parser() -> impl TypedValueParser<Value = NemesisKind> {
+pub(super) fn nemesis_parser() -> impl TypedValueParser<Value = NemesisKind> {
     PossibleValuesParser::new(NemesisKind::ALL.map(NemesisKind::name))
         .try_map(|name| NemesisKind::from_name(&name).ok_or("unknown nemesis"))
 }
@@ -141,6 +141,7 @@ impl Arguments {
             secure: self.secure,
             nodes,
             results: results.clone(),
+            simulated: None,
         };
         seeds.into_iter().map(run).collect()
     }

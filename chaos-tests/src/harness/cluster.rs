@@ -1,11 +1,12 @@
 //! A cluster of processes on loopback.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate::{Client, ClientBuilder, NodeState, ReplicaRole, TopicConfig, TopicInfo, TopicName};
 use tempfile::TempDir;
 
 use super::{Cli, Node, NodeKind, WayIn, eventually, free_ports, until};
+use crate::proxy::Links;
 
 const FORM_MAX: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -15,6 +16,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Cluster {
     /// The nodes.
     pub nodes: Vec<Node>,
+    /// The network between simulated nodes.
+    pub links: Arc<Links>,
     directory: TempDir,
 }
 
@@ -99,14 +102,21 @@ impl Cluster {
         let ports = free_ports(2 * size);
         let (client_ports, peer_ports) = ports.split_at(usize::from(size));
         let seeds: Vec<String> = peer_ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let links = Arc::default();
         let node = |(number, ports): (u16, (&u16, &u16))| {
             let place = directory.path().join(number.to_string());
-            let mut node = Node::new(kind, &place, (*ports.0, *ports.1), WayIn::Seeds(seeds.join(",")));
+            let mut node = Node::on_links(
+                kind,
+                &place,
+                (*ports.0, *ports.1),
+                WayIn::Seeds(seeds.join(",")),
+                (number.into(), &links),
+            );
             node.settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
             node
         };
         let nodes = (1..).zip(client_ports.iter().zip(peer_ports)).map(node).collect();
-        let mut cluster = Self { nodes, directory };
+        let mut cluster = Self { nodes, links, directory };
         cluster.nodes.iter_mut().for_each(Node::start);
         cluster.try_wait_until_up().await?;
         Ok(cluster)
@@ -134,7 +144,8 @@ impl Cluster {
         let ports = free_ports(2);
         let like = &self.nodes[0];
         let place = self.directory.path().join((self.nodes.len() + 1).to_string());
-        let mut node = Node::new(like.kind, &place, (ports[0], ports[1]), way_in);
+        let mut node =
+            Node::on_links(like.kind, &place, (ports[0], ports[1]), way_in, (self.nodes.len() as u64 + 1, &self.links));
         node.settings.clone_from(&like.settings);
         node.start();
         self.nodes.push(node);

@@ -19,7 +19,7 @@ pub use check::{Acknowledged, Consumed, Summary, check};
 pub use cli::{Cli, Ran, recommended};
 pub use cluster::{Cluster, all_up, connect, create_topic, replicas_agree, servers, try_connect};
 pub use consume::consume_all;
-pub use node::{Memory, Node, NodeKind, WayIn};
+pub use node::{Memory, Node, NodeKind, WayIn, children_cpu_time};
 pub use ports::free_ports;
 pub use reader::Reader;
 pub use replica_log::{LoggedEntry, read_replica};

@@ -7,6 +7,10 @@ use tokio::sync::{Mutex, MutexGuard};
 /// The polling interval for conditions.
 const POLL: Duration = Duration::from_millis(25);
 
+fn poll_interval_max() -> Duration {
+    if quorate_testing::simulation::is_simulated() { 10 * POLL } else { POLL }
+}
+
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 /// Under `cargo test`, lets only one test run at a time, because each runs three nodes on few cores. `make test` gives each test its
@@ -37,7 +41,8 @@ pub async fn eventually<T>(
         match look().await {
             Ok(found) => return Ok((found, began.elapsed())),
             Err(why) if began.elapsed() >= within => return Err(format!("waited {within:?} until {what}: {why}")),
-            Err(_) => tokio::time::sleep(POLL).await,
+            // Few polls make a long wait cheap in virtual time.
+            Err(_) => tokio::time::sleep((began.elapsed() / 8).clamp(POLL, poll_interval_max())).await,
         }
     }
 }

@@ -3,17 +3,9 @@
 //! A node advertises the address of its proxy, so all its peers dial through it. The handshake of each connection
 //! identifies the dialer to the proxy. Bytes from node A to node B then follow the [`Rule`] of the *directed* link (A,
 //! B), no matter which of them opened the connection. While a cluster forms, dialers have no ids yet, and their
-//! connections pass.
-//!
-//! A connection that has lost bytes never continues, as on a network that drops packets: it is reset once the link
-//! passes bytes again. Unlike on such a network, the other direction keeps flowing until then.
-//!
-//! All clients count as one node.
+//! connections count as those of clients. [`quorate_testing::network`] implements the rules.
 
 mod connection;
-mod links;
-mod pump;
-mod rule;
 
 use std::{
     io,
@@ -27,8 +19,7 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 
-pub use links::{CLIENTS, Link, Links};
-pub use rule::Rule;
+pub use quorate_testing::network::{CLIENTS, Link, Links, Rule};
 
 /// The kind of peers that connect to a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

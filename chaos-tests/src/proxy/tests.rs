@@ -23,7 +23,7 @@ struct Rig {
 
 impl Rig {
     async fn new() -> Self {
-        let links = Arc::new(Links::new(3));
+        let links = Arc::new(Links::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = free_ports(1)[0];
         let proxy =
@@ -186,7 +186,7 @@ async fn a_reset_ends_the_connections_of_its_link_alone() {
 
 #[tokio::test]
 async fn of_two_faults_on_a_link_the_more_severe_holds_until_it_is_healed() {
-    let links = Links::new(2);
+    let links = Links::default();
     let link = Link { from: 1, to: 2 };
     links.install(1, vec![(link, Rule::Drop)]);
     links.install(2, vec![(link, Rule::Delay(SILENCE))]);
@@ -247,7 +247,7 @@ async fn a_link_that_corrupts_flips_bits_one_way_until_it_is_healed() {
 
 #[tokio::test]
 async fn a_link_that_corrupts_spares_clients_whose_protocol_has_no_checksums() {
-    let (links, port) = (Arc::new(Links::new(3)), free_ports(1)[0]);
+    let (links, port) = (Arc::new(Links::default()), free_ports(1)[0]);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();
     let _proxy = Proxy::start(port, Dialers::Clients, 2, target, Arc::clone(&links)).await.unwrap();

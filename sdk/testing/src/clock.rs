@@ -9,7 +9,7 @@ use quorate_node::{SystemClock, WallClock};
 
 /// The system's clock plus an offset.
 #[derive(Debug, Default)]
-pub(crate) struct TestClock {
+pub struct TestClock {
     ahead_ms: AtomicI64,
 }
 
@@ -18,7 +18,12 @@ impl TestClock {
     pub(crate) fn set(&self, time: SystemTime) {
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         let time_ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
-        self.ahead_ms.store(time_ms.saturating_sub(SystemClock.now_ms()), Relaxed);
+        self.set_offset_ms(time_ms.saturating_sub(SystemClock.now_ms()));
+    }
+
+    /// Sets how far the clock is ahead of the system's.
+    pub fn set_offset_ms(&self, ahead_ms: i64) {
+        self.ahead_ms.store(ahead_ms, Relaxed);
     }
 }
 

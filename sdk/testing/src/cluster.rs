@@ -12,8 +12,8 @@ use quorate_faulty_vfs::{PowerCut, SplitMix64};
 
 use crate::{
     Credentials, TestingError, free_ports,
-    net::Links,
-    node::TestNode,
+    member::Member,
+    network::{Link, Links, Rule},
     secure::{connect, require_login, until_known},
 };
 
@@ -24,6 +24,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout for a node's status response.
 const LOOK_MAX: Duration = Duration::from_secs(2);
 const NODES_MAX: u16 = 64;
+/// The number under which network partitions are installed on the links.
+const PARTITIONS: u64 = 0;
 /// The default timeout of calls from [`Cluster::client`].
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
@@ -62,7 +64,7 @@ impl ClusterBuilder {
         let (http_ports, peer_ports) = rest.split_at(usize::from(self.nodes));
         let links = Arc::new(Links::default());
         let ports = client_ports.iter().zip(http_ports).map(|(client, http)| (*client, *http));
-        let nodes = (1..).zip(ports).map(|(number, ports)| TestNode::new(number, ports, peer_ports, links.clone()));
+        let nodes = (1..).zip(ports).map(|(number, ports)| Member::new(number, ports, peer_ports, links.clone()));
         let nodes = nodes.collect::<Result<_, _>>()?;
         let mut cluster = Cluster { nodes, links, timeout: self.timeout, administrator: None };
         // A cluster forms once all of its seeds are there.
@@ -78,7 +80,7 @@ impl ClusterBuilder {
 /// A cluster of real nodes that runs inside this process.
 #[derive(Debug)]
 pub struct Cluster {
-    nodes: Vec<TestNode>,
+    nodes: Vec<Member>,
     links: Arc<Links>,
     timeout: Duration,
     /// Set if the cluster requires authentication.
@@ -122,8 +124,8 @@ impl Cluster {
     /// [`TestingError::NoSuchNode`].
     pub fn http_address(&self, node: u16) -> Result<SocketAddr, TestingError> {
         let missing = TestingError::NoSuchNode { node, size: self.nodes.len() };
-        let found = self.nodes.iter().find(|one| one.number() == node).ok_or(missing)?;
-        Ok((Ipv4Addr::LOCALHOST, found.http_port()).into())
+        let found = self.nodes.iter().find(|one| one.number == node).ok_or(missing)?;
+        Ok((Ipv4Addr::LOCALHOST, found.http_port).into())
     }
 
     /// Creates a client for the cluster.
@@ -145,7 +147,7 @@ impl Cluster {
         let secret = administrator.create_user(user, rights, None).await?;
         let credentials = Credentials { login: LoginName::of_password(user.clone()), secret, authority };
         // A node that is cut off may never learn of the user.
-        for node in self.nodes.iter().filter(|node| node.is_running() && !self.links.is_cut()) {
+        for node in self.nodes.iter().filter(|node| node.is_running() && !self.links.is_installed(PARTITIONS)) {
             until_known(&credentials.servers(&node.client_address().to_string())).await?;
         }
         Ok(credentials.servers(&self.addresses()))
@@ -179,7 +181,7 @@ impl Cluster {
             return Err(TestingError::State { node: 1, why: "is not running, and neither is any other node" });
         }
         let of_node = |number: u16| PowerCut::Any(SplitMix64::stream(seed, u64::from(number)).next_number());
-        running.try_for_each(|node| node.kill(of_node(node.number())))
+        running.try_for_each(|node| node.kill(of_node(node.number)))
     }
 
     /// Starts all stopped nodes at the same time; returns once all nodes see each other.
@@ -188,11 +190,11 @@ impl Cluster {
     /// [`TestingError::Start`] or [`TestingError::TimedOut`].
     pub async fn restart_all(&mut self) -> Result<(), TestingError> {
         self.start_all().await?;
-        if self.links.is_cut() { Ok(()) } else { self.wait_until_up().await }
+        if self.links.is_installed(PARTITIONS) { Ok(()) } else { self.wait_until_up().await }
     }
 
     async fn start_all(&mut self) -> Result<(), TestingError> {
-        let starts = self.nodes.iter_mut().filter(|node| !node.is_running()).map(TestNode::start);
+        let starts = self.nodes.iter_mut().filter(|node| !node.is_running()).map(Member::start);
         let late = |_| timed_out("all nodes have started", READY_WITHIN, "some nodes are still starting");
         tokio::time::timeout(READY_WITHIN, try_join_all(starts)).await.map_err(late)??;
         Ok(())
@@ -220,7 +222,11 @@ impl Cluster {
         restarted.start().await?;
         let running = self.nodes.iter().filter(|node| node.is_running()).count();
         // Without a majority no node knows which nodes are up, and a node that is cut off is not up.
-        if running > self.nodes.len() / 2 && !self.links.is_cut() { self.wait_until_up().await } else { Ok(()) }
+        if running > self.nodes.len() / 2 && !self.links.is_installed(PARTITIONS) {
+            self.wait_until_up().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Creates a network partition between two nodes: traffic between them stalls, and they cannot open new connections
@@ -234,7 +240,8 @@ impl Cluster {
         if one == other {
             return Err(TestingError::State { node: one, why: "cannot be partitioned from itself" });
         }
-        self.links.cut(one, other);
+        let link = Link { from: one.into(), to: other.into() };
+        self.links.install(PARTITIONS, vec![(link, Rule::Hold), (link.reversed(), Rule::Hold)]);
         Ok(())
     }
 
@@ -244,13 +251,13 @@ impl Cluster {
     /// [`TestingError::NoSuchNode`].
     pub fn isolate(&mut self, node: u16) -> Result<(), TestingError> {
         self.node(node)?;
-        let others: Vec<u16> = self.nodes.iter().map(TestNode::number).filter(|other| *other != node).collect();
+        let others: Vec<u16> = self.nodes.iter().map(|node| node.number).filter(|other| *other != node).collect();
         others.into_iter().try_for_each(|other| self.partition(node, other))
     }
 
     /// Restores the links between all nodes.
     pub fn heal(&mut self) {
-        self.links.heal();
+        self.links.heal(PARTITIONS);
     }
 
     /// Sets the clock of a running or stopped node. The clock keeps running from this time. The cluster and its clients
@@ -259,7 +266,7 @@ impl Cluster {
     /// # Errors
     /// [`TestingError::NoSuchNode`].
     pub fn set_clock(&mut self, node: u16, time: SystemTime) -> Result<(), TestingError> {
-        self.node(node)?.clock().set(time);
+        self.node(node)?.node.clock.set(time);
         Ok(())
     }
 
@@ -284,7 +291,7 @@ impl Cluster {
         Err(timed_out("all running nodes are up", READY_WITHIN, &last))
     }
 
-    fn node(&mut self, node: u16) -> Result<&mut TestNode, TestingError> {
+    fn node(&mut self, node: u16) -> Result<&mut Member, TestingError> {
         let size = self.nodes.len();
         let missing = TestingError::NoSuchNode { node, size };
         let index = usize::from(node).checked_sub(1);

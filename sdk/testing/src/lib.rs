@@ -46,10 +46,14 @@
 mod clock;
 mod cluster;
 mod error;
-mod net;
-mod node;
+mod member;
+#[doc(hidden)]
+pub mod network;
+#[doc(hidden)]
+pub mod node;
 mod ports;
 mod secure;
+pub mod simulation;
 
 pub use cluster::{Cluster, ClusterBuilder};
 pub use error::TestingError;

@@ -1,189 +1,194 @@
-//! A test node that runs on its own threads, with an in-memory disk and key-value store that survive restarts.
+//! A node that runs on its own threads, with an in-memory disk and key-value store that survive restarts.
 
 use std::{
-    path::Path,
+    io,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use quorate_cluster_config::{Address, NodeConfig};
+use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::{Disk, PowerCut};
-use quorate_node::{MemoryStore, Node, OpenStore, Seams};
-use tempfile::TempDir;
+use quorate_node::{Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenStore, Seams};
+use quorate_scheduler::Process;
 use tokio::{
     runtime::{Builder, Runtime},
-    sync::oneshot,
+    sync::{Notify, watch},
 };
 
 use crate::{
-    TestingError,
     clock::TestClock,
-    net::{Links, TestNet},
+    network::{Interface, Links},
 };
 
-/// Enough for what tests read again.
-const TAIL_CACHE_BYTES: u64 = 16 << 20;
-/// Short enough for a test to wait until old records are deleted.
-const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that the directory of a killed node may stay locked, until its last task exits.
 const RELEASED_WITHIN: Duration = Duration::from_secs(10);
-/// Worker threads of a node.
-const THREADS: usize = 2;
+const RELEASED_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Worker threads of a node, unless its settings say otherwise.
+const THREADS: u32 = 2;
 /// Small, so that the regions of the journal are written again and again between two power cuts.
 const JOURNAL_REGION_BYTES: u64 = 32 << 10;
 
-/// A node of the cluster, running or not.
+/// A node, running or not.
 #[derive(Debug)]
-pub(crate) struct TestNode {
-    number: u16,
-    http_port: u16,
-    config: NodeConfig,
-    disk: Disk,
-    store: Arc<MemoryStore>,
-    links: Arc<Links>,
-    clock: Arc<TestClock>,
+pub struct TestNode {
+    /// Its number on the links.
+    pub number: u64,
+    /// The network.
+    pub links: Arc<Links>,
+    /// The disk of its logs.
+    pub disk: Disk,
+    /// Its key-value store.
+    pub store: Arc<MemoryStore>,
+    /// Its wall clock.
+    pub clock: Arc<TestClock>,
+    /// The versions that it reports as supported.
+    pub build: Build,
+    /// The size of a region of its journal.
+    pub journal_region_bytes: u64,
     running: Option<Running>,
-    /// Holds the lock file only.
-    _directory: TempDir,
+}
+
+/// The state of a started node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// It has not joined its cluster yet.
+    Starting,
+    /// It has joined.
+    Joined,
+    /// It has exited, with an error if the real program would have.
+    Exited(Result<(), String>),
 }
 
 #[derive(Debug)]
 struct Running {
     runtime: Option<Runtime>,
-    stop: Option<oneshot::Sender<oneshot::Sender<()>>>,
+    process: Process,
+    interface: Interface,
+    stop: Arc<Notify>,
+    phase: watch::Receiver<Phase>,
 }
 
 /// Asynchronous code may drop this, and must not wait for the node's threads.
 impl Drop for Running {
     fn drop(&mut self) {
+        self.interface.shut_down();
+        self.process.resume();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
     }
 }
 
-fn address(port: u16) -> Result<Address, TestingError> {
-    let parsed = Address::parse(&format!("127.0.0.1:{port}"));
-    parsed.map_err(|error| TestingError::Start { node: 0, reason: error.to_string() })
-}
-
 impl TestNode {
-    pub(crate) fn new(
-        number: u16,
-        (client_port, http_port): (u16, u16),
-        peer_ports: &[u16],
-        links: Arc<Links>,
-    ) -> Result<Self, TestingError> {
-        let directory = tempfile::Builder::new().prefix("quorate-testing-").tempdir()?;
-        let seeds = peer_ports.iter().map(|port| address(*port)).collect::<Result<Vec<_>, _>>()?;
-        let mut config = NodeConfig::new(directory.path());
-        config.listen = address(client_port)?;
-        config.peer_listen = seeds.get(usize::from(number) - 1).cloned().ok_or(TestingError::Size(number))?;
-        config.http_listen = Some(address(http_port)?);
-        links.add(number, config.peer_listen.port());
-        config.seeds = seeds;
-        config.log.tail_cache_bytes = TAIL_CACHE_BYTES;
-        config.retention.check_interval = RETENTION_CHECK_INTERVAL;
-        let (disk, store, clock) = (Disk::default(), Arc::default(), Arc::default());
-        Ok(Self { number, http_port, config, disk, store, links, clock, running: None, _directory: directory })
+    /// Creates a node with an empty disk.
+    #[must_use]
+    pub fn new(number: u64, links: Arc<Links>) -> Self {
+        let (disk, store, clock, build) = Default::default();
+        Self { number, links, disk, store, clock, build, journal_region_bytes: JOURNAL_REGION_BYTES, running: None }
     }
 
-    pub(crate) fn number(&self) -> u16 {
-        self.number
-    }
-
-    pub(crate) fn client_address(&self) -> &Address {
-        &self.config.listen
-    }
-
-    pub(crate) fn http_port(&self) -> u16 {
-        self.http_port
-    }
-
-    pub(crate) fn clock(&self) -> &TestClock {
-        &self.clock
-    }
-
-    pub(crate) fn is_running(&self) -> bool {
-        self.running.is_some()
-    }
-
-    /// Starts it; returns once it is part of its cluster.
-    pub(crate) async fn start(&mut self) -> Result<(), TestingError> {
-        let number = self.number;
-        let failed = |reason: String| TestingError::Start { node: number, reason };
-        let name = format!("quorate-node-{number}");
-        let runtime = Builder::new_multi_thread().worker_threads(THREADS).thread_name(name).enable_all().build()?;
-        let (stop, stopped) = oneshot::channel::<oneshot::Sender<()>>();
-        let (started, start) = oneshot::channel();
-        let (config, disk, store) = (self.config.clone(), self.disk.clone(), Arc::clone(&self.store));
-        let clock = Arc::clone(&self.clock);
-        let net = Arc::new(TestNet { node: number, links: Arc::clone(&self.links) });
-        let began = Instant::now();
+    /// Starts the node, whose threads will belong to `process`. Returns immediately. The data directory of `config` is
+    /// a real one, but holds only the lock file and the node key.
+    ///
+    /// # Errors
+    /// If its threads cannot be created.
+    pub fn start(&mut self, config: NodeConfig, process: Process) -> io::Result<()> {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(config.worker_threads.unwrap_or(THREADS) as usize).enable_all();
+        let runtime = process.enter(|| builder.thread_name(format!("quorate-node-{}", self.number)).build())?;
+        let (interface, store) = (Interface::new(self.number, Arc::clone(&self.links)), self.store.mount());
+        let seams = Seams {
+            vfs: self.disk.vfs(),
+            store: OpenStore::new(move |_| Ok(Arc::clone(&store))),
+            net: Arc::new(interface.clone()),
+            clock: self.clock.clone(),
+            build: self.build,
+            journal_region_bytes: self.journal_region_bytes,
+        };
+        let (stop, (report, phase)) = (Arc::new(Notify::new()), watch::channel(Phase::Starting));
+        let (stopped, own_interface) = (Arc::clone(&stop), interface.clone());
         runtime.spawn(async move {
-            let node = loop {
-                let mounted = Arc::clone(&store);
-                let open = OpenStore::new(move |_: &Path| Ok(mounted.mount()));
-                let (net, clock) = (net.clone(), clock.clone());
-                let seams = Seams {
-                    vfs: disk.vfs(),
-                    store: open,
-                    net,
-                    clock,
-                    journal_region_bytes: JOURNAL_REGION_BYTES,
-                    ..Seams::default()
-                };
-                match Node::start(config.clone(), seams).await {
-                    Ok(node) => break node,
-                    // The killed node may still hold its directory or port.
-                    Err(error) if began.elapsed() < RELEASED_WITHIN && is_held(&error) => {
-                        tokio::time::sleep(Duration::from_millis(20)).await;
-                    }
-                    Err(error) => {
-                        drop(started.send(Err(error.to_string())));
-                        return;
-                    }
-                }
-            };
-            drop(started.send(Ok(())));
-            // An error means that the cluster was dropped: the threads end.
-            if let Ok(done) = stopped.await {
-                node.stop().await;
-                done.send(()).ok();
-            }
+            let ended = serve(config, seams, &stopped, &report).await;
+            own_interface.shut_down();
+            report.send_replace(Phase::Exited(ended.inspect_err(|why| tracing::error!("{why}"))));
         });
-        self.running = Some(Running { runtime: Some(runtime), stop: Some(stop) });
-        let outcome = start.await.unwrap_or_else(|_| Err("it stopped".to_owned())).map_err(failed);
-        if outcome.is_err() {
-            self.running = None;
-        }
-        outcome
+        self.running = Some(Running { runtime: Some(runtime), process, interface, stop, phase });
+        Ok(())
+    }
+
+    /// Returns the state, or `None` if the node was not started or has been killed or reaped.
+    #[must_use]
+    pub fn phase(&self) -> Option<Phase> {
+        let phase = &self.running.as_ref()?.phase;
+        let current = phase.borrow().clone();
+        let has_panicked = phase.has_changed().is_err() && !matches!(*phase.borrow(), Phase::Exited(_));
+        Some(if has_panicked { Phase::Exited(Err("it panicked".to_owned())) } else { current })
+    }
+
+    /// Waits until the node has left the phases for which `is_waiting` holds.
+    pub async fn wait_while(&self, is_waiting: fn(&Phase) -> bool) -> Option<Phase> {
+        let mut phase = self.running.as_ref()?.phase.clone();
+        drop(phase.wait_for(|phase| !is_waiting(phase)).await);
+        self.phase()
+    }
+
+    /// Returns the simulated process of a started node.
+    #[must_use]
+    pub fn process(&self) -> Option<Process> {
+        self.running.as_ref().map(|running| running.process)
+    }
+
+    /// Asks the node to shut down gracefully: it transfers its leaderships first.
+    pub fn begin_stop(&self) {
+        self.running.iter().for_each(|running| running.stop.notify_one());
+    }
+
+    /// Ends the threads of a node that has exited.
+    pub fn reap(&mut self) {
+        self.running = None;
     }
 
     /// Simulates a power failure. `cut` determines which unsynced data survives on the disk. The key-value store loses
     /// all unsynced data.
-    pub(crate) fn kill(&mut self, cut: PowerCut) -> Result<(), TestingError> {
-        let running = self.running.take().ok_or(TestingError::State { node: self.number, why: "is not running" })?;
-        self.disk.power_cut(cut);
-        self.store.crash();
-        drop(running);
-        Ok(())
-    }
-
-    /// Shuts a node down gracefully: it transfers its leaderships first.
-    pub(crate) async fn stop(&mut self) -> Result<(), TestingError> {
-        let mut running =
-            self.running.take().ok_or(TestingError::State { node: self.number, why: "is not running" })?;
-        let (done, is_done) = oneshot::channel();
-        if let Some(stop) = running.stop.take() {
-            drop(stop.send(done));
+    pub fn kill(&mut self, cut: PowerCut) {
+        if let Some(running) = self.running.take() {
+            running.interface.shut_down();
+            self.disk.power_cut(cut);
+            self.store.crash();
         }
-        drop(is_done.await);
-        Ok(())
     }
 }
 
-fn is_held(error: &quorate_node::NodeError) -> bool {
-    use quorate_node::{DataDirError, NodeError};
-    matches!(error, NodeError::DataDir(DataDirError::InUse { .. }) | NodeError::Listen { .. })
+/// Does what the `main` function of `quorate-node` does.
+async fn serve(config: NodeConfig, seams: Seams, stop: &Notify, phase: &watch::Sender<Phase>) -> Result<(), String> {
+    let node = tokio::select! {
+        node = start(config, seams) => node.map_err(|error| error.to_string())?,
+        () = stop.notified() => return Ok(()),
+    };
+    phase.send_replace(Phase::Joined);
+    let expulsion = tokio::select! {
+        why = node.expelled() => Some(why),
+        () = stop.notified() => None,
+    };
+    node.stop().await;
+    match expulsion {
+        Some(Expulsion::NotUnderstood(reason)) => Err(reason),
+        Some(Expulsion::Displaced(address)) => Err(format!("this node is also running at {address}")),
+        Some(Expulsion::Removed | Expulsion::Disowned) | None => Ok(()),
+    }
+}
+
+async fn start(config: NodeConfig, seams: Seams) -> Result<Node, NodeError> {
+    let began = Instant::now();
+    loop {
+        match Node::start(config.clone(), seams.clone()).await {
+            // The killed node may still hold its directory or port.
+            Err(NodeError::DataDir(DataDirError::InUse { .. }) | NodeError::Listen { .. })
+                if began.elapsed() < RELEASED_WITHIN =>
+            {
+                tokio::time::sleep(RELEASED_POLL_INTERVAL).await;
+            }
+            other => return other,
+        }
+    }
 }

@@ -223,9 +223,9 @@ impl<'a> Injector<'a> {
                 self.node(node).kill_9();
                 let count = replicas.len().max(1);
                 replicas.rotate_left(step.choice as usize % count);
-                let data_dir = self.node(node).data_dir.clone();
+                let target = &*self.node(node);
                 let altered = replicas.iter().find_map(|(partition, replica, _)| {
-                    damage::alter(&data_dir, *replica, step.choice)
+                    damage::alter(target, *replica, step.choice)
                         .inspect_err(|why| tracing::debug!(why, "not damaged"))
                         .map(|cut_off| (*partition, *replica, cut_off))
                         .ok()
@@ -314,13 +314,7 @@ impl<'a> Injector<'a> {
         for number in nodes.iter().filter(|number| self.members.contains(number)) {
             let of_node = self.node_faults.values().filter(|(nodes, _)| nodes.contains(number));
             let faults = of_node.map(|(_, faults)| *faults).fold(NodeFaults::default(), NodeFaults::and);
-            // A node that has just been started may not have created its directory yet.
-            let node = &self.cluster.nodes[*number as usize - 1];
-            if node.data_dir.exists()
-                && let Err(why) = node.set_faults(faults)
-            {
-                self.undone.push(why);
-            }
+            self.undone.extend(self.cluster.nodes[*number as usize - 1].set_faults(faults).err());
         }
     }
 
@@ -329,7 +323,7 @@ impl<'a> Injector<'a> {
     async fn kill(&mut self, step: &Step, nodes: &[u64]) -> Result<Vec<u64>, String> {
         let hit = self.take(step.fault, Held::Killed, nodes, |held| held != Some(Held::Killed))?;
         let at: Vec<usize> = hit.iter().map(|number| *number as usize - 1).collect();
-        let power_loss = |node: &Node| node.kind == NodeKind::PowerLoss;
+        let power_loss = |node: &Node| node.kind != NodeKind::Shipped;
         let forgetful = at.iter().map(|at| &self.cluster.nodes[*at]).filter(|node| power_loss(node));
         if forgetful.inspect(|node| node.hold_sync(true)).count() > 0 {
             self.meanwhile(sleep(Duration::from_millis(step.choice % SYNC_HELD_MS_MAX))).await;

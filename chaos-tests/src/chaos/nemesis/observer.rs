@@ -16,6 +16,7 @@ use crate::{
         defects::Defects,
         options::TOPICS,
         report::Led,
+        workload::relaxed,
     },
     history::{PartitionKey, Recorder},
 };
@@ -63,7 +64,7 @@ impl Observer {
         let looking = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             loop {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(relaxed(PAUSE)).await;
                 if let Err(error) = look(&client, &looking, &recorder, &defects).await {
                     tracing::debug!(error, "cannot determine the leaders");
                 }

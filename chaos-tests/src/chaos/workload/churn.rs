@@ -12,6 +12,7 @@ use std::{
 
 use quorate::{Client, Error, ErrorCode, Position, Record, TopicConfig, TopicId, TopicName};
 use quorate_faulty_vfs::SplitMix64;
+use quorate_testing::simulation::is_simulated;
 use tokio::{
     task::JoinHandle,
     time::{Instant, timeout_at},
@@ -25,6 +26,7 @@ const RECORDS_MAX: u64 = 200;
 /// The time limit of each step, with its retries.
 const STEP_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
+const SIMULATED_PAUSE: Duration = Duration::from_secs(3);
 
 /// An error that faults cannot explain.
 struct Wrong(String);
@@ -51,7 +53,7 @@ pub(super) async fn start(process: Process, deleted: Arc<AtomicU64>) -> Result<J
                 Ok(false) => {}
                 Err(Wrong(why)) => owner.process.defects.add(format!("topic {}: {why}", owner.name)),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(if is_simulated() { SIMULATED_PAUSE } else { PAUSE }).await;
         }
     }))
 }

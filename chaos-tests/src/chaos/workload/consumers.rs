@@ -7,7 +7,7 @@ use quorate::{ConsumedRecord, Consumer, Error, PartitionIndex, Position, ServeFr
 use quorate_faulty_vfs::SplitMix64;
 use tokio::task::JoinHandle;
 
-use super::{Process, TIMEOUT, partitions_of};
+use super::{Process, TIMEOUT, partitions_of, relaxed};
 use crate::{
     chaos::cluster::{connect, topic_name},
     history::{Call, Outcome, PartitionKey, Read, Value},
@@ -23,7 +23,8 @@ const SEEK_RECORDS_MAX: u64 = 500;
 
 pub(super) async fn start(process: Process, topic: u32, serve_from: ServeFrom) -> Result<JoinHandle<()>, String> {
     let client = connect(&process.servers, TIMEOUT).await?;
-    let builder = client.consumer(&topic_name(topic)?).from(Position::First).serve_from(serve_from).max_wait(POLL_WAIT);
+    let builder =
+        client.consumer(&topic_name(topic)?).from(Position::First).serve_from(serve_from).max_wait(relaxed(POLL_WAIT));
     let consumer = builder.build().await.map_err(|error| error.to_string())?;
     Ok(tokio::spawn(consume(process, consumer, topic, serve_from == ServeFrom::Leader)))
 }
@@ -41,14 +42,14 @@ async fn consume(process: Process, mut consumer: Consumer, topic: u32, seeks: bo
             seek(&process, &mut consumer, partition, random.below(SEEK_RECORDS_MAX)).await;
         }
         let invoked_ns = process.recorder.now_ns();
-        match consumer.poll(POLL_WAIT).await {
+        match consumer.poll(relaxed(POLL_WAIT)).await {
             Ok(records) => record(&process, topic, invoked_ns, &records),
             Err(error) => {
                 if let Some(Overtaken { index, log_start, .. }) = overtaken(&process, topic, invoked_ns, &error) {
                     go_to(&process, &mut consumer, PartitionKey { topic, index }, log_start).await;
                 } else {
                     note(&process, topic, invoked_ns, &error);
-                    tokio::time::sleep(ERROR_PAUSE).await;
+                    tokio::time::sleep(relaxed(ERROR_PAUSE)).await;
                 }
             }
         }

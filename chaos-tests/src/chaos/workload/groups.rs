@@ -135,7 +135,7 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
                 Ok(consumer) => return consumer,
                 Err(error) => {
                     tracing::debug!(error, "a member cannot join");
-                    tokio::time::sleep(ERROR_PAUSE).await;
+                    tokio::time::sleep(super::relaxed(ERROR_PAUSE)).await;
                 }
             }
         }
@@ -149,7 +149,7 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
     let mut handed_out: Option<(PartitionId, u64, Option<u64>)> = None;
     while !*leaving.borrow() {
         let invoked_ns = process.recorder.now_ns();
-        match consumer.poll(POLL_WAIT).await {
+        match consumer.poll(super::relaxed(POLL_WAIT)).await {
             Ok(records) => {
                 record(process, topics, invoked_ns, &records);
                 if let Some(last) = records.last() {
@@ -170,7 +170,7 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
                 }
                 None => {
                     consumers::note_of_member(process, &error);
-                    tokio::time::sleep(ERROR_PAUSE).await;
+                    tokio::time::sleep(super::relaxed(ERROR_PAUSE)).await;
                 }
             },
         }
@@ -216,7 +216,7 @@ async fn join(process: &Process, topics: &Topics, mode: CommitMode) -> Result<Gr
         }
     };
     let builder = client.group_consumer(&GROUP.parse()?, names).session_timeout(SESSION_TIMEOUT).commit_mode(mode);
-    builder.max_wait(POLL_WAIT).on_rebalance(told).build().await.map_err(|error| error.to_string())
+    builder.max_wait(super::relaxed(POLL_WAIT)).on_rebalance(told).build().await.map_err(|error| error.to_string())
 }
 
 fn record(process: &Process, topics: &Topics, invoked_ns: u64, records: &[ConsumedRecord]) {
@@ -250,7 +250,7 @@ pub(super) async fn start_reader(mut process: Process, group: Group) -> Result<J
     let client = connect(&process.servers, TIMEOUT).await?;
     let (topics, name) = (topics(&client).await?, group.parse()?);
     Ok(tokio::spawn(async move {
-        let mut pace = interval(LOOK_EVERY);
+        let mut pace = interval(super::relaxed(LOOK_EVERY));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {

@@ -20,6 +20,7 @@ use std::{
 };
 
 use quorate::ServeFrom;
+use quorate_testing::simulation::is_simulated;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -32,12 +33,13 @@ pub(super) use producers::outcome;
 use super::{
     cluster::{ChaosCluster, KafkaServers, partitions},
     defects::Defects,
-    options::TOPICS,
+    options::{RunOptions, TOPICS},
 };
 use crate::history::{ClientKind, PartitionKey, Recorder};
 
 /// Clients have process numbers. Lasting idempotent producers begin at 0, the others at these numbers.
 const PLAIN_FROM: u32 = 20;
+const BULK: u32 = 40;
 const CONDITIONAL_FROM: u32 = 50;
 const CONSUMERS_FROM: u32 = 100;
 const END_READERS_FROM: u32 = 200;
@@ -76,8 +78,18 @@ pub(super) fn is_lasting_producer(process: u32) -> bool {
 
 /// Returns the interval between a client's operations in this build. A node of the development build needs about four times the CPU
 /// time for a small batch. At the full rate it would be overloaded, and the run would test nothing but timeouts.
-fn paced(interval: Duration) -> Duration {
-    if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { 4 * interval } else { interval }
+/// In virtual time, fewer operations leave CPU time for more seeds.
+pub(super) fn paced(interval: Duration) -> Duration {
+    match quorate_cluster_config::UNOPTIMIZED_NOTICE {
+        _ if is_simulated() => 50 * interval,
+        Some(_) => 4 * interval,
+        None => interval,
+    }
+}
+
+/// Returns the interval of an operation that only observes or waits. In virtual time it is longer, as with [`paced`].
+pub(super) fn relaxed(interval: Duration) -> Duration {
+    if is_simulated() { 5 * interval } else { interval }
 }
 
 /// The context that every client process needs.
@@ -164,12 +176,12 @@ impl Workload {
     /// # Errors
     /// If one of them cannot be built.
     pub(super) async fn start(
-        clients: &[ClientKind],
-        seed: u64,
+        options: &RunOptions,
         cluster: &ChaosCluster,
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
+        let (clients, seed) = (&options.clients, options.seed);
         let (servers, kafka) = (&cluster.servers(), &cluster.kafka_servers());
         let start = Start { seed, servers, kafka, recorder, defects };
         let mut workload = match clients.contains(&ClientKind::Quorate) {
@@ -180,6 +192,9 @@ impl Workload {
             }
             false => Self::without_clients(defects),
         };
+        if options.simulated.as_ref().is_some_and(|simulated| simulated.has_bulk_writes) {
+            workload.producers.push(producers::start_bulk(start.process(BULK, &workload.stop_sending)).await?);
+        }
         if clients.contains(&ClientKind::Kafka) {
             workload.add_kafka(&start).await?;
         }

@@ -38,6 +38,27 @@ pub(super) const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 /// The shortest and longest life of a crashing producer, in milliseconds.
 const LIFE_MS: (u64, u64) = (500, 4_000);
 
+/// The bulk producer: its interval, the maximum number of records of its bursts, and the size of its batches.
+const BULK_PACE: Duration = Duration::from_millis(20);
+const BULK_BURST_MAX: u64 = 100;
+const BULK_BATCH_BYTES: usize = 64 << 10;
+
+/// The records that a producer sends.
+#[derive(Clone, Copy)]
+enum Load {
+    /// Short bursts at this interval, to all partitions.
+    Mixed(Duration),
+    /// Long bursts of long records to one partition of each topic.
+    Bulk,
+}
+
+/// Starts a producer that fills segments quickly with few requests.
+pub(super) async fn start_bulk(process: Process) -> Result<JoinHandle<()>, String> {
+    let [.., delivery_timeout] = DELIVERY_TIMEOUTS;
+    let producers = build_with(&process, true, delivery_timeout, BULK_BATCH_BYTES).await?;
+    Ok(tokio::spawn(produce(process, producers, delivery_timeout, Load::Bulk)))
+}
+
 pub(super) async fn start(
     process: Process,
     idempotent: bool,
@@ -45,7 +66,7 @@ pub(super) async fn start(
 ) -> Result<JoinHandle<()>, String> {
     let producers = build(&process, idempotent, delivery_timeout).await?;
     let pace = if idempotent { PACE } else { PLAIN_PACE };
-    Ok(tokio::spawn(produce(process, producers, delivery_timeout, pace)))
+    Ok(tokio::spawn(produce(process, producers, delivery_timeout, Load::Mixed(pace))))
 }
 
 /// Runs producers one after the other, each with a new number, and kills each after a while.
@@ -57,7 +78,7 @@ pub(super) fn start_crashing(process: Process, delivery_timeout: Duration) -> Jo
             let client = Process { number, ..process.clone() };
             let running = CrashableClient::run(async move {
                 match build(&client, true, delivery_timeout).await {
-                    Ok(producers) => produce(client, producers, delivery_timeout, PACE).await,
+                    Ok(producers) => produce(client, producers, delivery_timeout, Load::Mixed(PACE)).await,
                     Err(error) => tracing::debug!(error, "a producer could not be built"),
                 }
             });
@@ -81,22 +102,34 @@ pub(super) async fn build(
     idempotent: bool,
     delivery_timeout: Duration,
 ) -> Result<Vec<Producer>, String> {
+    build_with(process, idempotent, delivery_timeout, BATCH_BYTES).await
+}
+
+async fn build_with(
+    process: &Process,
+    idempotent: bool,
+    delivery_timeout: Duration,
+    batch_bytes: usize,
+) -> Result<Vec<Producer>, String> {
     let client = connect(&process.servers, TIMEOUT).await?;
     let mut producers = Vec::new();
     for topic in 0..TOPICS.len() as u32 {
         let builder =
-            client.producer(&topic_name(topic)?).idempotent(idempotent).linger(LINGER).batch_bytes(BATCH_BYTES);
+            client.producer(&topic_name(topic)?).idempotent(idempotent).linger(LINGER).batch_bytes(batch_bytes);
         let built = builder.delivery_timeout(delivery_timeout).build().await;
         producers.push(built.map_err(|error| error.to_string())?);
     }
     Ok(producers)
 }
 
-async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeout: Duration, pace: Duration) {
+async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeout: Duration, load: Load) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
+    let (pace, burst_max, partitions): (_, _, Vec<PartitionKey>) = match load {
+        Load::Mixed(pace) => (pace, BURST_MAX, partitions().collect()),
+        Load::Bulk => (BULK_PACE, BULK_BURST_MAX, partitions().filter(|partition| partition.index == 0).collect()),
+    };
     let mut pace = interval(paced(pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let partitions: Vec<PartitionKey> = partitions().collect();
     let mut deliveries = JoinSet::new();
     let mut number = 0;
     loop {
@@ -106,8 +139,11 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
         }
         while deliveries.try_join_next().is_some() {}
         let partition = partitions[random.below(partitions.len() as u64) as usize];
-        for _ in 0..=random.below(BURST_MAX) {
-            let value = Value { process: process.number, number };
+        for _ in 0..=random.below(burst_max) {
+            let value = match load {
+                Load::Mixed(_) => Value { process: process.number, number },
+                Load::Bulk => Value::long(process.number, number),
+            };
             number += 1;
             let record = Record::new(value.encode(), TIMESTAMP_MS);
             let record = ProducerRecord { partition: Some(partition.index), record };

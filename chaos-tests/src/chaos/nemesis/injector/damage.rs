@@ -1,17 +1,18 @@
 //! Alters bytes on disk to simulate silent corruption.
 
 use std::{
-    fs::{self, File},
     io,
-    os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
 
 use quorate::ReplicaId;
 use quorate_faulty_vfs::SplitMix64;
-use quorate_log_engine::{InspectOptions, NextOpen, RealVfs, inspect};
+use quorate_log_engine::{InspectOptions, NextOpen, Vfs, inspect};
 
-use crate::chaos::replica_logs::{log_directory, segment_files};
+use crate::{
+    chaos::replica_logs::{log_directory, segment_files},
+    harness::Node,
+};
 
 /// The unit in which a disk reads and writes.
 const BLOCK: u64 = 4_096;
@@ -24,32 +25,25 @@ const FILE_BYTES_MIN: u64 = 64 << 10;
 ///
 /// # Errors
 /// If no file is large enough, or it cannot be altered.
-pub(super) fn alter(data_dir: &Path, replica: ReplicaId, choice: u64) -> Result<bool, String> {
+pub(super) fn alter(node: &Node, replica: ReplicaId, choice: u64) -> Result<bool, String> {
     let mut random = SplitMix64::new(choice);
-    let directory = log_directory(data_dir, replica);
-    let before = tail(&directory)?;
-    let files = segments(&directory, &before).map_err(|error| error.to_string())?;
+    let directory = log_directory(&node.data_dir, replica);
+    let before = tail(&*node.files(), &directory)?;
+    let files = segments(&*node.files(), &directory, &before).map_err(|error| error.to_string())?;
     if files.is_empty() {
         return Err("no segment is large enough".to_owned());
     }
     let Segment { path, sound, finished } = &files[random.below(files.len() as u64) as usize];
-    let done = (|| {
-        let file = File::options().read(true).write(true).open(path)?;
-        // Spares the header: damage there shows nothing that damage after it does not.
-        let position = BLOCK + random.below(sound - BLOCK);
-        match random.below(3) {
-            0 => {
-                let mut byte = [0];
-                file.read_exact_at(&mut byte, position)?;
-                file.write_all_at(&[byte[0] ^ (1 << random.below(8))], position)?;
-            }
-            1 if *finished => file.set_len(position)?,
-            _ => file.write_all_at(&[0; BLOCK as usize], position / BLOCK * BLOCK)?,
-        }
-        file.sync_all()
-    })();
-    done.map_err(|error: io::Error| format!("{}: {error}", path.display()))?;
-    Ok(tail(&directory)?.torn_bytes > before.torn_bytes)
+    // Spares the header: damage there shows nothing that damage after it does not.
+    let position = (BLOCK + random.below(sound - BLOCK)) as usize;
+    let (kind, bit, block) = (random.below(3), random.below(8), BLOCK as usize);
+    let done = node.alter_file(path, |bytes| match kind {
+        0 => bytes[position] ^= 1 << bit,
+        1 if *finished => bytes.truncate(position),
+        _ => bytes[position / block * block..][..block].fill(0),
+    });
+    done.map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(tail(&*node.files(), &directory)?.torn_bytes > before.torn_bytes)
 }
 
 /// The end of a log.
@@ -63,9 +57,9 @@ struct Tail {
     torn_bytes: u64,
 }
 
-fn tail(directory: &Path) -> Result<Tail, String> {
+fn tail(vfs: &dyn Vfs, directory: &Path) -> Result<Tail, String> {
     let mut tail = Tail::default();
-    let inspected = inspect(&RealVfs, directory, InspectOptions { verify: false }, &mut |frame| {
+    let inspected = inspect(vfs, directory, InspectOptions { verify: false }, &mut |frame| {
         if frame.on_chain {
             if frame.segment != tail.segment {
                 tail = Tail { segment: frame.segment, ..Tail::default() };
@@ -91,14 +85,17 @@ struct Segment {
 }
 
 /// The segments that are large enough. The last one counts only up to its durable position.
-fn segments(directory: &Path, tail: &Tail) -> io::Result<Vec<Segment>> {
+fn segments(vfs: &dyn Vfs, directory: &Path, tail: &Tail) -> io::Result<Vec<Segment>> {
     let mut found = Vec::new();
-    for path in segment_files(directory)? {
+    for path in segment_files(vfs, directory)? {
         let number = path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
         let Some(number) = number.filter(|number| *number <= tail.segment) else {
             continue;
         };
-        let bytes = fs::read(&path)?;
+        let file = vfs.open_read_only(&path)?;
+        let mut bytes = vec![0; file.size()? as usize];
+        // After a short read, the rest only counts as unused.
+        file.read_at(&mut bytes, 0)?;
         let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or_default() as u64;
         let finished = number < tail.segment;
         let sound = if finished { used / 2 } else { tail.durable.min(used / 2) };

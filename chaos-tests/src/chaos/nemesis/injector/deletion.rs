@@ -19,6 +19,7 @@ use crate::{
         replica_logs::{log_directory, segment_files},
         workload::{FAULTS, outcome},
     },
+    harness::Node,
     history::{Call, Outcome, PartitionKey, Recorder, Value},
 };
 
@@ -59,8 +60,8 @@ impl Injector<'_> {
             for replica in others {
                 let of = self.cluster.nodes.get(replica.node.0 as usize - 1).ok_or("unknown node")?;
                 let log = log_directory(&of.data_dir, replica.id);
-                let (_, end) = segments(&log).ok_or_else(|| format!("{} has no segments", log.display()))?;
-                last.insert(log, end);
+                let (_, end) = segments(of, &log).ok_or_else(|| format!("{} has no segments", log.display()))?;
+                last.insert(log, (replica.node.0 as usize - 1, end));
             }
         }
         if concerned.is_empty() {
@@ -79,8 +80,10 @@ impl Injector<'_> {
         let done = self.meanwhile(join_all(work)).await;
         done.into_iter().collect::<Result<(), String>>()?;
         let deadline = Instant::now() + GIVEN_UP_MAX;
-        let has_kept = |(log, end): &(&PathBuf, &u64)| segments(log).is_some_and(|(first, _)| first <= **end);
-        while let Some((log, end)) = last.iter().find(has_kept) {
+        let has_kept = |nodes: &[Node], log: &Path, (at, end): (usize, u64)| {
+            segments(&nodes[at], log).is_some_and(|(first, _)| first <= end)
+        };
+        while let Some((log, (_, end))) = last.iter().find(|(log, last)| has_kept(&self.cluster.nodes, log, **last)) {
             if Instant::now() >= deadline {
                 return Err(format!("{} still has segment {end}, which was deleted", log.display()));
             }
@@ -95,8 +98,8 @@ fn deleted_from() -> impl Iterator<Item = PartitionKey> {
 }
 
 /// The numbers of a log's first and last segment, if there are any.
-fn segments(log: &Path) -> Option<(u64, u64)> {
-    let files = segment_files(log).ok()?;
+fn segments(node: &Node, log: &Path) -> Option<(u64, u64)> {
+    let files = segment_files(&*node.files(), log).ok()?;
     let number = |file: &PathBuf| file.file_stem()?.to_str()?.parse().ok();
     Some((number(files.first()?)?, number(files.last()?)?))
 }

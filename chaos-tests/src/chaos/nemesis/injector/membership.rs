@@ -1,10 +1,7 @@
 //! Faults that change the cluster membership or drain a node. Healing them requires a request that the cluster may be
 //! temporarily unable to complete, so the request is retried until it succeeds.
 
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use quorate::{Departure, ErrorCode, NodeId, PartitionId, ReplicaId, ReplicaRole};
 
@@ -138,7 +135,7 @@ impl Injector<'_> {
             return Err(format!("{RUNNING_MAX} nodes are already running"));
         }
         self.node(node).kill_9();
-        if let Err(error) = fs::remove_dir_all(&self.node(node).data_dir) {
+        if let Err(error) = self.node(node).wipe() {
             self.node(node).start();
             return Err(error.to_string());
         }
@@ -250,7 +247,7 @@ impl Injector<'_> {
                 self.held.remove(&node);
                 self.node(node).kill_9();
                 // Its replicas are elsewhere. Free the disk, since a long run has many such nodes.
-                if let Err(error) = fs::remove_dir_all(&self.node(node).data_dir) {
+                if let Err(error) = self.node(node).wipe() {
                     tracing::debug!(%error, node, "cannot delete the data of a removed node");
                 }
                 Ok(())

@@ -18,8 +18,9 @@ const CATCH_UP_LASTS_MAX: Duration = Duration::from_secs(2);
 
 impl Injector<'_> {
     /// Runs the plan to its end, or until the history is full, and heals everything. Installing a fault may take seconds. The plan
-    /// then shifts, so that later faults keep their planned length and distance.
-    pub(in crate::chaos) async fn run(mut self, plan: &[Step]) -> Injected {
+    /// then shifts, so that later faults keep their planned length and distance. With `needs_all_kinds`, a kind that
+    /// could never be installed is tried again at the end.
+    pub(in crate::chaos) async fn run(mut self, plan: &[Step], needs_all_kinds: bool) -> Injected {
         let began = Instant::now();
         let mut stood_still = Duration::ZERO;
         for step in plan {
@@ -40,7 +41,9 @@ impl Injector<'_> {
             stood_still += due.elapsed();
         }
         self.heal_all().await;
-        self.catch_up(plan).await;
+        if needs_all_kinds {
+            self.catch_up(plan).await;
+        }
         if let Err(why) = self.pay(membership::PAY_MAX).await {
             self.defects.add(format!("the healed cluster did not complete a request: {why}"));
         }

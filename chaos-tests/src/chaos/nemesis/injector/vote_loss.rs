@@ -29,7 +29,7 @@ impl Injector<'_> {
             self.held.retain(|_, (by, _)| *by != fault);
             return Err(format!("one of {both:?} is affected by another fault"));
         }
-        let power_loss = self.node(voter).kind == NodeKind::PowerLoss;
+        let power_loss = self.node(voter).kind != NodeKind::Shipped;
         if power_loss {
             self.node(voter).hold_sync(true);
         }

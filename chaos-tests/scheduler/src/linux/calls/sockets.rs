@@ -8,24 +8,32 @@ use std::{
     ffi::{c_int, c_void},
     mem,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    os::unix::fs::MetadataExt,
     ptr, slice,
-    sync::atomic::{AtomicU16, Ordering},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU16, Ordering},
+    },
 };
 
 use libc::{sockaddr, sockaddr_in, sockaddr_in6, sockaddr_un, socklen_t};
 
 use super::kernel;
-use crate::turn;
+use crate::linux::turn;
 
 const EPHEMERAL_PORT_FIRST: u16 = 32_768;
 const EPHEMERAL_PORT_COUNT: u16 = 32_768;
 
-/// The start of all names. It has the real process id, and the PID namespace in case containers share a network.
-fn prefix() -> String {
-    // SAFETY: the call has no arguments.
-    let pid = unsafe { kernel::syscall(libc::SYS_getpid, [0; 6]) };
-    let namespace = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();
-    format!("\0scheduler/{}/{pid}/", namespace.display())
+/// The start of all names. It has the real process id, and the PID namespace in case containers share a network. Its
+/// length is fixed, so that it does not shift the addresses of later allocations.
+fn prefix() -> &'static str {
+    static PREFIX: OnceLock<String> = OnceLock::new();
+    PREFIX.get_or_init(|| {
+        // SAFETY: the call has no arguments.
+        let pid = unsafe { kernel::syscall(libc::SYS_getpid, [0; 6]) };
+        let namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |namespace| namespace.ino());
+        format!("\0scheduler/{namespace:016x}/{pid:08x}/")
+    })
 }
 
 /// Decodes an Internet address that a scheduled thread has passed.
@@ -158,19 +166,34 @@ unsafe extern "C" fn connect(fd: c_int, address: *const sockaddr, size: socklen_
 #[unsafe(no_mangle)]
 unsafe extern "C" fn accept4(fd: c_int, address: *mut sockaddr, size: *mut socklen_t, flags: c_int) -> c_int {
     // SAFETY: the caller's arguments are passed on.
-    unsafe { call_for_name(libc::SYS_accept4, fd, address, size, flags) }
+    unsafe {
+        if !turn::is_scheduled() {
+            return original!(accept4(c_int, *mut sockaddr, *mut socklen_t, c_int) -> c_int)(fd, address, size, flags);
+        }
+        call_for_name(libc::SYS_accept4, fd, address, size, flags)
+    }
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getsockname(fd: c_int, address: *mut sockaddr, size: *mut socklen_t) -> c_int {
     // SAFETY: the caller's arguments are passed on.
-    unsafe { call_for_name(libc::SYS_getsockname, fd, address, size, 0) }
+    unsafe {
+        if !turn::is_scheduled() {
+            return original!(getsockname(c_int, *mut sockaddr, *mut socklen_t) -> c_int)(fd, address, size);
+        }
+        call_for_name(libc::SYS_getsockname, fd, address, size, 0)
+    }
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getpeername(fd: c_int, address: *mut sockaddr, size: *mut socklen_t) -> c_int {
     // SAFETY: the caller's arguments are passed on.
-    unsafe { call_for_name(libc::SYS_getpeername, fd, address, size, 0) }
+    unsafe {
+        if !turn::is_scheduled() {
+            return original!(getpeername(c_int, *mut sockaddr, *mut socklen_t) -> c_int)(fd, address, size);
+        }
+        call_for_name(libc::SYS_getpeername, fd, address, size, 0)
+    }
 }
 
 /// Options of TCP and IP are accepted and ignored.

@@ -7,7 +7,7 @@ use std::{
 
 use libc::{clockid_t, cpu_set_t, pid_t, timespec};
 
-use crate::{
+use crate::linux::{
     schedule::{START, Schedule},
     turn,
 };

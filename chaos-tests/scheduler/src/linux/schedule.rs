@@ -4,7 +4,7 @@
 
 use std::{ffi::c_int, sync::atomic::AtomicU32, time::Duration};
 
-use crate::random::Random;
+use crate::linux::random::Random;
 
 /// The monotonic clock at the start. It is far from zero because programs subtract durations from it.
 pub(crate) const START: Duration = Duration::from_secs(1_000_000);
@@ -45,12 +45,26 @@ struct Entry {
     /// The deadline of the wait, or the time from which the thread may run. `Duration::MAX` is never.
     until: Duration,
     timed_out: bool,
+    /// The simulated process that the thread belongs to.
+    process: u64,
+    is_paused: bool,
+    /// False from the start of a turn until the thread blocks. A thread that has lost the turn without blocking may
+    /// hold a lock that other processes need, so a pause does not stop it yet.
+    has_blocked: bool,
+}
+
+impl Entry {
+    fn is_frozen(&self) -> bool {
+        self.is_paused && self.has_blocked
+    }
 }
 
 /// All threads of the process and the virtual clock.
 pub(crate) struct Schedule {
     /// In the order of creation.
     entries: Vec<Entry>,
+    /// The entry of the thread that holds the turn.
+    running_index: usize,
     created_count: u64,
     now: Duration,
     pub(crate) choices: Random,
@@ -66,7 +80,17 @@ impl Schedule {
         let mut choices = Random(seed);
         let entropy = Random(choices.next());
         let entries = Vec::new();
-        Self { entries, created_count: 0, now: START, choices, entropy, has_late_wakeups, turn_count: 0, trace: 0 }
+        Self {
+            entries,
+            running_index: 0,
+            created_count: 0,
+            now: START,
+            choices,
+            entropy,
+            has_late_wakeups,
+            turn_count: 0,
+            trace: 0,
+        }
     }
 
     /// Reads the monotonic clock.
@@ -80,15 +104,50 @@ impl Schedule {
         Box::leak(Box::new(Thread { number: self.created_count, may_run: 0.into() }))
     }
 
-    /// Adds a runnable thread.
+    /// Adds a runnable thread to the process of the running one.
     pub(crate) fn add(&mut self, thread: &'static Thread, handle: libc::pthread_t) {
-        self.entries.push(Entry { thread, handle, event: None, until: self.now, timed_out: false });
+        let (process, is_paused) = self.running().map_or((0, false), |creator| (creator.process, creator.is_paused));
+        let (event, until) = (None, self.now);
+        self.entries.push(Entry {
+            thread,
+            handle,
+            event,
+            until,
+            timed_out: false,
+            process,
+            is_paused,
+            has_blocked: true,
+        });
     }
 
-    /// Removes a thread that exits, and wakes the one that joins it.
-    pub(crate) fn remove(&mut self, thread: &Thread) {
-        self.entries.retain(|entry| entry.thread.number != thread.number);
-        self.wake(Event::Exit(thread.number), usize::MAX);
+    fn running(&mut self) -> Option<&mut Entry> {
+        self.entries.get_mut(self.running_index)
+    }
+
+    /// Returns the process of the running thread.
+    pub(crate) fn process(&mut self) -> u64 {
+        self.running().map_or(0, |entry| entry.process)
+    }
+
+    /// Moves the running thread to a process.
+    pub(crate) fn set_process(&mut self, process: u64) {
+        if let Some(entry) = self.running() {
+            entry.process = process;
+        }
+    }
+
+    pub(crate) fn set_paused(&mut self, process: u64, is_paused: bool) {
+        self.entries.iter_mut().filter(|entry| entry.process == process).for_each(|entry| entry.is_paused = is_paused);
+    }
+
+    pub(crate) fn add_to_trace(&mut self, value: u64) {
+        self.trace = Random(self.trace ^ value).next();
+    }
+
+    /// Removes the running thread, which exits, and wakes the one that joins it.
+    pub(crate) fn remove(&mut self) {
+        let entry = self.entries.remove(self.running_index);
+        self.wake(Event::Exit(entry.thread.number), usize::MAX);
     }
 
     /// Returns the number of the thread with this handle, unless it has exited.
@@ -96,19 +155,16 @@ impl Schedule {
         self.entries.iter().find(|entry| entry.handle == handle).map(|entry| entry.thread.number)
     }
 
-    fn entry(&mut self, thread: &Thread) -> Option<&mut Entry> {
-        self.entries.iter_mut().find(|entry| entry.thread.number == thread.number)
-    }
-
-    pub(crate) fn block(&mut self, thread: &Thread, event: Event, until: Duration) {
-        if let Some(entry) = self.entry(thread) {
-            (entry.event, entry.until) = (Some(event), until);
+    /// Blocks the running thread.
+    pub(crate) fn block(&mut self, event: Event, until: Duration) {
+        if let Some(entry) = self.running() {
+            (entry.event, entry.until, entry.has_blocked) = (Some(event), until, true);
         }
     }
 
-    /// Returns whether the last wait of a thread was ended by its deadline.
-    pub(crate) fn has_timed_out(&mut self, thread: &Thread) -> bool {
-        self.entry(thread).is_some_and(|entry| entry.timed_out)
+    /// Returns whether the last wait of the running thread was ended by its deadline.
+    pub(crate) fn has_timed_out(&mut self) -> bool {
+        self.running().is_some_and(|entry| entry.timed_out)
     }
 
     /// Wakes threads that wait for an event, and returns how many.
@@ -117,7 +173,8 @@ impl Schedule {
         for index in 0..self.entries.len() {
             if count < count_max && self.entries[index].event == Some(event) {
                 self.end_wait(index, false);
-                count += 1;
+                // A lock wakes one waiter. If that one is paused, the others must not wait for it.
+                count += usize::from(!self.entries[index].is_paused);
             }
         }
         count
@@ -133,7 +190,7 @@ impl Schedule {
     /// Wakes the threads whose epoll instances are ready.
     fn poll(&mut self) {
         let waiting = self.entries.iter().filter_map(|entry| match entry.event {
-            Some(Event::Epoll(fd)) => Some(libc::pollfd { fd, events: libc::POLLIN, revents: 0 }),
+            Some(Event::Epoll(fd)) if !entry.is_paused => Some(libc::pollfd { fd, events: libc::POLLIN, revents: 0 }),
             _ => None,
         });
         let mut polled: Vec<_> = waiting.collect();
@@ -159,17 +216,21 @@ impl Schedule {
                     self.end_wait(index, true);
                 }
             }
-            let mut runnable = self.entries.iter().filter(|entry| entry.until <= self.now);
+            let is_runnable = |entry: &Entry| entry.until <= self.now && !entry.is_frozen();
+            let mut runnable = (0..self.entries.len()).filter(|index| is_runnable(&self.entries[*index]));
             let count = runnable.clone().count() as u64;
             if count > 0 {
-                let thread = runnable.nth(self.choices.below(count) as usize)?.thread;
+                self.running_index = runnable.nth(self.choices.below(count) as usize)?;
+                let entry = self.running()?;
+                entry.has_blocked = false;
+                let thread = entry.thread;
                 self.turn_count += 1;
-                self.trace = Random(self.trace ^ thread.number ^ (self.now.as_nanos() as u64).rotate_left(16)).next();
+                self.add_to_trace(thread.number ^ (self.now.as_nanos() as u64).rotate_left(16));
                 return Some(thread);
             }
             if has_polled {
-                self.now =
-                    self.entries.iter().map(|entry| entry.until).min().filter(|until| *until != Duration::MAX)?;
+                let deadlines = self.entries.iter().filter(|entry| !entry.is_frozen()).map(|entry| entry.until);
+                self.now = deadlines.min().filter(|until| *until != Duration::MAX)?;
             } else {
                 self.poll();
                 has_polled = true;

@@ -8,7 +8,7 @@ use std::{
 
 use libc::{pthread_attr_t, pthread_t};
 
-use crate::{
+use crate::linux::{
     fail,
     schedule::{Event, Schedule, Thread},
     turn,

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{
+use crate::linux::{
     calls::kernel,
     fail,
     schedule::{Event, Schedule, Thread},
@@ -25,6 +25,8 @@ static SCHEDULE: Shared = Shared(UnsafeCell::new(None));
 /// For the watchdog: how often the turn was passed, and the kernel's id of the thread that holds it.
 pub(crate) static PASSED_COUNT: AtomicU64 = AtomicU64::new(0);
 pub(crate) static HOLDER: AtomicI32 = AtomicI32::new(0);
+/// The kernel's id of the thread that has just given up the turn for good, or 0.
+static EXITING: AtomicI32 = AtomicI32::new(0);
 
 thread_local! {
     /// `None` in threads that are not scheduled: the watchdog, threads that have exited, and all threads if there is no seed.
@@ -68,19 +70,18 @@ pub(crate) fn enter(thread: &'static Thread) {
 
 /// Gives up the turn for good.
 pub(crate) fn leave() {
-    let Some(thread) = CURRENT.get() else { return };
-    with(|schedule| schedule.remove(thread));
+    let Some(()) = with(Schedule::remove) else { return };
     let next = choose();
     CURRENT.set(None);
+    EXITING.store(KERNEL_ID.get(), Ordering::Relaxed);
     give(next);
 }
 
 /// Blocks until an event or a deadline. Returns false if the deadline came first.
 pub(crate) fn wait(event: Event, until: Duration) -> bool {
-    let Some(thread) = CURRENT.get() else { return false };
-    with(|schedule| schedule.block(thread, event, until));
+    with(|schedule| schedule.block(event, until));
     pass();
-    with(|schedule| schedule.has_timed_out(thread)) == Some(false)
+    with(Schedule::has_timed_out) == Some(false)
 }
 
 /// Lets the schedule choose a thread, possibly this one, and returns at this thread's next turn.
@@ -110,6 +111,21 @@ fn take(thread: &Thread) {
         futex(&thread.may_run, libc::FUTEX_WAIT, 0);
     }
     HOLDER.store(KERNEL_ID.get(), Ordering::Relaxed);
+    match EXITING.swap(0, Ordering::Relaxed) {
+        0 => {}
+        exiting => wait_for_exit(exiting),
+    }
+}
+
+/// An exiting thread still frees memory. If another ran meanwhile, the addresses of later allocations would vary.
+fn wait_for_exit(thread: libc::pid_t) {
+    // SAFETY: these calls have no pointer arguments, and signal 0 only checks that the thread exists.
+    unsafe {
+        let process = kernel::syscall(libc::SYS_getpid, [0; 6]);
+        while kernel::syscall(libc::SYS_tgkill, [process, thread.into(), 0, 0, 0, 0]) == 0 {
+            kernel::syscall(libc::SYS_sched_yield, [0; 6]);
+        }
+    }
 }
 
 fn futex(word: &AtomicU32, operation: i32, value: i64) {

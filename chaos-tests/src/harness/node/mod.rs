@@ -1,4 +1,9 @@
-//! One node process.
+//! One node: a process, or its simulation.
+
+mod host;
+mod logs;
+mod process;
+mod simulated;
 
 use std::{
     fs::{self, File},
@@ -6,15 +11,19 @@ use std::{
     net::Ipv4Addr,
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
+    process::ExitStatus,
+    sync::Arc,
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_log_engine::Vfs;
 use serde::Serialize;
 
 use super::{eventually, find_binary, until};
-use crate::node_faults::NodeFaults;
+use crate::{node_faults::NodeFaults, proxy::Links};
+use host::{Host, Launch, Signal};
+use process::ProcessHost;
+use simulated::SimulatedHost;
 
 /// Timeout for a node to stop after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(20);
@@ -23,13 +32,15 @@ const PROC_TICKS_PER_SECOND: u64 = 100;
 /// The number of log lines that are shown when a test fails.
 const LOG_LINES_SHOWN: usize = 40;
 
-/// The binary that runs a node.
+/// The way in which a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeKind {
     /// The shipped `quorate-node`.
     Shipped,
     /// `quorate-chaos node`: a kill acts like a power cut, syncs can be held, and disk and clock can fail.
     PowerLoss,
+    /// The same on threads of this process, with the disk in memory. Pauses and separate logs need virtual time.
+    Simulated,
 }
 
 /// The way in which a node without data enters a cluster.
@@ -78,7 +89,8 @@ pub struct Node {
     log: PathBuf,
     /// The length of its log when its process was started.
     log_before: u64,
-    child: Option<Child>,
+    http_port: Option<u16>,
+    runner: Box<dyn Host>,
 }
 
 impl NodeKind {
@@ -87,10 +99,11 @@ impl NodeKind {
     /// # Errors
     /// If it was not built.
     pub fn program(self) -> Result<PathBuf, String> {
-        find_binary(match self {
-            Self::Shipped => "quorate-node",
-            Self::PowerLoss => "quorate-chaos",
-        })
+        match self {
+            Self::Shipped => find_binary("quorate-node"),
+            Self::PowerLoss => find_binary("quorate-chaos"),
+            Self::Simulated => std::env::current_exe().map_err(|error| error.to_string()),
+        }
     }
 }
 
@@ -98,8 +111,26 @@ impl Node {
     /// A node that is not running yet and keeps all files below `directory`.
     #[must_use]
     pub fn new(kind: NodeKind, directory: &Path, ports: (u16, u16), way_in: WayIn) -> Self {
+        Self::on_links(kind, directory, ports, way_in, (1, &Arc::default()))
+    }
+
+    /// Like [`new`](Self::new). A simulated node has this number on these links.
+    #[must_use]
+    pub fn on_links(
+        kind: NodeKind,
+        directory: &Path,
+        ports: (u16, u16),
+        way_in: WayIn,
+        (number, links): (u64, &Arc<Links>),
+    ) -> Self {
         let (client_port, peer_port) = ports;
         let (data_dir, log) = (directory.join("data"), directory.join("log"));
+        let (runner, http_port): (Box<dyn Host>, _) = match kind {
+            NodeKind::Simulated => {
+                (Box::new(SimulatedHost::new(number, Arc::clone(links))), super::free_ports(1).pop())
+            }
+            _ => (Box::new(ProcessHost { kind, data_dir: data_dir.clone(), child: None }), None),
+        };
         Self {
             kind,
             host: Ipv4Addr::LOCALHOST,
@@ -113,7 +144,8 @@ impl Node {
             settings: Vec::new(),
             log,
             log_before: 0,
-            child: None,
+            http_port,
+            runner,
         }
     }
 
@@ -135,57 +167,47 @@ impl Node {
         format!("{}:{}", self.host, self.peer_port)
     }
 
+    /// The HTTP address of a simulated node. Other nodes have none, unless their settings say so.
+    #[must_use]
+    pub fn http_address(&self) -> Option<String> {
+        self.http_port.map(|port| format!("{}:{port}", self.host))
+    }
+
     /// Starts the process.
     ///
     /// # Panics
     /// If it runs already or cannot be started.
     pub fn start(&mut self) {
-        assert!(self.child.is_none(), "the node is already running");
+        assert!(!self.is_running(), "the node is already running");
         self.log_before = self.log_bytes();
-        let child = self.spawn().unwrap_or_else(|error| panic!("cannot start a node: {error}"));
-        self.child = Some(child);
+        self.launch().unwrap_or_else(|error| panic!("cannot start a node: {error}"));
     }
 
-    fn spawn(&self) -> io::Result<Child> {
-        let program = self.kind.program().map_err(io::Error::other)?;
+    fn launch(&mut self) -> io::Result<()> {
         if let Some(directory) = self.log.parent() {
             fs::create_dir_all(directory)?;
         }
         let log = File::options().create(true).append(true).open(&self.log)?;
-        let mut command = match &self.namespace {
-            // `nsenter` replaces itself with the program, so the process id stays the same.
-            Some(namespace) => {
-                let mut command = Command::new("nsenter");
-                command.arg(format!("--net={namespace}")).arg("--").arg(program);
-                command
-            }
-            None => Command::new(program),
-        };
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"QUORATE_")) {
-            command.env_remove(name);
-        }
-        if self.kind == NodeKind::PowerLoss {
-            command.arg("node");
-        }
-        command.arg("--data-dir").arg(&self.data_dir).args(["--listen", &self.own_client_address()]);
-        command.args(["--peer-listen", &self.peer_address()]).env("QUORATE_HTTP_LISTEN", "off");
-        if !self.host.is_loopback() {
-            // Only this run reaches its namespaces.
-            command.env("QUORATE_OPEN", "true");
-        }
+        let data_dir = self.data_dir.to_string_lossy().into_owned();
+        let mut flags =
+            vec![("data_dir", data_dir), ("listen", self.own_client_address()), ("peer_listen", self.peer_address())];
+        flags.extend(self.peer_advertise.clone().map(|address| ("peer_advertise", address)));
+        let mut variables = vec![("QUORATE_HTTP_LISTEN", self.http_address().unwrap_or_else(|| "off".to_owned()))];
+        // Only this run reaches its namespaces.
+        variables.extend((!self.host.is_loopback()).then(|| ("QUORATE_OPEN", "true".to_owned())));
+        variables.extend(self.advertise.clone().map(|address| ("QUORATE_ADVERTISE", address)));
         match &self.way_in {
-            WayIn::Seeds(seeds) => command.args(["--seeds", seeds]),
-            WayIn::Join(nodes) => command.env("QUORATE_JOIN", nodes),
-            WayIn::Standby => command.env("QUORATE_STANDBY", "true"),
-        };
-        command.args(self.peer_advertise.iter().flat_map(|address| ["--peer-advertise", address]));
-        if let Some(address) = &self.advertise {
-            command.env("QUORATE_ADVERTISE", address);
+            WayIn::Seeds(seeds) => flags.push(("seeds", seeds.clone())),
+            WayIn::Join(nodes) => variables.push(("QUORATE_JOIN", nodes.clone())),
+            WayIn::Standby => variables.push(("QUORATE_STANDBY", "true".to_owned())),
         }
-        command.envs(self.settings.iter().map(|(name, value)| (name, value)));
-        // A node of this kind exits when its stdin is closed, that is, when this process exits.
-        let stdin = if self.kind == NodeKind::PowerLoss { Stdio::piped() } else { Stdio::null() };
-        command.stdin(stdin).stdout(log.try_clone()?).stderr(log).spawn()
+        let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+        let variables = variables.chain(self.settings.iter().cloned()).collect();
+        self.runner.start(Launch { flags, variables, namespace: self.namespace.as_deref(), log })
+    }
+
+    fn or_panic<T>(&self, what: &str, done: io::Result<T>) -> T {
+        done.unwrap_or_else(|error| panic!("cannot {what} the node at {}: {error}", self.client_address()))
     }
 
     /// Kills the process like a crash, if it runs.
@@ -193,15 +215,13 @@ impl Node {
     /// # Panics
     /// If it cannot be killed.
     pub fn kill_9(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let ended = child.kill().and_then(|()| child.wait());
-            ended.unwrap_or_else(|error| panic!("cannot kill process {}: {error}", child.id()));
-        }
+        let killed = self.runner.kill();
+        self.or_panic("kill", killed);
     }
 
     /// Sends the kill without waiting for the end. [`kill_9`](Self::kill_9) must follow.
     pub fn begin_to_kill(&self) {
-        self.signal(Signal::KILL);
+        self.signal(Signal::Kill);
     }
 
     /// Asks the process to stop and waits until it has.
@@ -209,7 +229,7 @@ impl Node {
     /// # Panics
     /// If it does not stop, or not with exit code 0.
     pub async fn stop(&mut self) {
-        self.signal(Signal::TERM);
+        self.signal(Signal::Terminate);
         let status = self.exited(STOP_MAX).await;
         assert!(status.success(), "the node stopped with {status}: {}", self.log_tail());
     }
@@ -230,7 +250,7 @@ impl Node {
 
     /// Asks the process to stop, without waiting for its end.
     pub fn begin_to_stop(&self) {
-        self.signal(Signal::TERM);
+        self.signal(Signal::Terminate);
     }
 
     /// Returns `Some` once the process has stopped after being asked to, with an error if its exit code is not 0.
@@ -242,7 +262,7 @@ impl Node {
 
     /// Returns true if SIGTERM ended the process before the program could handle it. Then it has not logged anything.
     fn ended_before_it_began(&self, status: ExitStatus) -> bool {
-        status.signal() == Some(Signal::TERM.as_raw()) && self.log_bytes() == self.log_before
+        status.signal() == Some(rustix::process::Signal::TERM.as_raw()) && self.log_bytes() == self.log_before
     }
 
     fn log_bytes(&self) -> u64 {
@@ -251,24 +271,22 @@ impl Node {
 
     /// Pauses the process until [`resume`](Self::resume).
     pub fn pause(&self) {
-        self.signal(Signal::STOP);
+        self.signal(Signal::Pause);
     }
 
     /// Resumes a paused process.
     pub fn resume(&self) {
-        self.signal(Signal::CONT);
+        self.signal(Signal::Resume);
     }
 
     fn signal(&self, signal: Signal) {
-        let pid = self.child.as_ref().and_then(|child| Pid::from_raw(i32::try_from(child.id()).ok()?));
-        let pid = pid.unwrap_or_else(|| panic!("the node is not running"));
-        kill_process(pid, signal).unwrap_or_else(|error| panic!("cannot signal process {pid:?}: {error}"));
+        self.or_panic("signal", self.runner.signal(signal));
     }
 
     /// Returns true if the node has a process, which may have ended in the meantime.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.child.is_some()
+        self.runner.is_running()
     }
 
     /// Returns the exit status of the process if it exited without being stopped by the harness.
@@ -276,9 +294,8 @@ impl Node {
     /// # Panics
     /// If the system does not report it.
     pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
-        let looked = self.child.as_mut().map_or(Ok(None), Child::try_wait);
-        looked
-            .unwrap_or_else(|error| panic!("cannot check the status of the node at {}: {error}", self.client_address()))
+        let status = self.runner.exit_status();
+        self.or_panic("check", status)
     }
 
     /// Waits until the process has exited without being stopped.
@@ -286,34 +303,50 @@ impl Node {
     /// # Panics
     /// If it does not.
     pub async fn exited(&mut self, within: Duration) -> ExitStatus {
-        // The node keeps the process until it has exited, so that a timeout does not leave it running.
-        let child = self.child.as_mut().unwrap_or_else(|| panic!("the node is not running"));
-        let looked = until("the process exits", within, async || match child.try_wait() {
-            Ok(Some(status)) => Ok(status),
-            Ok(None) => Err("it is still running".to_owned()),
-            Err(error) => Err(error.to_string()),
-        });
-        let (status, _) = looked.await;
-        self.child = None;
+        assert!(self.is_running(), "the node is not running");
+        let has_exited = async || self.unexpected_exit().ok_or_else(|| "it is still running".to_owned());
+        let (status, _) = until("the process exits", within, has_exited).await;
+        self.kill_9();
         status
     }
 
-    /// Holds or releases the syncs of a [`NodeKind::PowerLoss`] node.
+    /// Holds or releases the syncs of a node that is not [`NodeKind::Shipped`].
     ///
     /// # Panics
     /// If the file system fails.
     pub fn hold_sync(&self, held: bool) {
-        let path = self.data_dir.join(crate::power_loss::HOLD_SYNC);
-        let done = if held { fs::write(&path, b"") } else { fs::remove_file(&path) };
-        done.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        self.or_panic("hold the syncs of", self.runner.hold_sync(held));
     }
 
-    /// Sets the current faults of a [`NodeKind::PowerLoss`] node. They replace earlier ones.
+    /// Sets the current faults of a node that is not [`NodeKind::Shipped`]. They replace earlier ones.
     ///
     /// # Errors
     /// If the file system fails.
     pub fn set_faults(&self, faults: NodeFaults) -> Result<(), String> {
-        faults.install(&self.data_dir).map_err(|error| format!("{}: {error}", self.data_dir.display()))
+        self.runner.set_faults(faults).map_err(|error| format!("{}: {error}", self.data_dir.display()))
+    }
+
+    /// Returns a file system for reading the logs. That of a simulated node is a snapshot.
+    #[must_use]
+    pub fn files(&self) -> Arc<dyn Vfs> {
+        self.runner.files()
+    }
+
+    /// Changes the bytes of a file of the logs.
+    ///
+    /// # Errors
+    /// If the file system fails.
+    pub fn alter_file(&self, path: &Path, alter: impl Fn(&mut Vec<u8>)) -> io::Result<()> {
+        self.runner.alter_file(path, &alter)
+    }
+
+    /// Deletes all data of a node that is not running.
+    ///
+    /// # Errors
+    /// If the file system fails.
+    pub fn wipe(&mut self) -> io::Result<()> {
+        self.runner.wipe();
+        if self.data_dir.exists() { fs::remove_dir_all(&self.data_dir) } else { Ok(()) }
     }
 
     /// Limits the process to `more` open files beyond its current ones. `None` lifts the limit as far as allowed.
@@ -322,8 +355,8 @@ impl Node {
     /// If the system refuses.
     #[cfg(target_os = "linux")]
     pub fn limit_files(&self, more: Option<usize>) {
-        use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
-        let pid = self.child.as_ref().map(Child::id).unwrap_or_else(|| panic!("the node is not running"));
+        use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+        let pid = self.runner.pid().unwrap_or_else(|| panic!("the node is not running"));
         let is_free = |number: &u64| !Path::new(&format!("/proc/{pid}/fd/{number}")).exists();
         let maximum = getrlimit(Resource::Nofile).maximum;
         // The limit applies to file numbers, and new files get the lowest free number.
@@ -336,17 +369,13 @@ impl Node {
     /// The CPU time that the process has used, or `None` without `/proc`.
     #[must_use]
     pub fn cpu_time(&self) -> Option<Duration> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.as_ref()?.id())).ok()?;
-        // After the name in parentheses come the state, which is field 3, and user and system time, fields 14 and 15.
-        let mut times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
-        let ticks = times.next()?.ok()? + times.next()?.ok()?;
-        Some(Duration::from_millis(ticks * 1000 / PROC_TICKS_PER_SECOND))
+        cpu_time(&self.runner.pid()?.to_string(), 14)
     }
 
     /// The memory of the process, or `None` without `/proc`.
     #[must_use]
     pub fn memory(&self) -> Option<Memory> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.child.as_ref()?.id())).ok()?;
+        let status = fs::read_to_string(format!("/proc/{}/status", self.runner.pid()?)).ok()?;
         let bytes = |field: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(field))?;
             // The unit is written kB and means 1,024 bytes.
@@ -358,8 +387,9 @@ impl Node {
     /// The directories of its replicas.
     #[must_use]
     pub fn replica_directories(&self) -> Vec<PathBuf> {
-        let Ok(entries) = fs::read_dir(self.data_dir.join("replicas")) else { return Vec::new() };
-        let mut directories: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        let replicas = self.data_dir.join("replicas");
+        let names = self.files().list(&replicas).unwrap_or_default();
+        let mut directories: Vec<PathBuf> = names.iter().map(|name| replicas.join(name)).collect();
         directories.sort();
         directories
     }
@@ -384,9 +414,22 @@ impl Drop for Node {
         if std::thread::panicking() {
             eprintln!("--- last log lines of the node at {}:\n{}", self.client_address(), self.log_tail());
         }
-        if let Some(mut child) = self.child.take() {
-            // The process may have ended already.
-            let _ = child.kill().and_then(|()| child.wait());
-        }
+        // The process may have ended already.
+        drop(self.runner.kill());
     }
+}
+
+/// The CPU time of all child processes that have ended, or `None` without `/proc`.
+#[must_use]
+pub fn children_cpu_time() -> Option<Duration> {
+    cpu_time("self", 16)
+}
+
+/// Returns the sum of this field of `/proc/PID/stat` and the next, which are a user time and a system time.
+fn cpu_time(process: &str, field: usize) -> Option<Duration> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    // Field 3 follows the name, which is in parentheses.
+    let mut times = stat.rsplit_once(')')?.1.split_whitespace().skip(field - 3).map(str::parse::<u64>);
+    let ticks = times.next()?.ok()? + times.next()?.ok()?;
+    Some(Duration::from_millis(ticks * 1000 / PROC_TICKS_PER_SECOND))
 }

@@ -1,4 +1,4 @@
-//! Blocking calls: futexes, sleeps and epoll.
+//! Blocking calls: futexes, sleeps, epoll and syncs.
 
 use std::{
     ffi::{c_int, c_long},
@@ -9,10 +9,11 @@ use std::{
 use libc::{clockid_t, epoll_event, timespec};
 
 use super::{
+    control,
     environment::{clock_offset, getrandom},
     kernel,
 };
-use crate::{
+use crate::linux::{
     fail,
     schedule::{Event, Schedule},
     turn,
@@ -32,7 +33,7 @@ fn deadline(timeout: &timespec, clock: Option<clockid_t>) -> Duration {
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn syscall(
+pub(super) unsafe extern "C" fn syscall(
     number: c_long,
     a: c_long,
     b: c_long,
@@ -46,6 +47,7 @@ unsafe extern "C" fn syscall(
         match number {
             libc::SYS_futex if turn::is_scheduled() => futex(a as _, b as c_int, c as u32, d as _).into(),
             libc::SYS_getrandom if turn::is_scheduled() => getrandom(a as _, b as usize, c as u32) as c_long,
+            libc::SYS_ioctl if turn::is_scheduled() && (a, b) == control::MARK => control::serve(c as _),
             _ => kernel::syscall(number, [a, b, c, d, e, f]),
         }
     }
@@ -114,7 +116,8 @@ extern "C" fn sched_yield() -> c_int {
 unsafe extern "C" fn epoll_wait(fd: c_int, events: *mut epoll_event, count_max: c_int, mut timeout_ms: c_int) -> c_int {
     if turn::is_scheduled() {
         match u64::try_from(timeout_ms) {
-            Ok(0) => turn::pass(),
+            // A wait, although it is over at once, so that a busy runtime can be paused.
+            Ok(0) => _ = turn::wait(Event::Timeout, Duration::ZERO),
             Ok(ms) => _ = turn::wait(Event::Epoll(fd), after(Duration::from_millis(ms))),
             Err(_) => _ = turn::wait(Event::Epoll(fd), Duration::MAX),
         }
@@ -122,4 +125,11 @@ unsafe extern "C" fn epoll_wait(fd: c_int, events: *mut epoll_event, count_max: 
     }
     // SAFETY: the caller's arguments are passed on.
     unsafe { original!(epoll_wait(c_int, *mut epoll_event, c_int, c_int) -> c_int)(fd, events, count_max, timeout_ms) }
+}
+
+/// No test can observe whether a real file was synced, so the wait for the disk is skipped.
+#[unsafe(no_mangle)]
+extern "C" fn fsync(fd: c_int) -> c_int {
+    // SAFETY: the call has no preconditions.
+    if turn::is_scheduled() { 0 } else { unsafe { original!(fsync(c_int) -> c_int)(fd) } }
 }

@@ -17,6 +17,7 @@ macro_rules! original {
 }
 
 mod blocking;
+pub(crate) mod control;
 mod environment;
 pub(crate) mod kernel;
 mod sockets;

@@ -1,0 +1,215 @@
+//! `quorate-chaos simulate`.
+
+use std::{
+    fs,
+    io::{self, IsTerminal},
+    num::NonZero,
+    ops::{ControlFlow, RangeInclusive},
+    path::PathBuf,
+    process::ExitCode,
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use quorate_chaos_tests::{
+    chaos::{self, nemesis::NemesisKind},
+    harness::children_cpu_time,
+    history::ClientKind,
+    simulation::{Limits, Run, Simulator, scenario},
+};
+use quorate_testing::simulation::{IS_SUPPORTED, add_to_trace, is_simulated};
+use serde_json::{Value, json};
+
+use super::{
+    exit_code, fail,
+    run::{clients_parser, default_results, nemesis_parser},
+};
+use crate::Format;
+
+/// The time between two progress lines, unless stderr is a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The seed determines the cluster, the clients, the faults and the schedule of all threads, so a \
+     seed replays exactly with the same code. The exit code is 1 if a seed fails. The results of failed seeds are kept.
+
+Examples:
+  quorate-chaos simulate --seeds 1-1000
+  quorate-chaos simulate --seed 17 --faults 3,8"
+)]
+pub(crate) struct Arguments {
+    /// Run one seed, and print its verdict and its trace
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// The seeds to run: a range, or a number of seeds from 1
+    #[arg(long, value_name = "FIRST-LAST", default_value = "1-60", value_parser = seeds_parser, conflicts_with = "seed")]
+    seeds: RangeInclusive<u64>,
+    /// The duration of the fault phase, in simulated seconds
+    #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_800))]
+    seconds: u64,
+    /// The kinds of faults [default: chosen by the seed; see `quorate-chaos list`]
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = nemesis_parser())]
+    nemesis: Vec<NemesisKind>,
+    /// The kinds of clients [default: chosen by the seed]
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = clients_parser())]
+    clients: Vec<ClientKind>,
+    /// Inject only the planned faults with these numbers; 0 injects none
+    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
+    faults: Option<Vec<u64>>,
+    /// Run each seed twice, and fail if the traces differ
+    #[arg(long)]
+    check_replay: bool,
+    /// Continue after a seed has failed, and do not search for the smallest set of faults
+    #[arg(long)]
+    keep_going: bool,
+    /// The number of seeds that run at once [default: the number of CPUs]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZero<usize>>,
+    /// The parent directory for the results [default: quorate-chaos in the system's temporary directory]
+    #[arg(long, value_name = "DIR")]
+    results: Option<PathBuf>,
+}
+
+pub(super) fn seeds_parser(text: &str) -> Result<RangeInclusive<u64>, &'static str> {
+    let (first, last) = text.split_once('-').unwrap_or(("1", text));
+    let seeds = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
+    seeds.filter(|seeds| !seeds.is_empty()).ok_or("expected a range such as 101-200, or a number of seeds such as 500")
+}
+
+/// Returns a simulator that runs this program.
+pub(super) fn simulator(limits: Limits, results: Option<PathBuf>) -> io::Result<Simulator> {
+    if !IS_SUPPORTED {
+        return Err(io::Error::other("simulation requires 64-bit Linux with glibc; use `quorate-chaos run` instead"));
+    }
+    let results = std::path::absolute(results.unwrap_or_else(default_results))?;
+    Ok(Simulator { program: std::env::current_exe()?, limits, results, variables: Vec::new() })
+}
+
+pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
+    let limits = Limits {
+        seconds: arguments.seconds,
+        nemeses: arguments.nemesis.clone(),
+        clients: arguments.clients.clone(),
+        faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
+    };
+    let ran = match arguments.seed {
+        Some(seed) if is_simulated() => run_here(seed, &limits),
+        _ => simulator(limits, arguments.results.clone()).and_then(|simulator| run_all(&simulator, arguments, output)),
+    };
+    ran.unwrap_or_else(|error| fail(&error))
+}
+
+/// Runs a seed in this process, which a [`Simulator`] has started under the scheduler.
+fn run_here(seed: u64, limits: &Limits) -> io::Result<ExitCode> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let verdict = runtime.block_on(chaos::run(&scenario(seed, limits)))?;
+    add_to_trace(crc32c::crc32c(&fs::read("history.jsonl")?).into());
+    say!("{verdict}");
+    runtime.shutdown_background();
+    Ok(exit_code(verdict.outcome))
+}
+
+/// The results so far.
+#[derive(Default)]
+struct Totals {
+    count: u64,
+    failed_count: u64,
+    simulated: Duration,
+    /// The JSON of each seed that is shown.
+    shown: Vec<Value>,
+}
+
+fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::Result<ExitCode> {
+    let seeds = arguments.seed.map_or_else(|| arguments.seeds.clone(), |seed| seed..=seed);
+    let total = (seeds.end() - seeds.start()).saturating_add(1);
+    let (mut totals, mut error, mut first_failure) = (Totals::default(), None, None);
+    let (is_terminal, mut reported) = (io::stderr().is_terminal(), Instant::now());
+    let work = |seed| Ok((simulator.run(seed)?, arguments.check_replay.then(|| simulator.run(seed)).transpose()?));
+    Simulator::for_each(seeds, arguments.jobs, work, |ran: io::Result<(Run, Option<Run>)>| {
+        let Ok((mut run, mut again)) = ran.map_err(|why| error = Some(why)) else { return ControlFlow::Break(()) };
+        totals.count += 1;
+        totals.simulated +=
+            run.process.simulated + again.as_ref().map_or(Duration::ZERO, |again| again.process.simulated);
+        let differing = again.as_mut().filter(|again| again.process.trace != run.process.trace);
+        let has_failed = !run.has_passed() || differing.is_some();
+        totals.failed_count += u64::from(has_failed);
+        if is_terminal {
+            eprint!("\r\x1b[K");
+        }
+        if has_failed || arguments.seed.is_some() {
+            totals.shown.push(show(&mut run, differing, output));
+        }
+        if total > 1 && (is_terminal || reported.elapsed() >= PROGRESS_INTERVAL) {
+            let end = if is_terminal { "" } else { "\n" };
+            eprint!("{} of {total} seeds, {} failed{end}", totals.count, totals.failed_count);
+            reported = Instant::now();
+        }
+        if !has_failed || arguments.keep_going {
+            return ControlFlow::Continue(());
+        }
+        first_failure = Some(run).filter(|run| !run.has_passed());
+        ControlFlow::Break(())
+    });
+    if is_terminal {
+        eprint!("\r\x1b[K");
+    }
+    error.map_or(Ok(()), Err)?;
+    let (seconds, cpu_seconds) =
+        (totals.simulated.as_secs_f64(), children_cpu_time().unwrap_or_default().as_secs_f64());
+    let smallest = first_failure.map(|failed| show_smallest(simulator, failed, output));
+    let Totals { count, failed_count, shown, .. } = totals;
+    match output {
+        Format::Json => say!(
+            "{}",
+            json!({
+                "seeds": count, "failed": failed_count, "simulated_seconds": seconds, "cpu_seconds": cpu_seconds,
+                "runs": shown, "smallest": smallest,
+            })
+        ),
+        Format::Table => say!(
+            "{} of {count} seeds passed{}; {seconds:.0} simulated seconds in {cpu_seconds:.1} CPU seconds, {:.1} per CPU second",
+            count - failed_count,
+            if arguments.check_replay { " and replayed" } else { "" },
+            seconds / cpu_seconds.max(0.01),
+        ),
+    }
+    Ok(if failed_count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn trace_of(run: &Run) -> String {
+    run.process.trace.map_or_else(|| "none".to_owned(), |trace| format!("{trace:016x}"))
+}
+
+/// Keeps the results of a run, prints it if the output is a table, and returns its JSON.
+fn show(run: &mut Run, differing: Option<&mut Run>, output: Format) -> Value {
+    let (directory, trace) = (run.keep().to_owned(), trace_of(run));
+    let other = differing.map(|again| (trace_of(again), again.keep().to_owned()));
+    if output == Format::Table {
+        // The log of the clients and the faults precedes the verdict.
+        match run.process.output.rfind(&format!("seed {}: ", run.seed)) {
+            Some(start) => say!("{}", run.process.output[start..].trim_end()),
+            None => say!("seed {}: aborted with {}\n{}", run.seed, run.process.status, run.process.output.trim_end()),
+        }
+        say!("  report        {}\n  trace {trace}", directory.join("report.html").display());
+        if let Some((trace, directory)) = &other {
+            say!("  the seed did not replay: a second run had the trace {trace}; see {}", directory.display());
+        }
+    }
+    // Only the report would be missing from the results.
+    drop(fs::write(directory.join("log"), &run.process.output));
+    let second_trace = other.map(|(trace, _)| trace);
+    json!({ "seed": run.seed, "trace": trace, "second_trace": second_trace, "results": directory, "verdict": run.verdict })
+}
+
+fn show_smallest(simulator: &Simulator, failed: Run, output: Format) -> Value {
+    eprintln!("searching for the smallest set of faults with which seed {} fails; Ctrl-C skips this", failed.seed);
+    let mut run = simulator.minimize(&failed).unwrap_or(failed);
+    let (faults, mut shown) = (run.faults(), show(&mut run, None, output));
+    if output == Format::Table {
+        say!("smallest set of faults that still fails:{}", if faults.is_empty() { " none" } else { "" });
+        faults.iter().for_each(|fault| say!("  {fault}"));
+    }
+    shown["faults"] = faults.into();
+    shown
+}

@@ -1,0 +1,52 @@
+//! Gives each simulated node its own log file, for its log lines and its panics.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Write},
+    sync::{Arc, Mutex, Once, PoisonError},
+};
+
+use quorate_cluster_config::LogLines;
+use quorate_testing::simulation::Process;
+use tracing_subscriber::EnvFilter;
+
+static FILES: Mutex<BTreeMap<Process, Arc<File>>> = Mutex::new(BTreeMap::new());
+
+/// Appends the output of a process to a file. The output of all other threads goes to stderr.
+pub(super) fn attach(process: Process, file: File) {
+    static INSTALL: Once = Once::new();
+    INSTALL.call_once(install);
+    FILES.lock().unwrap_or_else(PoisonError::into_inner).insert(process, Arc::new(file));
+}
+
+/// Discards the further output of a process. Its threads fail in many ways before they notice that it was killed.
+pub(super) fn detach(process: Process) {
+    FILES.lock().unwrap_or_else(PoisonError::into_inner).remove(&process);
+}
+
+fn output() -> Box<dyn Write> {
+    let Some(process) = Process::current() else { return Box::new(io::stderr()) };
+    match FILES.lock().unwrap_or_else(PoisonError::into_inner).get(&process) {
+        Some(file) => Box::new(Arc::clone(file)),
+        None => Box::new(io::sink()),
+    }
+}
+
+fn install() {
+    let default = |_| EnvFilter::new("info,openraft=error");
+    let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(default);
+    // A test may have installed its own.
+    drop(
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(|| LogLines(output()))
+            .with_ansi(false)
+            .try_init(),
+    );
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match Process::current() {
+        Some(_) => drop(writeln!(output(), "{}", panic.to_string().replace('\n', " "))),
+        None => report(panic),
+    }));
+}

@@ -1,0 +1,156 @@
+//! Runs a node on threads of this process, with its disk and its network in memory.
+//!
+//! These variables take the place of settings that only tests need:
+//!
+//! | variable | meaning |
+//! |---|---|
+//! | `CHAOS_NODE_LATER` | the same as `quorate-chaos node --later` |
+//! | `CHAOS_NODE_JOURNAL_REGION_BYTES` | the size of a region of the journal |
+//! | `CHAOS_NODE_SYNC_MICROS` | the longest time that a sync takes without a fault |
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    io,
+    os::unix::process::ExitStatusExt,
+    path::Path,
+    process::ExitStatus,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use quorate_cluster_config::{NodeConfig, Sources};
+use quorate_faulty_vfs::{Fault, Filter, OperationKind, PowerCut};
+use quorate_log_engine::Vfs;
+use quorate_node::Build;
+use quorate_testing::{
+    network::Links,
+    node::{Phase, TestNode},
+    simulation::Process,
+};
+
+use super::{
+    host::{Host, Launch, Signal},
+    logs,
+};
+use crate::node_faults::NodeFaults;
+
+/// The free space of a full disk. It is below the node's reserve, but leaves room for what the node must still write.
+const FULL_DISK_FREE_BYTES: u64 = 16 << 20;
+
+#[derive(Debug)]
+pub(super) struct SimulatedHost {
+    node: TestNode,
+    sync_time_max: Duration,
+    faults: Mutex<NodeFaults>,
+}
+
+impl SimulatedHost {
+    pub(super) fn new(number: u64, links: Arc<Links>) -> Self {
+        Self { node: TestNode::new(number, links), sync_time_max: Duration::ZERO, faults: Mutex::default() }
+    }
+}
+
+/// The scheduler's seed determines the result.
+fn random() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+impl Host for SimulatedHost {
+    fn start(&mut self, launch: Launch<'_>) -> io::Result<()> {
+        let number = |name: &str| {
+            let value = launch.variables.iter().rfind(|(variable, _)| variable == name);
+            value.map(|(_, value)| value.parse::<u32>().map_err(io::Error::other)).transpose()
+        };
+        let later = number("CHAOS_NODE_LATER")?.unwrap_or(0);
+        self.node.build = Build::default();
+        self.node.build.levels.max += later;
+        self.node.build.peer_versions.max += u16::try_from(later).map_err(io::Error::other)?;
+        if let Some(bytes) = number("CHAOS_NODE_JOURNAL_REGION_BYTES")? {
+            self.node.journal_region_bytes = bytes.into();
+        }
+        self.sync_time_max = Duration::from_micros(number("CHAOS_NODE_SYNC_MICROS")?.unwrap_or(0).into());
+        let faults = *self.faults.lock().unwrap_or_else(PoisonError::into_inner);
+        self.set_faults(faults)?;
+        let sources = Sources {
+            file: None,
+            variables: launch.variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
+            flags: launch.flags.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
+        };
+        let (config, process) = (NodeConfig::load(&sources).map_err(io::Error::other)?.config, Process::create());
+        logs::attach(process, launch.log);
+        self.node.start(config, process)
+    }
+
+    fn is_running(&self) -> bool {
+        self.node.process().is_some()
+    }
+
+    fn pid(&self) -> Option<u32> {
+        None
+    }
+
+    fn signal(&self, signal: Signal) -> io::Result<()> {
+        let process = self.node.process().ok_or(io::ErrorKind::NotFound)?;
+        match signal {
+            Signal::Terminate => self.node.begin_stop(),
+            // The node does nothing more until `kill` follows.
+            Signal::Kill | Signal::Pause => process.pause(),
+            Signal::Resume => process.resume(),
+        }
+        Ok(())
+    }
+
+    fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
+        let Some(Phase::Exited(result)) = self.node.phase() else { return Ok(None) };
+        Ok(Some(ExitStatus::from_raw(i32::from(result.is_err()) << 8)))
+    }
+
+    fn kill(&mut self) -> io::Result<()> {
+        self.node.process().into_iter().for_each(logs::detach);
+        self.node.kill(PowerCut::Any(random()));
+        Ok(())
+    }
+
+    fn hold_sync(&self, is_held: bool) -> io::Result<()> {
+        if is_held {
+            self.node.disk.close_syncs()
+        } else {
+            self.node.disk.open_gates()
+        }
+        Ok(())
+    }
+
+    fn set_faults(&self, faults: NodeFaults) -> io::Result<()> {
+        use OperationKind::{Create, CreateDirectory, Read, Remove, Rename, SyncFile, Truncate, Write};
+        *self.faults.lock().unwrap_or_else(PoisonError::into_inner) = faults;
+        let NodeFaults { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms } = faults;
+        let (disk, min) = (&self.node.disk, Duration::from_millis(sync_delay_ms));
+        let max = min + self.sync_time_max;
+        let all = [
+            (!max.is_zero(), Filter::on(SyncFile).seed(random()), Fault::Slow { min, max }),
+            (syncs_fail, Filter::syncs(), Fault::Broken),
+            (writes_fail, Filter::on_all(&[Create, Write, Truncate, Rename, Remove, CreateDirectory]), Fault::Broken),
+            (reads_fail, Filter::on(Read), Fault::Broken),
+        ];
+        disk.heal_all();
+        for (_, filter, fault) in all.into_iter().filter(|(is_on, ..)| *is_on) {
+            disk.inject(filter, fault);
+        }
+        disk.set_capacity(full.then(|| disk.bytes_used() + FULL_DISK_FREE_BYTES));
+        self.node.clock.set_offset_ms(clock_offset_ms);
+        Ok(())
+    }
+
+    fn files(&self) -> Arc<dyn Vfs> {
+        self.node.disk.fork().vfs()
+    }
+
+    fn alter_file(&self, path: &Path, alter: &dyn Fn(&mut Vec<u8>)) -> io::Result<()> {
+        self.node.disk.damage(path, alter);
+        Ok(())
+    }
+
+    fn wipe(&mut self) {
+        *self = Self::new(self.node.number, Arc::clone(&self.node.links));
+    }
+}

@@ -1,0 +1,136 @@
+//! Derives the options of a run from its seed.
+
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+
+use quorate_faulty_vfs::SplitMix64;
+
+use crate::{
+    chaos::{
+        Network, RunOptions, Simulated,
+        nemesis::{NemesisKind, Pace},
+    },
+    harness::NodeKind,
+    history::ClientKind,
+};
+
+/// Distinct from the streams of the plan and of the clients.
+const STREAM: u64 = u64::MAX;
+
+/// The choices that the user makes instead of the seed.
+#[derive(Clone, Debug, Default)]
+pub struct Limits {
+    /// The duration of the fault phase, in seconds.
+    pub seconds: u64,
+    /// The kinds of faults, unless empty.
+    pub nemeses: Vec<NemesisKind>,
+    /// The kinds of clients, unless empty.
+    pub clients: Vec<ClientKind>,
+    /// The numbers of the planned faults that are injected, if not all.
+    pub faults: Option<BTreeSet<u64>>,
+}
+
+impl Limits {
+    /// Returns the arguments of `quorate-chaos` that run a seed with these limits.
+    #[must_use]
+    pub fn arguments(&self, seed: u64) -> Vec<String> {
+        let list =
+            |flag: &str, items: Vec<String>| (!items.is_empty()).then(|| format!("--{flag}={}", items.join(",")));
+        let faults = self.faults.as_ref().and_then(|faults| match faults.is_empty() {
+            true => Some("--faults=0".to_owned()),
+            false => list("faults", faults.iter().map(u64::to_string).collect()),
+        });
+        let optional = [
+            list("nemesis", self.nemeses.iter().map(ToString::to_string).collect()),
+            list("clients", self.clients.iter().map(ToString::to_string).collect()),
+            faults,
+        ];
+        let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
+        fixed.into_iter().chain(optional.into_iter().flatten()).collect()
+    }
+
+    /// Returns the command that replays a seed with these limits.
+    #[must_use]
+    pub fn command(&self, seed: u64) -> String {
+        let arguments = self.arguments(seed).into_iter().skip(2).filter(|argument| argument != "--seconds=60");
+        match arguments.collect::<Vec<_>>().join(" ").as_str() {
+            "" => format!("make simulate SEED={seed}"),
+            arguments => format!("make simulate SEED={seed} ARGS='{arguments}'"),
+        }
+    }
+}
+
+fn one_of<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
+    choices[random.below(choices.len() as u64) as usize]
+}
+
+/// Returns the options of a seed. Each seed uses only some kinds of faults, because the absence of one kind lets others
+/// reach states that a mix of all rarely does (swarm testing: Groce et al., 2012).
+#[must_use]
+pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
+    let random = &mut SplitMix64::stream(seed, STREAM);
+    let size = one_of(random, &[3, 3, 3, 3, 4, 5]);
+    let mut kinds: Vec<_> = NemesisKind::ALL.into_iter().filter(|kind| kind.nodes_min() <= size).collect();
+    let count = one_of(random, &[2, 3, 5, 8, 12]);
+    let chosen: Vec<_> = (0..count).map(|_| kinds.swap_remove(random.below(kinds.len() as u64) as usize)).collect();
+    let mut nemeses = if limits.nemeses.is_empty() { chosen } else { limits.nemeses.clone() };
+    nemeses.sort_unstable();
+    nemeses.dedup();
+
+    // KAFKA: use `&[Kafka], &[Quorate, Kafka]` as the last two choices once the client has landed.
+    use ClientKind::Quorate;
+    let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Quorate], &[Quorate], &[Quorate]]);
+    let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
+
+    let settings = [
+        ("QUORATE_WORKER_THREADS", one_of(random, &[1, 1, 2])),
+        ("QUORATE_LOG__WRITER_THREADS", one_of(random, &[1, 1, 2])),
+        ("CHAOS_NODE_JOURNAL_REGION_BYTES", one_of(random, &[32 << 10, 64 << 10, 256 << 10])),
+        ("CHAOS_NODE_SYNC_MICROS", one_of(random, &[0, 1_000, 10_000])),
+    ];
+    let simulated = Simulated {
+        settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
+        latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
+        has_bulk_writes: random.chance(1, 3) || nemeses.contains(&NemesisKind::Damage),
+        faults: limits.faults.clone(),
+        command: limits.command(seed),
+    };
+    RunOptions {
+        seed,
+        faults_for: Duration::from_secs(limits.seconds),
+        pace: Pace { every: Duration::from_millis(one_of(random, &[1_500, 3_500, 6_000])), ..Pace::default() },
+        size: nemeses.iter().map(|kind| kind.nodes_min()).fold(size, u16::max),
+        nemeses,
+        network: Network::Memory,
+        clients: clients.to_vec(),
+        secure: random.chance(1, 8),
+        nodes: NodeKind::Simulated,
+        // Paths appear in messages between nodes, so they must be the same wherever the run takes place.
+        results: PathBuf::from("."),
+        simulated: Some(simulated),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_seeds_of_ci_cover_all_faults_clients_and_sizes() {
+        let limits = Limits { seconds: 60, ..Limits::default() };
+        let all: Vec<_> = (1..=60).map(|seed| scenario(seed, &limits)).collect();
+        let nemeses: BTreeSet<_> = all.iter().flat_map(|options| options.nemeses.clone()).collect();
+        assert_eq!(nemeses, NemesisKind::ALL.into());
+        let clients: BTreeSet<_> = all.iter().flat_map(|options| options.clients.clone()).collect();
+        assert_eq!(clients, ClientKind::ALL.into());
+        let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();
+        assert_eq!((shapes, all.iter().any(|options| options.secure)), ([3, 4, 5].into(), true));
+    }
+
+    #[test]
+    fn the_command_names_only_what_the_seed_does_not_decide() {
+        let mut limits = Limits { seconds: 60, ..Limits::default() };
+        assert_eq!(limits.command(7), "make simulate SEED=7");
+        (limits.faults, limits.nemeses) = (Some([2, 5].into()), vec![NemesisKind::Kill]);
+        assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --faults=2,5'");
+    }
+}

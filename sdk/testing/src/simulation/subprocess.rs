@@ -1,0 +1,67 @@
+//! Runs a program under the scheduler. Each seed needs its own process, because nodes and clients have static state.
+
+use std::{
+    io::{self, Read, Seek, SeekFrom},
+    process::{Command, ExitStatus, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// Ends a run that spins. In real time.
+const TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The number of bytes kept from the end of the output.
+const OUTPUT_BYTES_MAX: u64 = 256 << 10;
+
+/// The result of a scheduled process.
+#[derive(Clone, Debug)]
+pub struct Finished {
+    /// Its exit status.
+    pub status: ExitStatus,
+    /// The end of its stdout and stderr, without the scheduler's summary.
+    pub output: String,
+    /// The hash of its schedule and its traffic, unless it was aborted.
+    pub trace: Option<u64>,
+    /// The virtual time that has passed in it.
+    pub simulated: Duration,
+}
+
+/// Runs a program that is linked with this crate, in virtual time.
+///
+/// # Errors
+/// If it cannot be started.
+pub fn run_scheduled(command: &mut Command, seed: u64) -> io::Result<Finished> {
+    let mut log = tempfile::tempfile()?;
+    // With one seed, concurrent runs would choose the same names for their temporary files.
+    let temporary = tempfile::tempdir()?;
+    command.env("SCHEDULER_SEED", seed.to_string()).env("TMPDIR", temporary.path());
+    // Tokio would heed the CPU quota of a container, and the schedule would depend on the machine.
+    command.env("TOKIO_WORKER_THREADS", "2");
+    let mut child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?).spawn()?;
+    let started = Instant::now();
+    while child.try_wait()?.is_none() && started.elapsed() < TIMEOUT {
+        thread::sleep(POLL_INTERVAL);
+    }
+    child.kill()?;
+    let (status, mut bytes) = (child.wait()?, Vec::new());
+    log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
+    log.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
+    let output = String::from_utf8_lossy(&bytes);
+    let mut finished = match split_summary(&output) {
+        Some((output, simulated, trace)) => {
+            Finished { status, output: output.to_owned(), trace: Some(trace), simulated }
+        }
+        None => Finished { status, output: output.into_owned(), trace: None, simulated: Duration::ZERO },
+    };
+    if started.elapsed() >= TIMEOUT {
+        finished.output.push_str(&format!("killed after {TIMEOUT:?} of real time\n"));
+    }
+    Ok(finished)
+}
+
+/// Parses a last line such as `scheduler: 60.000 s of virtual time, 5 turns, trace 00000000000000ff`.
+fn split_summary(output: &str) -> Option<(&str, Duration, u64)> {
+    let (before, summary) = output.rsplit_once("scheduler: ")?;
+    let simulated = Duration::try_from_secs_f64(summary.split_once(' ')?.0.parse().ok()?).ok()?;
+    Some((before, simulated, u64::from_str_radix(summary.trim_end().rsplit_once("trace ")?.1, 16).ok()?))
+}
