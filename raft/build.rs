@@ -8,7 +8,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     else {
         return Ok(());
     };
-    let compiled = Command::new("rocksdb/compile.sh").arg(env::var("PROFILE")?).arg(sources).arg(libraries).output()?;
+    // Simulated nodes do not use RocksDB, so the library of the development build will do. Cargo names a custom profile
+    // only in this path.
+    let is_simulation =
+        Path::new(&env::var("OUT_DIR")?).ancestors().nth(3).is_some_and(|path| path.ends_with("simulation"));
+    let profile = if is_simulation { "debug".to_owned() } else { env::var("PROFILE")? };
+    let compiled = Command::new("rocksdb/compile.sh").arg(profile).arg(sources).arg(libraries).output()?;
     if !compiled.status.success() {
         eprint!("{}", String::from_utf8_lossy(&compiled.stderr));
         return Err("RocksDB could not be compiled: see the compiler's messages above".into());
