@@ -1,7 +1,7 @@
 //! The cluster of a run: nodes behind proxies, or each in its own network namespace.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
     ops::RangeInclusive,
     path::{Path, PathBuf},
@@ -315,6 +315,11 @@ impl ChaosCluster {
             node.start();
         }
         Ok(self.nodes.len() as u64)
+    }
+
+    /// Returns the numbers of the running nodes.
+    pub(super) fn running(&self) -> BTreeSet<u64> {
+        (1..).zip(&self.nodes).filter(|(_, node)| node.is_running()).map(|(number, _)| number).collect()
     }
 
     /// Requires authentication from now on.

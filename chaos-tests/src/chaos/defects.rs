@@ -28,7 +28,11 @@ impl Defects {
 
     /// Returns the timeout for a healed cluster. After the first defect, long waits add no information.
     pub(super) fn heal_timeout(&self) -> Duration {
-        if self.lock().is_empty() { HEAL_MAX } else { HEAL_MAX_BROKEN }
+        if self.is_empty() { HEAL_MAX } else { HEAL_MAX_BROKEN }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.lock().is_empty()
     }
 
     pub(super) fn take(&self) -> Vec<String> {

@@ -7,6 +7,7 @@
 //! Out of scope: anything that needs more than one machine.
 
 mod cluster;
+mod control_plane;
 pub mod crowd;
 mod defects;
 mod drain;
@@ -31,6 +32,7 @@ mod verdict;
 mod workload;
 
 pub use cluster::{ChaosCluster, Network, Shape};
+pub use control_plane::Procedure;
 pub use options::{NODES, NODES_MAX, Profile, RunOptions, Simulated, TOPICS};
 pub use results::Results;
 pub use run::run;

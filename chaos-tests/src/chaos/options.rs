@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use super::{
     cluster::Network,
+    control_plane::Procedure,
     nemesis::{NemesisKind, Pace, Role},
 };
 use crate::{harness::NodeKind, history::ClientKind};
@@ -65,6 +66,8 @@ pub struct Simulated {
     pub has_bulk_writes: bool,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
+    /// The procedures of the operator.
+    pub procedures: Vec<Procedure>,
     /// The command that replays the run.
     pub command: String,
 }
@@ -182,6 +185,11 @@ impl RunOptions {
             results,
             simulated: None,
         })
+    }
+
+    /// Returns the procedures of the operator. Only simulated runs have any.
+    pub(super) fn procedures(&self) -> &[Procedure] {
+        self.simulated.as_ref().map_or(&[], |simulated| &simulated.procedures)
     }
 
     /// The command that repeats the run.

@@ -6,6 +6,7 @@ use quorate::{ReplicaId, TopicInfo};
 
 use super::{
     cluster::{ChaosCluster, Network, Shape, connect, partitions, topic_name},
+    control_plane::ControlPlane,
     defects::Defects,
     drain::drain,
     healed::{read_to_the_end, recovered, writable},
@@ -135,10 +136,13 @@ async fn phases(
     if options.secure {
         cluster.require_login().await?;
         // Nodes without data would need invitations.
-        if !options.nemeses.iter().any(|kind| kind.brings_nodes()) {
+        let brings_nodes = options.procedures().iter().any(|procedure| procedure.brings_nodes());
+        if !brings_nodes && !options.nemeses.iter().any(|kind| kind.brings_nodes()) {
             cluster.seal().await?;
         }
     }
+    let mut control_plane = ControlPlane { options, defects, followed: &mut facts.procedures };
+    control_plane.before_topics(cluster).await?;
     let servers = cluster.servers();
     let client = connect(&servers, TIMEOUT).await?;
     for (topic, (_, partitions)) in (0..).zip(TOPICS) {
@@ -161,10 +165,12 @@ async fn phases(
     drop(observer);
 
     facts.recovery = recovered(&client, &workload, recorder, defects).await;
+    control_plane.after_faults(cluster, recorder, &damaged).await?;
     workload.stop_sending().await;
     facts.topics_deleted = workload.topics_deleted();
     facts.group_at_end_after = read_to_the_end(&client, &workload, recorder, defects).await;
     workload.stop_reading().await;
+    control_plane.after_clients(cluster).await?;
     let mut topics = Vec::new();
     for topic in 0..TOPICS.len() as u32 {
         let name = topic_name(topic)?;

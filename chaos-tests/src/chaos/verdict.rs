@@ -63,6 +63,8 @@ pub struct Verdict {
     pub by_clients: BTreeMap<ClientKind, Done>,
     /// The number of installed faults, by kind.
     pub faults: Vec<(NemesisKind, usize)>,
+    /// A summary of each procedure of the operator.
+    pub procedures: Vec<String>,
     /// The longest time without an acknowledged write on any partition.
     #[serde(with = "seconds")]
     pub longest_gap: Duration,
@@ -114,6 +116,7 @@ pub(super) struct Facts {
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
+    pub(super) procedures: Vec<String>,
     pub(super) leaders: Vec<Led>,
     pub(super) leader_changes: usize,
     pub(super) gaps: (Duration, Duration),
@@ -159,6 +162,7 @@ impl Verdict {
             counts: report.counts,
             by_clients: report.clients,
             faults,
+            procedures: facts.procedures,
             longest_gap: facts.gaps.0,
             longest_gap_of_a_partition: facts.gaps.1,
             writable_after: facts.recovery.writable,
@@ -239,6 +243,9 @@ impl Display for Verdict {
         }
         writeln!(formatter, "  topics        {} created, read back and deleted", self.topics_deleted)?;
         writeln!(formatter, "  faults        {faults}")?;
+        for procedure in &self.procedures {
+            writeln!(formatter, "  procedure     {procedure}")?;
+        }
         writeln!(formatter, "  longest gap   {gap:.2} s on all partitions at once, {of_partition:.2} s on one")?;
         let at_end = self.group_at_end_after.as_secs_f64();
         writeln!(

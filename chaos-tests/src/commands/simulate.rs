@@ -12,7 +12,7 @@ use std::{
 
 use clap::Args;
 use quorate_chaos_tests::{
-    chaos::{self, nemesis::NemesisKind},
+    chaos::{self, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
     simulation::{Limits, Run, Simulator, scenario},
@@ -54,6 +54,9 @@ pub(crate) struct Arguments {
     /// The kinds of clients [default: chosen by the seed]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = clients_parser())]
     clients: Vec<ClientKind>,
+    /// The procedures with which an operator checks the control plane [default: chosen by the seed]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    procedure: Vec<Procedure>,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -91,6 +94,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         seconds: arguments.seconds,
         nemeses: arguments.nemesis.clone(),
         clients: arguments.clients.clone(),
+        procedures: arguments.procedure.clone(),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
     };
     let ran = match arguments.seed {

@@ -6,7 +6,7 @@ use quorate_faulty_vfs::SplitMix64;
 
 use crate::{
     chaos::{
-        Network, RunOptions, Simulated,
+        Network, Procedure, RunOptions, Simulated,
         nemesis::{NemesisKind, Pace},
     },
     harness::NodeKind,
@@ -25,6 +25,8 @@ pub struct Limits {
     pub nemeses: Vec<NemesisKind>,
     /// The kinds of clients, unless empty.
     pub clients: Vec<ClientKind>,
+    /// The procedures of the operator, unless empty.
+    pub procedures: Vec<Procedure>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
 }
@@ -42,6 +44,7 @@ impl Limits {
         let optional = [
             list("nemesis", self.nemeses.iter().map(ToString::to_string).collect()),
             list("clients", self.clients.iter().map(ToString::to_string).collect()),
+            list("procedure", self.procedures.iter().map(|procedure| procedure.name()).collect()),
             faults,
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
@@ -92,6 +95,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         has_bulk_writes: random.chance(1, 3) || nemeses.contains(&NemesisKind::Damage),
         faults: limits.faults.clone(),
+        procedures: if limits.procedures.is_empty() { Procedure::of_seed(seed) } else { limits.procedures.clone() },
         command: limits.command(seed),
     };
     RunOptions {
@@ -122,6 +126,8 @@ mod tests {
         assert_eq!(nemeses, NemesisKind::ALL.into());
         let clients: BTreeSet<_> = all.iter().flat_map(|options| options.clients.clone()).collect();
         assert_eq!(clients, ClientKind::ALL.into());
+        let procedures: BTreeSet<_> = (1..=60).flat_map(Procedure::of_seed).collect();
+        assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();
         assert_eq!((shapes, all.iter().any(|options| options.secure)), ([3, 4, 5].into(), true));
     }

@@ -111,7 +111,7 @@ impl<'a> Injector<'a> {
         recorder: &'a Recorder,
         defects: &'a Defects,
     ) -> Result<Self, String> {
-        let members: BTreeSet<u64> = (1..=cluster.nodes.len() as u64).collect();
+        let members = cluster.running();
         Ok(Self {
             admin: connect(&cluster.servers(), ADMIN_TIMEOUT).await?,
             bad_disk: members.last().copied().unwrap_or_default(),

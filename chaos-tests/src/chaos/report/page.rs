@@ -33,12 +33,14 @@ pub(super) fn render(verdict: &Verdict, charts: &[Chart]) -> String {
         "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
          <title>Quorate chaos, seed {seed}: {outcome}</title><style>{STYLE}</style>\
          <h1><span class=\"badge {outcome}\">{outcome}</span> seed {seed}</h1><p>{sentence}</p>\
-         <div class=cards>{cards}</div>{clients}{wrong}{drawn}<footer><p>repeat: \
+         <div class=cards>{cards}</div>{clients}{procedures}{wrong}{drawn}<footer><p>repeat: \
          <code>{command}</code></p></footer></html>\n",
         seed = verdict.seed,
         sentence = sentence(verdict),
         cards = cards(verdict),
         clients = clients(verdict),
+        procedures =
+            String::from_iter(verdict.procedures.iter().map(|done| format!("<p>Procedure {}</p>", escape(done)))),
         wrong = wrong(verdict),
         command = escape(&verdict.command),
     )

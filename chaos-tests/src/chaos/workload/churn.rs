@@ -22,6 +22,8 @@ use super::{Process, producers::TIMESTAMP_MS};
 use crate::{chaos::cluster::connect, history::Value};
 
 const NAME: &str = "shop/passing";
+/// The maximum number of partitions of the topic.
+pub(in crate::chaos) const CHURN_PARTITIONS_MAX: u32 = 3;
 const RECORDS_MAX: u64 = 200;
 /// The time limit of each step, with its retries.
 const STEP_MAX: Duration = Duration::from_secs(10);
@@ -69,7 +71,7 @@ fn passing(what: &str, error: &Error) -> Result<(), Wrong> {
 impl Owner {
     /// One round. Returns whether a topic was created, read back and deleted.
     async fn round(&mut self) -> Result<bool, Wrong> {
-        let partitions = 1 + self.random.below(3) as u32;
+        let partitions = 1 + self.random.below(CHURN_PARTITIONS_MAX.into()) as u32;
         let config = TopicConfig { partitions, replication_factor: 3, ..TopicConfig::default() };
         let created = match self.client.create_topic(&self.name, config.clone()).await {
             Ok(topic) => topic.id,

@@ -27,6 +27,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+pub(super) use churn::CHURN_PARTITIONS_MAX;
 use groups::Group;
 pub(super) use producers::outcome;
 

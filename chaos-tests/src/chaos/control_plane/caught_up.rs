@@ -1,0 +1,62 @@
+//! Once all nodes report that they have caught up, any one of them may stop.
+
+use quorate::{Departure, NodeId};
+
+use super::operator::{Operator, append_to_all, as_soon_as, create_topic, failed};
+use crate::chaos::{cluster::REPLICAS, healed::writable};
+
+impl Operator<'_> {
+    /// Without replicas to rebuild, only the change of the metadata voters keeps the new node from having caught up.
+    pub(super) async fn replace_in_empty_cluster(&mut self) -> Result<(), String> {
+        let lost = self.any_node();
+        self.replace(lost).await?;
+        self.slow_down(60, 300)?;
+        self.stop_any_node().await
+    }
+
+    pub(super) async fn stop_once_caught_up(&mut self) -> Result<(), String> {
+        let number = self.any_node();
+        if self.random.chance(1, 2) {
+            self.replace(self.bad_disk.unwrap_or(number)).await?;
+        } else {
+            self.stop(number).await?;
+            self.pause(3_000).await;
+            self.start(number);
+        }
+        self.slow_down(30, 30)?;
+        self.stop_any_node().await
+    }
+
+    /// Starts a node with an empty disk in place of another one, and removes that one as dead.
+    async fn replace(&mut self, lost: u64) -> Result<(), String> {
+        self.node(lost).kill_9();
+        self.members.remove(&lost);
+        let number = self.cluster.start_in_place_of(lost, &Vec::from_iter(self.members.clone())).await?;
+        self.members.insert(number);
+        self.steps.push(format!("replaced node {lost} by node {number}"));
+        // This is rejected until the lost node counts as down, and enough nodes remain.
+        let remove = async || self.client.remove_node(NodeId(lost), Some(Departure::Dead)).await.map_err(failed);
+        self.wait_until("the lost node is declared dead", remove).await
+    }
+
+    /// Stops a node as soon as all have caught up, and checks that the others keep working.
+    async fn stop_any_node(&mut self) -> Result<(), String> {
+        for number in &self.members {
+            as_soon_as("all nodes have caught up", async || self.probe(*number, "/readyz?caught-up").await).await?;
+        }
+        let stopped = self.any_node();
+        self.stop(stopped).await?;
+        self.speed_up()?;
+        let works = async {
+            let topic = create_topic(&self.client, 1, REPLICAS as u32).await?;
+            append_to_all(&self.client, &topic).await?;
+            match self.recorder {
+                Some(recorder) => writable(recorder, None, self.defects.heal_timeout()).await.map(drop),
+                None => Ok(()),
+            }
+        };
+        works
+            .await
+            .map_err(|why| format!("all nodes had caught up, but the cluster fails without node {stopped}: {why}"))
+    }
+}

@@ -1,0 +1,85 @@
+//! A cluster without faults settles: its tasks end, and its replicas and leaders are balanced.
+//!
+//! Replicas are balanced only on request or after a join. Leaders are balanced automatically, but only while the metadata
+//! does not change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate::{Client, ClusterInfo, NodeId, TopicInfo};
+
+use super::operator::{Operator, TASKS_MAX, failed};
+use crate::harness::eventually;
+
+impl Operator<'_> {
+    /// Waits until every node lists all members as up, and has no tasks.
+    pub(super) async fn wait_until_idle(&self) -> Result<(), String> {
+        let mut clients = vec![self.client.clone()];
+        for number in &self.members {
+            clients.push(self.client_of(*number).await?);
+        }
+        for client in &clients {
+            let idle = eventually("all tasks have ended", TASKS_MAX, async || self.idle(client).await).await;
+            idle.map_err(|why| format!("the cluster does not settle: {why}"))?;
+        }
+        Ok(())
+    }
+
+    /// Describes the cluster, if all members are up and the responding node has no tasks.
+    async fn idle(&self, client: &Client) -> Result<ClusterInfo, String> {
+        let tasks = client.tasks().await.map_err(failed)?;
+        if tasks.evening || !tasks.moves.is_empty() || !tasks.leaving.is_empty() {
+            return Err(format!("{tasks:?}"));
+        }
+        self.all_up(client).await
+    }
+
+    /// Waits until a rebalance has ended, and the numbers of replicas on the nodes differ by at most `difference_max`.
+    pub(super) async fn wait_until_replicas_balanced(&self, difference_max: u32) -> Result<(), String> {
+        self.wait_until_idle().await?;
+        // A rebalance that ends just as a node joins is started again.
+        let balanced = async || {
+            let info = self.idle(&self.client).await?;
+            let counts: BTreeMap<u64, u32> = info.nodes.iter().map(|node| (node.id.0, node.replica_count)).collect();
+            let most = counts.values().copied().max().unwrap_or(0);
+            let is_balanced = counts.values().all(|count| count + difference_max >= most);
+            if is_balanced { Ok(()) } else { Err(format!("the replicas by node are {counts:?}")) }
+        };
+        let balanced = self.wait_until("each node has its share", balanced).await;
+        balanced.map_err(|why| format!("the rebalance has ended, but replicas are not balanced: {why}"))
+    }
+
+    /// Rebalances the cluster and waits until replicas and leaders are balanced. No client may create or delete topics.
+    pub(super) async fn balance(&self) -> Result<(), String> {
+        self.client.rebalance().await.map_err(failed)?;
+        self.wait_until_replicas_balanced(1).await?;
+        let balanced = async || leaders_balanced(&self.client.topics().await.map_err(failed)?);
+        let balanced = self.wait_until("each node leads its share", balanced).await;
+        balanced.map_err(|why| format!("leaders are not balanced: {why}"))
+    }
+}
+
+/// Checks that leaders are as balanced as the placement allows: no chain of leadership transfers leads from a node to one
+/// that leads at least two partitions fewer.
+fn leaders_balanced(topics: &[TopicInfo]) -> Result<(), String> {
+    let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut successors: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            let leaderless = || format!("{} partition {} has no leader", topic.name, partition.index);
+            let leader = partition.leader.ok_or_else(leaderless)?;
+            *counts.entry(leader).or_default() += 1;
+            successors.entry(leader).or_default().extend(partition.replicas.iter().map(|replica| replica.node));
+        }
+    }
+    for (node, count) in &counts {
+        let mut reached = BTreeSet::from([*node]);
+        for _ in 0..counts.len() {
+            reached =
+                reached.iter().filter_map(|node| successors.get(node)).flatten().chain(&reached).copied().collect();
+        }
+        if let Some(other) = reached.iter().find(|other| counts.get(other).unwrap_or(&0) + 2 <= *count) {
+            return Err(format!("node {other} could relieve node {node}; the leaders by node are {counts:?}"));
+        }
+    }
+    Ok(())
+}
