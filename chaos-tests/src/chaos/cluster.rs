@@ -61,7 +61,6 @@ pub struct Shape {
 
 /// The connection settings for Kafka clients.
 #[derive(Clone, Debug, Default)]
-#[cfg_attr(not(feature = "librdkafka"), expect(dead_code, reason = "only librdkafka uses it"))]
 pub(super) struct KafkaServers {
     /// The client addresses of the nodes, separated by commas.
     pub(super) addresses: String,

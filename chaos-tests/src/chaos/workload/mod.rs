@@ -100,7 +100,6 @@ struct Process {
     seed: u64,
     /// As [`connect`](super::cluster::connect) takes them.
     servers: String,
-    #[cfg_attr(not(feature = "librdkafka"), expect(dead_code, reason = "only librdkafka uses it"))]
     kafka: KafkaServers,
     recorder: Arc<Recorder>,
     defects: Arc<Defects>,
@@ -109,7 +108,6 @@ struct Process {
 
 impl Process {
     /// Returns true if the client is to stop, because it was told so or because the run has ended early.
-    #[cfg(feature = "librdkafka")]
     fn is_stopped(&self) -> bool {
         *self.stopped.borrow() || self.stopped.has_changed().is_err()
     }

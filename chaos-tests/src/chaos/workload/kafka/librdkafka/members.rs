@@ -14,10 +14,7 @@ use rdkafka::{
 };
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::{
-    GROUP, Process, TIMEOUT, config,
-    reader::{self, Reader},
-};
+use super::{GROUP, Process, TIMEOUT, config, partition_key, reader::Reader};
 use crate::{
     chaos::options::TOPICS,
     history::{Call, Outcome, PartitionKey},
@@ -49,17 +46,13 @@ impl ConsumerContext for Changes {
     fn pre_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
         let change = match rebalance {
             Rebalance::Assign(assigned) => {
-                Some(assigned.elements().iter().filter_map(|of| key(of.topic(), of.partition())).collect())
+                Some(assigned.elements().iter().filter_map(|of| partition_key(of.topic(), of.partition())).collect())
             }
             Rebalance::Revoke(_) => None,
             Rebalance::Error(error) => return tracing::debug!(%error, "a rebalance failed"),
         };
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), change));
     }
-}
-
-fn key(topic: &str, partition: i32) -> Option<PartitionKey> {
-    Some(PartitionKey { topic: reader::topic(topic)?, index: u32::try_from(partition).ok()? })
 }
 
 /// Runs members one after the other, each with a new number.

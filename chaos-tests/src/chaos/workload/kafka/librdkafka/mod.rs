@@ -9,29 +9,20 @@ use quorate_testing::Credentials;
 use rdkafka::ClientConfig;
 use tokio::task::JoinHandle;
 
-use super::{COMPRESSIONS, GROUP, consumer, lasting_producers};
-use crate::{
-    chaos::{
-        cluster::KafkaServers,
-        options::TOPICS,
-        workload::{Process, TIMEOUT},
-    },
-    history::KAFKA_FROM,
+use super::{
+    COMPRESSIONS, CRASHING_FROM, GROUP, MEMBERS, consumer, first_member, lasting_producers, partition_key, record_reads,
 };
-
-/// Process numbers. Crashing producers and members take a new number for each life.
-const CRASHING_FROM: u32 = KAFKA_FROM + 1_000_000;
-const MEMBERS_FROM: u32 = KAFKA_FROM + 2_000_000;
-const NUMBERS_EACH: u32 = 100_000;
-const MEMBERS: u32 = 3;
+use crate::chaos::{
+    cluster::KafkaServers,
+    options::TOPICS,
+    workload::{Process, TIMEOUT},
+};
 
 /// Starts all producers. `process` makes a process of a number.
 ///
 /// # Errors
 /// If librdkafka refuses the configuration.
-pub(in crate::chaos::workload) fn start_producers(
-    process: impl Fn(u32) -> Process,
-) -> Result<Vec<JoinHandle<()>>, String> {
+pub(super) fn start_producers(process: impl Fn(u32) -> Process) -> Result<Vec<JoinHandle<()>>, String> {
     let mut started = vec![producers::start_crashing(process(CRASHING_FROM))];
     for (number, compression) in lasting_producers().zip(COMPRESSIONS) {
         started.push(producers::start(process(number), compression)?);
@@ -43,15 +34,13 @@ pub(in crate::chaos::workload) fn start_producers(
 ///
 /// # Errors
 /// If librdkafka refuses the configuration.
-pub(in crate::chaos::workload) fn start_readers(
-    process: impl Fn(u32) -> Process,
-) -> Result<Vec<JoinHandle<()>>, String> {
+pub(super) fn start_readers(process: impl Fn(u32) -> Process) -> Result<Vec<JoinHandle<()>>, String> {
     let mut started = Vec::new();
     for topic in 0..TOPICS.len() as u32 {
         started.push(consumers::start(process(consumer(topic)), topic)?);
     }
     for member in 0..MEMBERS {
-        started.push(members::start(process(MEMBERS_FROM + NUMBERS_EACH * member), member));
+        started.push(members::start(process(first_member(member)), member));
     }
     Ok(started)
 }

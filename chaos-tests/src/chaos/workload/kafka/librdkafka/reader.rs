@@ -8,20 +8,12 @@ use rdkafka::{
     error::{KafkaError, RDKafkaErrorCode},
 };
 
-use super::Process;
-use crate::{
-    chaos::options::TOPICS,
-    history::{Call, Outcome, PartitionKey, Read, Value},
-};
+use super::{Process, partition_key, record_reads};
+use crate::history::{PartitionKey, Read, Value};
 
 const POLL_WAIT: Duration = Duration::from_millis(100);
 /// The maximum number of records of one operation of the history.
 const RECORDS_MAX: usize = 500;
-
-/// The number of the run's topic with this name.
-pub(super) fn topic(name: &str) -> Option<u32> {
-    TOPICS.iter().position(|(topic, _)| *topic == name).map(|at| at as u32)
-}
 
 /// The positions of a consumer.
 #[derive(Debug, Default)]
@@ -46,14 +38,14 @@ impl Reader {
         while records.len() < RECORDS_MAX {
             match consumer.poll(wait) {
                 Some(Ok(record)) => {
-                    let place = topic(record.topic()).zip(u32::try_from(record.partition()).ok());
-                    let Some(((topic, index), offset)) = place.zip(u64::try_from(record.offset()).ok()) else {
+                    let place = partition_key(record.topic(), record.partition());
+                    let Some((partition, offset)) = place.zip(u64::try_from(record.offset()).ok()) else {
                         process
                             .defects
                             .add(format!("consumer {} received an unexpected record: {record:?}", process.number));
                         continue;
                     };
-                    records.push((PartitionKey { topic, index }, (offset, record.payload().and_then(Value::decode))));
+                    records.push((partition, (offset, record.payload().and_then(Value::decode))));
                 }
                 Some(Err(error)) => note(process, &error),
                 None => break,
@@ -73,28 +65,7 @@ impl Reader {
         }
         // Those of a partition keep their order.
         records.sort_by_key(|(partition, _)| *partition);
-        self.record(process, invoked_ns, &records)
-    }
-
-    /// Adds the records to the history, one operation for each range of offsets.
-    fn record(&mut self, process: &Process, invoked_ns: u64, records: &[(PartitionKey, Read)]) -> Vec<PartitionKey> {
-        let mut read = Vec::new();
-        let follows = |one: &(PartitionKey, Read), next: &(PartitionKey, Read)| {
-            one.0 == next.0 && one.1.0.checked_add(1) == Some(next.1.0)
-        };
-        for range in records.chunk_by(follows) {
-            let (partition, (first, _)) = range[0];
-            let next = self.next.insert(partition, range[range.len() - 1].1.0.saturating_add(1));
-            // These clients silently resume at the first remaining record. This counts as a seek to the deleted record,
-            // after which only deleted records may be missing.
-            if let Some(offset) = next.filter(|next| *next < first) {
-                process.recorder.record(process.number, partition, invoked_ns, Call::Seek { offset });
-            }
-            let reads = range.iter().map(|(_, read)| *read).collect();
-            process.recorder.record(process.number, partition, invoked_ns, Call::Poll { outcome: Outcome::Ok(reads) });
-            read.push(partition);
-        }
-        read
+        record_reads(process, &mut self.next, invoked_ns, &records)
     }
 }
 
