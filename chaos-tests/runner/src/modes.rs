@@ -32,6 +32,10 @@ const RULES: &[(&str, Mode)] = &[
     ("node/kafka-protocol/src ", Compute),
     // RocksDB blocks in calls that the scheduler does not support.
     ("node/src store_format::", Real),
+    // These start their own processes under the scheduler.
+    ("sdk/cookbook/tests/examples the_idempotent", Compute),
+    ("sdk/cookbook/tests/examples the_simulation", Compute),
+    ("sdk/testing/tests/simulation ", Compute),
     // Under the scheduler, ports are private to a process.
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.

@@ -7,10 +7,12 @@
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | fan-out to live subscribers over WebSocket | [`fan_out`] | `… --example fan_out` |
 //! | a bridge between two topics, exactly once | [`bridge`] | `… --example bridge` |
+//! | a test under seeded faults, which finds the bug of a naive consumer | [`balances`] | `… --example balances` |
 //!
-//! The examples use the cluster in `QUORATE_SERVER`, or start an in-process cluster if it is not set.
+//! The last example is a simulation. The others use the cluster in `QUORATE_SERVER`, or start an in-process cluster if it is not set.
 
 pub mod audit_trail;
+pub mod balances;
 pub mod bridge;
 pub mod event_sourcing;
 pub mod fan_out;

@@ -4,12 +4,16 @@
 
 use std::process::Command;
 
-/// The output of an example that runs with a cluster of its own.
-fn printed(name: &str) -> String {
+fn example(name: &str) -> Command {
     let programs = std::env::current_exe().unwrap();
     let program = programs.parent().unwrap().parent().unwrap().join("examples").join(name);
-    let ran = Command::new(&program).env_remove("QUORATE_SERVER").output();
-    let ran = ran.unwrap_or_else(|error| panic!("{}: {error}; examples are built by --all-targets", program.display()));
+    assert!(program.is_file(), "{} is missing; examples are built by --all-targets", program.display());
+    Command::new(program)
+}
+
+/// The output of an example that runs with a cluster of its own.
+fn printed(name: &str) -> String {
+    let ran = example(name).env_remove("QUORATE_SERVER").output().unwrap();
     assert!(ran.status.success(), "{name}: {}", String::from_utf8_lossy(&ran.stderr));
     String::from_utf8(ran.stdout).unwrap()
 }
@@ -50,4 +54,26 @@ fn the_bridge_copies_everything_once() {
         lines.map(|count| count.parse::<u64>().unwrap()).sum()
     };
     assert_eq!((copied("first run"), copied("second run")), (100, 0), "{printed}");
+}
+
+#[test]
+fn the_simulation_finds_the_bug_of_the_naive_consumer_and_replays_it() {
+    let run = |variables: &str| {
+        let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
+        let ran = example("balances").envs(variables).output().unwrap();
+        assert_eq!(ran.status.code(), Some(1), "{ran:?}");
+        String::from_utf8(ran.stdout).unwrap()
+    };
+    let report = run("");
+    assert!(report.contains("40 cents were paid, but the balance is 4"), "{report}");
+    assert!(report.contains(" fails with these faults:\n  fault "), "{report}");
+    if quorate_testing::simulation::IS_SUPPORTED {
+        assert_eq!(run(report.rsplit_once("command with ").unwrap().1), report);
+    }
+}
+
+#[test]
+fn the_idempotent_consumer_passes_the_same_seeds() {
+    let ran = example("balances").arg("--idempotent").output().unwrap();
+    assert!(ran.status.success() && ran.stdout == b"the balance is right with all seeds\n", "{ran:?}");
 }

@@ -21,6 +21,11 @@ impl TestClock {
         self.set_offset_ms(time_ms.saturating_sub(SystemClock.now_ms()));
     }
 
+    /// Moves the clock forward, or back if the number is negative.
+    pub(crate) fn add_ms(&self, ms: i64) {
+        self.ahead_ms.fetch_add(ms, Relaxed);
+    }
+
     /// Sets how far the clock is ahead of the system's.
     pub fn set_offset_ms(&self, ahead_ms: i64) {
         self.ahead_ms.store(ahead_ms, Relaxed);

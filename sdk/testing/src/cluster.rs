@@ -33,9 +33,10 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug)]
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct ClusterBuilder {
-    nodes: u16,
+    pub(crate) nodes: u16,
     timeout: Duration,
     is_secure: bool,
+    has_client_links: bool,
 }
 
 impl ClusterBuilder {
@@ -51,18 +52,26 @@ impl ClusterBuilder {
         self
     }
 
+    /// Subjects the connections of clients to network faults, too.
+    pub(crate) fn with_client_links(mut self) -> Self {
+        self.has_client_links = true;
+        self
+    }
+
+    pub(crate) fn check(self) -> Result<(), TestingError> {
+        if (1..=NODES_MAX).contains(&self.nodes) { Ok(()) } else { Err(TestingError::Size(self.nodes)) }
+    }
+
     /// Starts the nodes and returns once the cluster accepts requests.
     ///
     /// # Errors
     /// See [`TestingError`].
     pub async fn start(self) -> Result<Cluster, TestingError> {
-        if !(1..=NODES_MAX).contains(&self.nodes) {
-            return Err(TestingError::Size(self.nodes));
-        }
+        self.check()?;
         let ports = free_ports(3 * self.nodes)?;
         let (client_ports, rest) = ports.split_at(usize::from(self.nodes));
         let (http_ports, peer_ports) = rest.split_at(usize::from(self.nodes));
-        let links = Arc::new(Links::default());
+        let links = Arc::new(if self.has_client_links { Links::with_clients() } else { Links::default() });
         let ports = client_ports.iter().zip(http_ports).map(|(client, http)| (*client, *http));
         let nodes = (1..).zip(ports).map(|(number, ports)| Member::new(number, ports, peer_ports, links.clone()));
         let nodes = nodes.collect::<Result<_, _>>()?;
@@ -80,8 +89,8 @@ impl ClusterBuilder {
 /// A cluster of real nodes that runs inside this process.
 #[derive(Debug)]
 pub struct Cluster {
-    nodes: Vec<Member>,
-    links: Arc<Links>,
+    pub(crate) nodes: Vec<Member>,
+    pub(crate) links: Arc<Links>,
     timeout: Duration,
     /// Set if the cluster requires authentication.
     administrator: Option<Credentials>,
@@ -107,7 +116,7 @@ impl Cluster {
 
     /// Returns a builder for a cluster with custom settings.
     pub fn builder(nodes: u16) -> ClusterBuilder {
-        ClusterBuilder { nodes, timeout: TIMEOUT_DEFAULT, is_secure: false }
+        ClusterBuilder { nodes, timeout: TIMEOUT_DEFAULT, is_secure: false, has_client_links: false }
     }
 
     /// Returns a connection string for [`Client::connect`] with the client addresses of all nodes. If the cluster

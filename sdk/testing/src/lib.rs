@@ -41,7 +41,7 @@
 //! Acknowledged records survive as they would on real disks. All data is held in memory, so a test should write
 //! megabytes rather than gigabytes. Dropping the cluster shuts it down.
 //!
-//! This crate does not inject disk faults or check histories. The project's chaos tests do both.
+//! To test your own code under random faults, and to replay a failure from its seed, see [`simulation`].
 
 mod clock;
 mod cluster;

@@ -20,6 +20,8 @@ pub struct Finished {
     pub status: ExitStatus,
     /// The end of its stdout and stderr, without the scheduler's summary.
     pub output: String,
+    /// True if the beginning of the output is missing.
+    pub is_truncated: bool,
     /// The hash of its schedule and its traffic, unless it was aborted.
     pub trace: Option<u64>,
     /// The virtual time that has passed in it.
@@ -44,14 +46,14 @@ pub fn run_scheduled(command: &mut Command, seed: u64) -> io::Result<Finished> {
     }
     child.kill()?;
     let (status, mut bytes) = (child.wait()?, Vec::new());
-    log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
+    let is_truncated = log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))? > 0;
     log.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
     let output = String::from_utf8_lossy(&bytes);
     let mut finished = match split_summary(&output) {
         Some((output, simulated, trace)) => {
-            Finished { status, output: output.to_owned(), trace: Some(trace), simulated }
+            Finished { status, is_truncated, output: output.to_owned(), trace: Some(trace), simulated }
         }
-        None => Finished { status, output: output.into_owned(), trace: None, simulated: Duration::ZERO },
+        None => Finished { status, is_truncated, output: output.into_owned(), trace: None, simulated: Duration::ZERO },
     };
     if started.elapsed() >= TIMEOUT {
         finished.output.push_str(&format!("killed after {TIMEOUT:?} of real time\n"));
