@@ -12,8 +12,8 @@ export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
-.PHONY: demo test test-late kafka-clients http console install chaos chaos-tests planted soak verify lint-scripts fix expectations release \
-	packaging installed from-git bench bench-kafka bench-http bench-engine build build-times programs optimized rocksdb rocksdb-release \
+.PHONY: demo test test-late kafka-clients http console install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
+	packaging installed from-git bench bench-kafka bench-http bench-engine build build-times programs optimized simulator rocksdb rocksdb-release \
 	rocksdb-bindings help
 
 help:
@@ -30,10 +30,11 @@ help:
 	@echo "make packaging   check packaging/ with the binaries of make demo; takes a few minutes; installs tools with apt"
 	@echo "make installed   install and test the output of make release on fresh systems; requires root"
 	@echo "make from-git    install the last commit with cargo install --git, and build an application that depends on it"
-	@echo "make chaos-tests run the long chaos tests, with fixed seeds"
-	@echo "make chaos   run the long chaos tests, then a cluster under all faults for two minutes; SEED selects the fault schedule"
-	@echo "make planted check that the chaos tests detect every deliberately planted bug; takes half an hour; accepts SEED"
-	@echo "make soak    run the log engine's random tests (about 1 hour), then a cluster under all faults (4 hours); accepts SOAK_CASES, SEED"
+	@echo "make simulate    run clusters under faults in virtual time; SEEDS=1-1000 selects seeds, SEED=N replays one, ARGS adds options"
+	@echo "make chaos-tests run the chaos tests that need real processes, with fixed seeds"
+	@echo "make chaos   run those tests, then a cluster under all faults for two minutes; SEED selects the fault schedule"
+	@echo "make planted check that the simulation detects every deliberately planted bug; accepts SEED"
+	@echo "make soak    run the log engine's random tests (1 hour), new simulated seeds (1 hour) and a real cluster (4 hours); accepts SOAK_CASES, SEED"
 	@echo "make verify  check formatting, lints and documentation; changes no source file"
 	@echo "make fix     fix the problems that make verify reports, where tools can"
 	@echo "make expectations   regenerate expected test outputs and generated documents; review the diff before you commit it"
@@ -120,6 +121,13 @@ installed:
 from-git: rocksdb
 	@packaging/git_check.sh "$(TARGET)"
 
+SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-default-features
+simulator: rocksdb
+	$(CARGO) build $(SIMULATOR)
+
+simulate: simulator
+	@"$(TARGET)/simulation/quorate-chaos" simulate $(call option,SEED,--seed) $(call option,SEEDS,--seeds) $(call option,ARGS,)
+
 chaos-tests:
 	@$(MAKE) --no-print-directory test SUITE=chaos-tests/tests/faults
 
@@ -128,18 +136,19 @@ SEED ?= 1
 chaos: chaos-tests
 	"$(BIN)/quorate-chaos" run --profile quick --seed $(SEED)
 
-# Binaries with deliberately planted bugs, kept separate from the others. Optimized, because some bugs only show under full load.
-planted: rocksdb-release
-	$(CARGO) build --profile checked --locked --package quorate-chaos-tests --features planted-bugs
+# The binary with deliberately planted bugs is kept separate from the others.
+planted: rocksdb
+	$(CARGO) build $(SIMULATOR) --features planted-bugs
 	mkdir -p "$(TARGET)/planted"
-	mv "$(TARGET)/checked/quorate-chaos" "$(TARGET)/planted"
-	"$(TARGET)/planted/quorate-chaos" planted --seed $(SEED)
+	mv "$(TARGET)/simulation/quorate-chaos" "$(TARGET)/planted"
+	"$(TARGET)/planted/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
 
 # A hundred times the cases of `make test`, each time with other seeds, and hours of faults. Optimized, with debug assertions.
 SOAK_CASES ?= 1000000
-soak: rocksdb-release
+soak: rocksdb-release simulator
 	QUORATE_MODEL_CASES=$(SOAK_CASES) $(CARGO) test --profile checked --locked --package quorate-log-engine --test engine model
 	FUZZ_EXECUTIONS=5000000 FUZZ_SEED=$$$$ $(CARGO) test --profile checked --locked --package quorate-log-engine --test format any_bytes
+	first=$$(date +%s); "$(TARGET)/simulation/quorate-chaos" simulate --seeds $$first-$$((first + 1999))
 	$(CARGO) build --profile checked --locked $(PROGRAMS) --package quorate-chaos-tests
 	"$(TARGET)/checked/quorate-chaos" run --profile soak --seed $(SEED)
 

@@ -1,42 +1,42 @@
 //! `quorate-chaos planted`.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-    process::{ExitCode, Stdio},
-};
+use std::{io, num::NonZero, ops::ControlFlow, path::PathBuf, process::ExitCode};
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
-use quorate_chaos_tests::{chaos::nemesis::NemesisKind, history::ClientKind};
+use quorate_chaos_tests::{
+    history::ClientKind,
+    simulation::{Limits, Run, Simulator, scenario},
+};
 use quorate_planted_bugs::{PlantedBug, VARIABLE};
 use serde::Serialize;
-use serde_json::{Value, json};
-use tokio::process::Command;
+use serde_json::json;
 
-use super::{
-    block_on, fail,
-    run::{clients_parser, default_results},
-};
+use super::{fail, run::clients_parser, simulate::simulator};
 use crate::Format;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each bug has a profile: the faults that reveal it, and how long they are injected. With the bug, the run must fail with an anomaly \
-that is typical of the bug. Without it, the same run must pass. \
-The exit code is 1 if a bug is not found, or if a run without one does not pass.")]
+With each bug, the seeds of `quorate-chaos simulate` run until one fails in a way that is typical of the bug. Without the bug, that \
+seed must pass. The exit code is 1 if a bug is not found, or if a run without one does not pass.")]
 pub(crate) struct Arguments {
     /// The bugs to activate [default: all that these clients can detect]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = bug_parser())]
     bug: Vec<PlantedBug>,
-    /// The kinds of clients [default: all; see `quorate-chaos list`]
+    /// The kinds of clients [default: chosen by the seed; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = clients_parser())]
     clients: Vec<ClientKind>,
-    /// The seed that determines the fault schedule
+    /// The first seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
+    /// The maximum number of seeds for each bug
+    #[arg(long, value_name = "N", default_value = "200")]
+    within: NonZero<u64>,
     /// Skip the runs without bugs
     #[arg(long)]
     no_controls: bool,
+    /// The number of seeds that run at once [default: the number of CPUs]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZero<usize>>,
     /// The parent directory for the results of each run [default: quorate-chaos in the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
@@ -47,33 +47,6 @@ fn bug_parser() -> impl TypedValueParser<Value = PlantedBug> {
         .try_map(|name| PlantedBug::from_name(&name).ok_or("unknown bug"))
 }
 
-/// The faults that reveal a bug, for how many seconds they are injected, and the average time between them in milliseconds.
-fn profile(bug: PlantedBug) -> (&'static [NemesisKind], u64, u64) {
-    use NemesisKind::{Clients, Damage, Delay, Isolate, Kill, Pause, PowerCut, Reset, VoteLoss, Wipe};
-    let (kinds, seconds): (&[NemesisKind], u64) = match bug {
-        // The power fails while acknowledgments are slow and new segments begin.
-        PlantedBug::DedupLostInSnapshot => return (&[Delay, PowerCut], 120, 1_200),
-        PlantedBug::AckBeforeSync => (&[Kill, PowerCut], 60),
-        PlantedBug::VoteBeforeSync => (&[VoteLoss], 90),
-        PlantedBug::DedupLostOnFailover => (&[Kill, Isolate, Clients], 60),
-        PlantedBug::TornTailTakenForCorruption => (&[Kill], 60),
-        PlantedBug::CorruptionTakenForTornTail => (&[Damage, Kill], 60),
-        PlantedBug::ReadsBeyondCommit => (&[Kill, Isolate], 60),
-        PlantedBug::StaleEndOffsets => (&[Isolate, Pause], 60),
-        PlantedBug::RetryWithNewSequence => (&[Reset, Clients], 30),
-        PlantedBug::OffsetFromLogIndex => (&[Reset], 10),
-        PlantedBug::RejoinUnderOldId => (&[Wipe], 30),
-        PlantedBug::JournalReusedUnsynced => (&[PowerCut], 60),
-        // Only the operator procedures of simulated runs reveal these.
-        PlantedBug::PlacementSkipsNewNode
-        | PlantedBug::TasksFromStaleMetadata
-        | PlantedBug::RebalanceEndsDespiteJoin
-        | PlantedBug::CaughtUpBeforeVoting
-        | PlantedBug::RecoveryRejectedEarly => (&[Kill], 10),
-    };
-    (kinds, seconds, 3_500)
-}
-
 /// Returns true if clients of these kinds can detect the bug. One bug is in Quorate's own client, and another is in a
 /// request that only this client sends.
 fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
@@ -82,7 +55,7 @@ fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
 }
 
 /// The number of findings of a run that are shown.
-const NAMED_MAX: usize = 4;
+const NAMED_MAX: usize = 2;
 
 /// Findings that are typical of this bug. One of them is enough.
 fn signs(bug: PlantedBug) -> &'static [&'static str] {
@@ -112,95 +85,75 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
 struct Row {
     /// `None` in a run without a bug.
     bug: Option<&'static str>,
+    seed: u64,
     nemeses: String,
     seconds: u64,
     found: bool,
-    /// The anomalies with their counts, and the defects.
+    /// The anomalies and the defects.
     by: String,
 }
 
 impl Row {
-    fn is_as_it_should_be(&self) -> bool {
-        self.found == self.bug.is_some()
+    /// Judges a run that had this bug, or none.
+    fn new(simulator: &Simulator, bug: Option<PlantedBug>, run: &Run) -> Self {
+        let is_sign = |finding: &String| bug.is_none_or(|bug| signs(bug).iter().any(|sign| finding.contains(sign)));
+        let by: Vec<String> = run.findings().into_iter().filter(is_sign).take(NAMED_MAX).collect();
+        let nemeses: Vec<_> = scenario(run.seed, &simulator.limits).nemeses.iter().map(|kind| kind.name()).collect();
+        let (bug, seconds) = (bug.map(PlantedBug::name), simulator.limits.seconds);
+        Self { bug, seed: run.seed, nemeses: nemeses.join(","), seconds, found: !by.is_empty(), by: by.join(", ") }
     }
 
     fn show(&self) {
         let verdict = match (self.found, self.bug) {
-            (true, _) => self.by.as_str(),
-            (false, Some(_)) if self.by.is_empty() => "NOT FOUND",
-            (false, Some(_)) => &format!("NOT FOUND, but {}", self.by),
+            (true, _) => &self.by,
+            (false, Some(_)) => "NOT FOUND up to this seed",
             (false, None) => "passed",
         };
-        say!("{:<32} {:<24} {:>4}  {verdict}", self.bug.unwrap_or("none"), self.nemeses, self.seconds);
+        say!("{:<34} {:>5}  {verdict}", self.bug.unwrap_or("none"), self.seed);
     }
 }
 
-/// Runs this program with or without a bug, and reads its verdict.
-async fn one(bug: PlantedBug, planted: bool, arguments: &Arguments, results: &Path) -> io::Result<Row> {
-    let (kinds, seconds, every_ms) = profile(bug);
-    let nemeses = kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(["--output", "json", "run", "--nemesis", &nemeses, "--every", &format!("{every_ms}ms")]);
-    command.args(["--seconds", &seconds.to_string(), "--seed", &arguments.seed.to_string()]);
-    for clients in &arguments.clients {
-        command.args(["--clients", clients.name()]);
+/// Returns the first run that finds a bug, or the last run.
+fn search(simulator: &Simulator, bug: PlantedBug, arguments: &Arguments) -> io::Result<Row> {
+    let planted = Simulator { variables: vec![(VARIABLE.to_owned(), bug.name().to_owned())], ..simulator.clone() };
+    let seeds = arguments.seed..=arguments.seed.saturating_add(arguments.within.get() - 1);
+    let mut last = Err(io::Error::other("no seed has run"));
+    let judge = |seed| planted.run(seed).map(|run| Row::new(simulator, Some(bug), &run));
+    Simulator::for_each(seeds, arguments.jobs, judge, |row| {
+        last = row;
+        if last.as_ref().is_ok_and(|row| !row.found) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    last
+}
+
+fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
+    let seen = PlantedBug::ALL.into_iter().filter(|bug| is_seen_by(*bug, &arguments.clients));
+    let bugs = if arguments.bug.is_empty() { seen.collect() } else { arguments.bug.clone() };
+    let limits = Limits { seconds: 60, clients: arguments.clients.clone(), ..Limits::default() };
+    let (simulator, mut rows) = (simulator(limits, arguments.results.clone())?, Vec::new());
+    if output == Format::Table {
+        say!("{:<34} {:>5}  FOUND BY", "BUG", "SEED");
     }
-    command.arg("--results").arg(results);
-    match planted {
-        true => command.env(VARIABLE, bug.name()),
-        false => command.env_remove(VARIABLE),
-    };
-    let ran = command.stdin(Stdio::null()).stderr(Stdio::inherit()).kill_on_drop(true).output().await?;
-    let said: Value = serde_json::from_slice(&ran.stdout).map_err(|error| {
-        io::Error::other(format!("a run exited with {} and its output cannot be parsed: {error}", ran.status))
-    })?;
-    let verdict = &said["runs"][0];
-    let anomalies = verdict["anomalies"].as_object().into_iter().flatten();
-    let mut by: Vec<String> = anomalies.map(|(name, found)| format!("{name} {}", found["count"])).collect();
-    by.extend(verdict["defects"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned));
-    let outcome = said["outcome"].as_str().unwrap_or_default();
-    if by.is_empty() && outcome != "passed" {
-        by.push(format!("{outcome}: {}", verdict["inconclusive"]));
+    for bug in bugs {
+        let row = search(&simulator, bug, arguments)?;
+        let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;
+        for row in [Some(row), control.map(|run| Row::new(&simulator, None, &run))].into_iter().flatten() {
+            if output == Format::Table {
+                row.show();
+            }
+            rows.push(row);
+        }
     }
-    let is_sign = |what: &String| signs(bug).iter().any(|sign| what.contains(sign));
-    by.sort_by_key(|what| !is_sign(what));
-    // An inconclusive run has not found the bug. Without a bug, it has not passed either.
-    let is_told = !planted || by.first().is_some_and(is_sign);
-    let found = (outcome == "violated" && is_told) || (outcome != "passed" && !planted);
-    by.truncate(NAMED_MAX);
-    let bug = planted.then(|| bug.name());
-    Ok(Row { bug, nemeses, seconds, found, by: by.join(", ") })
+    Ok(rows)
 }
 
 pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
-    let seen = PlantedBug::ALL.into_iter().filter(|bug| is_seen_by(*bug, &arguments.clients));
-    let bugs = if arguments.bug.is_empty() { seen.collect() } else { arguments.bug.clone() };
-    let results = arguments.results.clone().unwrap_or_else(default_results);
-    let ran = block_on(async {
-        if output == Format::Table {
-            say!("{:<32} {:<24} {:>4}  FOUND BY", "BUG", "FAULTS", "S");
-        }
-        let mut rows = Vec::new();
-        for bug in bugs {
-            for planted in [true, false] {
-                if !planted && arguments.no_controls {
-                    continue;
-                }
-                let row = one(bug, planted, arguments, &results).await?;
-                if output == Format::Table {
-                    row.show();
-                }
-                rows.push(row);
-            }
-        }
-        io::Result::Ok(rows)
-    });
-    match ran {
+    match search_all(arguments, output) {
         Ok(rows) => {
             if output == Format::Json {
                 say!("{}", json!({ "rows": rows }));
             }
-            if rows.iter().all(Row::is_as_it_should_be) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+            if rows.iter().all(|row| row.found == row.bug.is_some()) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Err(error) => fail(&error),
     }

@@ -1,7 +1,7 @@
 //! Runs seeds, each in a child process under the scheduler.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     num::NonZero,
     ops::{ControlFlow, RangeInclusive},
@@ -104,15 +104,17 @@ impl Simulator {
         let directory = TempDir::with_prefix_in(format!("simulated-seed-{seed}-"), &self.results)?;
         let mut command = Command::new(&self.program);
         command.args(self.limits.arguments(seed)).current_dir(&directory).env_clear();
-        command.envs(std::env::vars_os().filter(|(name, _)| name == "QUORATE_LOG_FILTER" || name == "PLANTED_BUG"));
+        command.envs(std::env::vars_os().filter(|(name, _)| name == "QUORATE_LOG_FILTER"));
+        #[cfg(feature = "planted-bugs")]
+        command.envs(std::env::vars_os().filter(|(name, _)| name == quorate_planted_bugs::VARIABLE));
         let process = run_scheduled(command.envs(self.variables.iter().cloned()), seed)?;
         let verdict =
             fs::read(directory.path().join("verdict.json")).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Ok(Run { seed, process, verdict: verdict.unwrap_or_default(), directory })
     }
 
-    /// Calls `work` for each seed on `jobs` threads, by default one per CPU, and passes the results to `report` until
-    /// that breaks.
+    /// Calls `work` for each seed on `jobs` threads, by default one per CPU, and passes the results to `report` in
+    /// the order of the seeds, until that breaks.
     pub fn for_each<T: Send>(
         seeds: RangeInclusive<u64>,
         jobs: Option<NonZero<usize>>,
@@ -120,15 +122,23 @@ impl Simulator {
         mut report: impl FnMut(T) -> ControlFlow<()>,
     ) {
         let cpu_count = thread::available_parallelism().map_or(1, NonZero::get);
+        let (mut due, mut early) = (*seeds.start(), BTreeMap::new());
         let (seeds, (sender, results)) = (Mutex::new(seeds), mpsc::sync_channel(0));
         let next = || seeds.lock().unwrap_or_else(PoisonError::into_inner).next();
         thread::scope(|scope| {
             for _ in 0..jobs.map_or(cpu_count, NonZero::get) {
                 let (sender, work) = (sender.clone(), &work);
-                scope.spawn(move || while next().is_some_and(|seed| sender.send(work(seed)).is_ok()) {});
+                scope.spawn(move || while next().is_some_and(|seed| sender.send((seed, work(seed))).is_ok()) {});
             }
             drop(sender);
-            let _ = results.into_iter().try_for_each(&mut report);
+            let _ = results.into_iter().try_for_each(|(seed, result)| {
+                early.insert(seed, result);
+                while let Some(result) = early.remove(&due) {
+                    due = due.wrapping_add(1);
+                    report(result)?;
+                }
+                ControlFlow::Continue(())
+            });
         });
     }
 
