@@ -6,7 +6,7 @@
 //! * [`netns`]: the same with kernel network namespaces, where the system lets users create them.
 //! * [`history`] and [`checker`]: the operations of all clients, and pure functions that check them.
 //! * [`lines`]: checks a consumed stream independently of a run. [`power_loss`]: a disk that loses unsynced writes.
-//! * [`harness`]: clusters of real processes for the tests in `tests/process`.
+//! * [`harness`]: clusters for the tests in `tests/process` and `tests/simulated`.
 //!
 //! No shipped binary contains this code. Faults are injected only through the test hooks of `quorate-node`, its
 //! processes and its network.

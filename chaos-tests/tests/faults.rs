@@ -75,7 +75,8 @@ async fn histories_are_in_order_when_real_files_are_damaged_and_lost() {
     let _alone = alone().await;
     let directory = tempfile::tempdir().unwrap();
     let (results, faults) = (directory.path().to_str().unwrap(), "damage,fail-sync,pause,stop,wipe");
-    let run = ["run", "--clients", "quorate", "--seed", "6", "--nemesis", faults, "--seconds", "12", "--results", results];
+    let run =
+        ["run", "--clients", "quorate", "--seed", "6", "--nemesis", faults, "--seconds", "12", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;
     assert_eq!(ran.code, Some(0), "{}\n{}", String::from_utf8_lossy(&ran.stdout), ran.stderr);
 }

@@ -23,8 +23,6 @@ const RULES: &[(&str, Mode)] = &[
     // The clients of a chaos run send at a fixed rate, which takes most of two cores.
     ("chaos-tests/tests/faults ", Alone),
     ("chaos-tests/tests/process chaos::the_command_line", Alone),
-    // Its writers saturate the nodes, and it counts how often a group could be observed meanwhile.
-    ("chaos-tests/tests/process groups::nothing_is_lost_or_taken_back", Alone),
     ("log-engine/record/", Compute),
     ("log-engine/tests/engine model::", Compute),
     ("metadata/src ", Compute),
@@ -41,6 +39,7 @@ const RULES: &[(&str, Mode)] = &[
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
     // Whole nodes and their clients.
+    ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),
     ("node/tests/", Virtual),
     ("sdk/cookbook/tests/jobs ", Virtual),

@@ -34,6 +34,7 @@ mod workload;
 pub use cluster::{ChaosCluster, Network, Shape};
 pub use control_plane::Procedure;
 pub use options::{NODES, NODES_MAX, Profile, RunOptions, Simulated, TOPICS};
+pub use replica_logs::{log_directory, segment_files};
 pub use results::Results;
 pub use run::run;
 pub use tally::Tally;

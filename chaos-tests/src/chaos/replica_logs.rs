@@ -48,12 +48,16 @@ pub(super) fn read(
 }
 
 /// The directory of a replica's log on a node with this data directory.
-pub(in crate::chaos) fn log_directory(data_dir: &Path, replica: ReplicaId) -> PathBuf {
+#[must_use]
+pub fn log_directory(data_dir: &Path, replica: ReplicaId) -> PathBuf {
     data_dir.join("replicas").join(format!("replica-{}", replica.0))
 }
 
 /// The segment files of a log, in order.
-pub(in crate::chaos) fn segment_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<Vec<PathBuf>> {
+///
+/// # Errors
+/// If the directory cannot be listed.
+pub fn segment_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths: Vec<PathBuf> = vfs.list(directory)?.iter().map(|name| directory.join(name)).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     paths.sort();

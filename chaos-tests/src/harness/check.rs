@@ -31,15 +31,6 @@ pub struct Consumed {
     pub value: Bytes,
 }
 
-/// A summary of the records that were read back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Summary {
-    /// The number of records, each read once.
-    pub records: usize,
-    /// The number of those that were never acknowledged, because their responses were lost.
-    pub unacknowledged: usize,
-}
-
 /// The value of a record: its writer and number, followed by filler that depends on the number.
 pub(super) fn value(writer: u32, number: u64) -> Bytes {
     let mut value = format!("{writer} {number} ");
@@ -54,7 +45,7 @@ pub(super) fn value(writer: u32, number: u64) -> Bytes {
 ///
 /// # Errors
 /// The first violation, as one line.
-pub fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<Summary, String> {
+pub(super) fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<(), String> {
     let mut next_offsets: BTreeMap<u32, u64> = BTreeMap::new();
     let mut last_numbers: BTreeMap<(u32, u32), u64> = BTreeMap::new();
     let mut places = BTreeMap::new();
@@ -84,7 +75,7 @@ pub fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<Sum
             ));
         }
     }
-    Ok(Summary { records: consumed.len(), unacknowledged: places.len() - acknowledged.len() })
+    Ok(())
 }
 
 fn parse(value: &[u8]) -> Option<(u32, u64)> {
@@ -119,7 +110,7 @@ mod tests {
     #[test]
     fn what_was_acknowledged_and_is_there_passes() {
         let (acknowledged, records) = good();
-        assert_eq!(check(&acknowledged, &records), Ok(Summary { records: 5, unacknowledged: 1 }));
+        assert_eq!(check(&acknowledged, &records), Ok(()));
     }
 
     #[test]

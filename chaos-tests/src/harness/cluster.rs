@@ -102,7 +102,8 @@ impl Cluster {
         let ports = free_ports(2 * size);
         let (client_ports, peer_ports) = ports.split_at(usize::from(size));
         let seeds: Vec<String> = peer_ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let links = Arc::default();
+        // Client connections also use the links, so that they close when a simulated node exits.
+        let links = Arc::new(Links::with_clients());
         let node = |(number, ports): (u16, (&u16, &u16))| {
             let place = directory.path().join(number.to_string());
             let mut node = Node::on_links(
@@ -190,8 +191,8 @@ impl Cluster {
     ///
     /// # Panics
     /// If that takes too long.
-    pub async fn wait_until_replicas_agree(&self, client: &Client, topic: &TopicName) -> (TopicInfo, Duration) {
-        until("all replicas agree", FORM_MAX, async || replicas_agree(client, topic).await).await
+    pub async fn wait_until_replicas_agree(&self, client: &Client, topic: &TopicName) {
+        until("all replicas agree", FORM_MAX, async || replicas_agree(client, topic).await).await;
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quorate::{Client, Position, TopicName};
 
-use super::Consumed;
+use super::{Cluster, Consumed, Journal, check};
 
 const READ_MAX: Duration = Duration::from_secs(30);
 const POLL_WAIT: Duration = Duration::from_millis(200);
@@ -29,4 +29,16 @@ pub async fn consume_all(client: &Client, topic: &TopicName) -> Vec<Consumed> {
         }));
     }
     records
+}
+
+/// Checks that no record failed, and that the topic contains exactly the acknowledged records, once and in order.
+///
+/// # Panics
+/// If the check fails.
+pub async fn assert_exactly_once(what: &str, cluster: &Cluster, topic: &TopicName, journal: &Journal) {
+    assert!(journal.failure().is_none(), "{what}: {:?}", journal.failure());
+    let acknowledged = journal.acknowledged();
+    let consumed = consume_all(&cluster.client().await, topic).await;
+    check(&acknowledged, &consumed).unwrap_or_else(|violation| panic!("{what}: {violation}"));
+    assert_eq!(consumed.len(), acknowledged.len(), "{what}: every record was acknowledged in the end");
 }

@@ -8,7 +8,7 @@ use std::{
 use quorate::{Consumer, Position, TopicName};
 use tokio::{sync::Notify, task::JoinHandle};
 
-use super::{Cluster, Consumed, Journal, Summary, check};
+use super::{Cluster, Consumed, Journal, check};
 
 const POLL_WAIT: Duration = Duration::from_millis(200);
 /// Timeout for the consumer to read the rest after producing has ended.
@@ -38,12 +38,12 @@ impl Reader {
     ///
     /// # Panics
     /// If reading failed at any time, the rest does not arrive, or the check fails.
-    pub async fn finish(self, what: &str, journal: &Journal) -> Summary {
+    pub async fn finish(self, what: &str, journal: &Journal) {
         self.ending.notify_one();
         let read = self.task.await.unwrap_or_else(|error| panic!("{what}: the consumer stopped: {error}"));
         let consumed = read.unwrap_or_else(|error| panic!("{what}: {error}"));
         check(&journal.acknowledged(), &consumed)
-            .unwrap_or_else(|violation| panic!("{what}, concurrent consumer: {violation}"))
+            .unwrap_or_else(|violation| panic!("{what}, concurrent consumer: {violation}"));
     }
 }
 

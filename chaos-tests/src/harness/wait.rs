@@ -19,15 +19,15 @@ pub async fn alone() -> MutexGuard<'static, ()> {
     ALONE.lock().await
 }
 
-/// Calls `look` until it succeeds. Returns the result and how long that took.
+/// Calls `look` until it succeeds. Returns its result.
 ///
 /// # Panics
 /// If it does not succeed in time, with the last reason.
-pub async fn until<T>(what: &str, within: Duration, look: impl AsyncFnMut() -> Result<T, String>) -> (T, Duration) {
-    eventually(what, within, look).await.unwrap_or_else(|why| panic!("{why}"))
+pub async fn until<T>(what: &str, within: Duration, look: impl AsyncFnMut() -> Result<T, String>) -> T {
+    eventually(what, within, look).await.unwrap_or_else(|why| panic!("{why}")).0
 }
 
-/// Like [`until`].
+/// Like [`until`], and also returns how long that took.
 ///
 /// # Errors
 /// If it does not succeed in time.

@@ -1,21 +1,22 @@
 //! Producers that send uniquely identifiable records, and a journal of the outcome of each record.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use quorate::{Producer, ProducerRecord, Record, TopicName};
 use tokio::{
     sync::watch,
     task::{JoinHandle, JoinSet},
-    time::{MissedTickBehavior, interval},
+    time::{MissedTickBehavior, interval, timeout},
 };
 
 use super::{Acknowledged, Cluster, check, until};
 
-/// The interval at which each producer sends a record.
-const PACE: Duration = Duration::from_millis(3);
+/// The interval at which each producer sends a record. In virtual time, the records account for most of a test's CPU time.
+const PACE: Duration = Duration::from_millis(100);
+/// The number of records that each producer sends to each partition in a burst.
+const BURST_RECORDS: u32 = 4;
+/// The number of acknowledged records in each partition that count as progress.
+const PROGRESS_RECORDS: usize = 4;
 const PROGRESS_MAX: Duration = Duration::from_secs(30);
 
 /// The outcome of one record.
@@ -29,6 +30,8 @@ pub struct Entry {
     pub partition: u32,
     /// Its offset, or why there is none.
     pub outcome: Result<u64, String>,
+    /// The time at which it was sent.
+    pub sent: Instant,
     /// The time at which the outcome was known.
     pub at: Instant,
 }
@@ -36,20 +39,17 @@ pub struct Entry {
 /// The outcomes of all records so far.
 #[derive(Debug, Default)]
 pub struct Journal {
-    /// In the order in which outcomes arrived.
-    pub entries: Vec<Entry>,
+    entries: Vec<Entry>,
 }
 
 /// Running producers.
 #[derive(Debug)]
 pub struct Writers {
-    journal: Arc<Mutex<Journal>>,
-    stop: watch::Sender<bool>,
+    partitions: u32,
+    journal: watch::Sender<Journal>,
+    /// Each change starts a burst. Closing the channel stops the producers.
+    bursts: watch::Sender<()>,
     tasks: Vec<JoinHandle<()>>,
-}
-
-fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
-    journal.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Writers {
@@ -58,28 +58,45 @@ impl Writers {
     /// # Panics
     /// If one cannot be built.
     pub async fn start(cluster: &Cluster, topic: &TopicName, first: u32, count: u32, partitions: u32) -> Self {
-        let journal = Arc::new(Mutex::new(Journal::default()));
-        let (stop, stopped) = watch::channel(false);
+        let (journal, bursts) = (watch::Sender::default(), watch::Sender::default());
         let mut tasks = Vec::new();
         for writer in first..first + count {
             let producer = cluster.client().await.producer(topic).build().await;
             let producer = producer.unwrap_or_else(|error| panic!("{error}"));
-            let (journal, stopped) = (journal.clone(), stopped.clone());
-            tasks.push(tokio::spawn(write(producer, writer, partitions, journal, stopped)));
+            tasks.push(tokio::spawn(write(producer, writer, partitions, journal.clone(), bursts.subscribe())));
         }
-        Self { journal, stop, tasks }
+        Self { partitions, journal, bursts, tasks }
     }
 
-    /// Waits until each partition has acknowledged `count` records since `since`. Returns how long this call took.
+    /// Starts producers as [`start`](Self::start) does, and stops them once they have made progress.
+    pub async fn run(cluster: &Cluster, topic: &TopicName, first: u32, count: u32, partitions: u32) -> Journal {
+        let writers = Self::start(cluster, topic, first, count, partitions).await;
+        writers.wait_for_progress().await;
+        writers.stop().await
+    }
+
+    /// Waits until each partition has acknowledged several records that were sent after this call.
     ///
     /// # Panics
     /// If that takes too long.
-    pub async fn wait_for_acknowledged(&self, since: Instant, partitions: u32, count: usize) -> Duration {
+    pub async fn wait_for_progress(&self) {
+        let since = Instant::now();
         let acknowledged = async || {
-            let counts = lock(&self.journal).acknowledged_since(since, partitions);
-            if counts.iter().all(|acknowledged| *acknowledged >= count) { Ok(()) } else { Err(format!("{counts:?}")) }
+            let counts = self.journal.borrow().acknowledged_since(since, self.partitions);
+            if counts.iter().all(|count| *count >= PROGRESS_RECORDS) { Ok(()) } else { Err(format!("{counts:?}")) }
         };
-        until(&format!("each partition has acknowledged {count} records"), PROGRESS_MAX, acknowledged).await.1
+        until(&format!("each partition has acknowledged {PROGRESS_RECORDS} records"), PROGRESS_MAX, acknowledged).await;
+    }
+
+    /// Sends records to all partitions at once, and returns at the first outcome. A fault that follows interrupts the other
+    /// writes. At the normal pace, it would nearly always fall between two writes.
+    ///
+    /// # Panics
+    /// If no outcome arrives in time.
+    pub async fn burst(&self) {
+        let mut outcomes = self.journal.subscribe();
+        self.bursts.send_replace(());
+        assert!(timeout(PROGRESS_MAX, outcomes.changed()).await.is_ok(), "no outcome within {PROGRESS_MAX:?}");
     }
 
     /// Waits until no record has been acknowledged for this long.
@@ -89,7 +106,7 @@ impl Writers {
     pub async fn wait_for_silence(&self, silence: Duration) {
         let silent = async || {
             let last =
-                lock(&self.journal).entries.iter().filter(|entry| entry.outcome.is_ok()).map(|entry| entry.at).max();
+                self.journal.borrow().entries.iter().filter(|entry| entry.outcome.is_ok()).map(|entry| entry.at).max();
             match last.map(|last| last.elapsed()) {
                 Some(elapsed) if elapsed < silence => Err(format!("the last acknowledgement came {elapsed:?} ago")),
                 _ => Ok(()),
@@ -103,11 +120,11 @@ impl Writers {
     /// # Panics
     /// If a producer panicked.
     pub async fn stop(self) -> Journal {
-        self.stop.send_replace(true);
+        drop(self.bursts);
         for task in self.tasks {
             task.await.unwrap_or_else(|error| panic!("a producer stopped: {error}"));
         }
-        std::mem::take(&mut lock(&self.journal))
+        self.journal.send_replace(Journal::default())
     }
 }
 
@@ -115,30 +132,39 @@ async fn write(
     producer: Producer,
     writer: u32,
     partitions: u32,
-    journal: Arc<Mutex<Journal>>,
-    mut stopped: watch::Receiver<bool>,
+    journal: watch::Sender<Journal>,
+    mut bursts: watch::Receiver<()>,
 ) {
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut deliveries = JoinSet::new();
-    let partitions = u64::from(partitions);
+    let mut burst_left = 0;
     for number in 0.. {
-        tokio::select! {
-            _ = pace.tick() => {}
-            _ = stopped.changed() => break,
+        if burst_left > 0 {
+            burst_left -= 1;
+        } else {
+            tokio::select! {
+                _ = pace.tick() => {}
+                burst = bursts.changed() => match burst {
+                    Ok(()) => burst_left = BURST_RECORDS * partitions - 1,
+                    Err(_) => break,
+                },
+            }
         }
         // Each writer starts at another partition.
-        let partition = u32::try_from((number + u64::from(writer)) % partitions).unwrap_or_default();
+        let partition = u32::try_from((number + u64::from(writer)) % u64::from(partitions)).unwrap_or_default();
         let record = Record::new(check::value(writer, number), 1_700_000_000_000);
-        let sent = producer.send(ProducerRecord { partition: Some(partition), record }).await;
+        let sent = Instant::now();
+        let delivery = producer.send(ProducerRecord { partition: Some(partition), record }).await;
         let journal = journal.clone();
         deliveries.spawn(async move {
-            let outcome = match sent {
+            let outcome = match delivery {
                 Ok(delivery) => delivery.await.map(|metadata| metadata.offset),
                 Err(error) => Err(error),
             };
             let outcome = outcome.map_err(|error| error.to_string());
-            lock(&journal).entries.push(Entry { writer, number, partition, outcome, at: Instant::now() });
+            let entry = Entry { writer, number, partition, outcome, sent, at: Instant::now() };
+            journal.send_modify(|journal| journal.entries.push(entry));
         });
     }
     // The journal has the errors.
@@ -149,6 +175,11 @@ async fn write(
 }
 
 impl Journal {
+    /// Adds the outcomes of other producers.
+    pub fn append(&mut self, other: Self) {
+        self.entries.extend(other.entries);
+    }
+
     /// The acknowledged records.
     #[must_use]
     pub fn acknowledged(&self) -> Vec<Acknowledged> {
@@ -167,21 +198,9 @@ impl Journal {
 
     fn acknowledged_since(&self, since: Instant, partitions: u32) -> Vec<usize> {
         let mut counts = vec![0; partitions as usize];
-        for entry in self.entries.iter().filter(|entry| entry.outcome.is_ok() && entry.at >= since) {
+        for entry in self.entries.iter().filter(|entry| entry.outcome.is_ok() && entry.sent > since) {
             counts[entry.partition as usize] += 1;
         }
         counts
-    }
-
-    /// The longest time without an acknowledgment, for each partition.
-    #[must_use]
-    pub fn longest_gaps(&self, partitions: u32) -> Vec<Duration> {
-        let gap = |partition| {
-            let of_partition = |entry: &&Entry| entry.partition == partition && entry.outcome.is_ok();
-            let mut times: Vec<Instant> = self.entries.iter().filter(of_partition).map(|entry| entry.at).collect();
-            times.sort();
-            times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
-        };
-        (0..partitions).map(gap).collect()
     }
 }

@@ -40,7 +40,7 @@ async fn told(client: &Client, node: u64, wanted: impl Fn(&Condition) -> bool) -
 
 async fn until_told(client: &Client, node: u64, kind: &str) -> Condition {
     let what = format!("node {node} says {kind}");
-    until(&what, TOLD_WITHIN, async || told(client, node, |found| found.kind == kind).await).await.0
+    until(&what, TOLD_WITHIN, async || told(client, node, |found| found.kind == kind).await).await
 }
 
 async fn until_healthy(cli: &Cli) {

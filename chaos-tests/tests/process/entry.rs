@@ -74,13 +74,13 @@ async fn administrator(nodes: &[Node]) -> Cli {
     let advice = until("a node says how to create the first administrator", WITHIN, async || {
         nodes.iter().map(Node::log).find(|log| log.contains("the first administrator")).ok_or_else(String::new)
     });
-    let advice = advice.await.0.replace("DATA_DIR", nodes[0].data_dir.to_str().unwrap()).replace("NAME", "anna");
+    let advice = advice.await.replace("DATA_DIR", nodes[0].data_dir.to_str().unwrap()).replace("NAME", "anna");
     let create = [recommended(&advice, "--server"), vec!["--output", "json"]].concat();
     let created = until("the first administrator", WITHIN, async || {
         let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
     });
-    let created: Value = serde_json::from_slice(&created.await.0).unwrap();
+    let created: Value = serde_json::from_slice(&created.await).unwrap();
     let anna = anonymous.with_login(&format!("anna:{}", created["password"].as_str().unwrap()));
     wait_until_up(&anna, nodes.len()).await;
     anna

@@ -48,7 +48,7 @@ async fn a_topic_that_takes_all_files_harms_no_other_and_all_heals_when_there_ar
         let is_it = |told: &&Condition| told.kind == "open_files" && told.unhealthy && told.node == NodeId(1);
         conditions.iter().find(is_it).cloned().ok_or(format!("{created:?}, {conditions:?}"))
     };
-    let (told, _) = until("the node says what it lacks", WITHIN, told).await;
+    let told = until("the node says what it lacks", WITHIN, told).await;
     assert!(told.message.contains("raise the hard limit"), "{told:?}");
     // The partitions need files for their next segments.
     let deliveries = tokio::time::timeout(WITHIN, send(&producer, RECORDS * PARTITIONS)).await.unwrap();

@@ -22,7 +22,7 @@ async fn an_operator_seals_a_cluster_and_opens_it_again() {
         let keys: Vec<_> = keys.filter(|key| key.starts_with("sha256:")).map(str::to_owned).collect();
         if keys.len() == 3 { Ok(keys) } else { Err(nodes.to_string()) }
     };
-    let (keys, _) = until("all nodes have registered their keys", Duration::from_secs(20), registered).await;
+    let keys = until("all nodes have registered their keys", Duration::from_secs(20), registered).await;
     assert!(json(&cli, &["node", "list"]).await[0].get("key").is_none());
     let table = String::from_utf8(cli.ok(&["node", "list", "--keys"], b"").await).unwrap();
     assert!(keys.iter().all(|key| table.contains(key)), "{table}");

@@ -58,7 +58,7 @@ async fn until_not_ready(node: &Node, arguments: &[&str], reason: &str) -> Strin
         let said = String::from_utf8_lossy(&answer.stderr).into_owned();
         if answer.status.code() == Some(1) && said.contains(reason) { Ok(said) } else { Err(format!("{answer:?}")) }
     };
-    until(reason, WITHIN, asked).await.0
+    until(reason, WITHIN, asked).await
 }
 
 async fn start_all(nodes: &mut [Node]) {

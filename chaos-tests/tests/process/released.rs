@@ -1,12 +1,12 @@
 //! Data directories of released builds open completely and unchanged: one node directory per release.
 //! `tests/fixtures/make-node.sh` created them with the binaries of that release.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use quorate::TopicName;
-use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, connect, free_ports};
+use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, connect, free_ports, wait_until_healthy};
 
-use crate::{HEALTHY_MAX, wait_until_healthy};
+const CONNECT_MAX: Duration = Duration::from_secs(30);
 
 /// A record of topic `orders`, without its key. Each codec has its own records.
 fn value(number: u32, codec: &str) -> String {
@@ -48,7 +48,7 @@ async fn opens_whole(archive: &Path) {
     // The second round also reads data that this build has written.
     for round in 0..2_usize {
         node.start();
-        let client = connect(&node.client_address(), HEALTHY_MAX).await;
+        let client = connect(&node.client_address(), CONNECT_MAX).await;
         wait_until_healthy(&client).await;
 
         let read = cli.ok(&["consume", "orders", "--format", "%p %o %v|%h\\n"], b"").await;

@@ -29,7 +29,7 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
         let ran = anonymous.run(&create, b"").await;
         if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
     });
-    let created: Value = serde_json::from_slice(&created.await.0).unwrap();
+    let created: Value = serde_json::from_slice(&created.await).unwrap();
     let rights = String::from_utf8(anonymous.ok(&["grant", "list", "anonymous"], b"").await).unwrap();
     assert_eq!(rights.lines().last().unwrap().split_whitespace().collect::<Vec<_>>(), ["anonymous", "admin"]);
     let refused = anonymous.refused(1, &["security", "require"], b"").await;

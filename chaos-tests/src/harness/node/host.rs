@@ -2,6 +2,7 @@
 
 use std::{fmt::Debug, io, path::Path, process::ExitStatus, sync::Arc};
 
+use quorate_faulty_vfs::Disk;
 use quorate_log_engine::Vfs;
 
 use crate::node_faults::NodeFaults;
@@ -42,6 +43,10 @@ pub(super) trait Host: Debug + Send + Sync {
     fn files(&self) -> Arc<dyn Vfs>;
     /// Changes the bytes of a file durably.
     fn alter_file(&self, path: &Path, alter: &dyn Fn(&mut Vec<u8>)) -> io::Result<()>;
+    /// Returns the disk, if it is in memory.
+    fn disk(&self) -> Option<&Disk> {
+        None
+    }
     /// Deletes the data that is kept outside of the data directory.
     fn wipe(&mut self) {}
 }

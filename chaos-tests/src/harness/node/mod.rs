@@ -16,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_faulty_vfs::Disk;
 use quorate_log_engine::Vfs;
 use serde::Serialize;
 
@@ -305,7 +306,7 @@ impl Node {
     pub async fn exited(&mut self, within: Duration) -> ExitStatus {
         assert!(self.is_running(), "the node is not running");
         let has_exited = async || self.unexpected_exit().ok_or_else(|| "it is still running".to_owned());
-        let (status, _) = until("the process exits", within, has_exited).await;
+        let status = until("the process exits", within, has_exited).await;
         self.kill_9();
         status
     }
@@ -330,6 +331,12 @@ impl Node {
     #[must_use]
     pub fn files(&self) -> Arc<dyn Vfs> {
         self.runner.files()
+    }
+
+    /// Returns the disk of a simulated node. Faults injected into it last until the next start or `set_faults`.
+    #[must_use]
+    pub fn disk(&self) -> Option<&Disk> {
+        self.runner.disk()
     }
 
     /// Changes the bytes of a file of the logs.

@@ -19,7 +19,7 @@ use std::{
 };
 
 use quorate_cluster_config::{NodeConfig, Sources};
-use quorate_faulty_vfs::{Fault, Filter, OperationKind, PowerCut};
+use quorate_faulty_vfs::{Disk, Fault, Filter, OperationKind, PowerCut};
 use quorate_log_engine::Vfs;
 use quorate_node::Build;
 use quorate_testing::{
@@ -148,6 +148,10 @@ impl Host for SimulatedHost {
     fn alter_file(&self, path: &Path, alter: &dyn Fn(&mut Vec<u8>)) -> io::Result<()> {
         self.node.disk.damage(path, alter);
         Ok(())
+    }
+
+    fn disk(&self) -> Option<&Disk> {
+        Some(&self.node.disk)
     }
 
     fn wipe(&mut self) {

@@ -1,20 +1,19 @@
 //! Reads the log of a replica from the files of a stopped node.
 
-use std::{path::Path, sync::Arc};
-
 use bytes::Bytes;
-use quorate_cluster_config::ClusterId;
-use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, RealVfs, RecoveredEntry, Recovery};
+use quorate::{ClusterId, ReplicaId};
+use quorate_chaos_tests::{chaos::log_directory, harness::Node};
+use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, RecoveredEntry, Recovery};
 
 /// An entry without the parts that each node stamps locally, so that replicas can be compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LoggedEntry {
+pub(crate) struct LoggedEntry {
     /// Log index and term.
-    pub id: (u64, u64),
+    pub(crate) id: (u64, u64),
     /// Its kind and content. For a batch only the header, which includes the CRC.
-    pub content: String,
+    pub(crate) content: String,
     /// True if it is a record batch.
-    pub is_batch: bool,
+    pub(crate) is_batch: bool,
 }
 
 /// The entries read so far.
@@ -33,14 +32,10 @@ impl Recovery for Entries {
     }
 }
 
-/// All entries of the replica with this id in its directory.
-///
-/// # Panics
-/// If the log does not open.
-#[must_use]
-pub fn read_replica(directory: &Path, cluster: ClusterId, replica: u64) -> Vec<LoggedEntry> {
+/// All entries of the replica with this id on a node.
+pub(crate) fn read_replica(node: &Node, cluster: ClusterId, replica: ReplicaId) -> Vec<LoggedEntry> {
     let options = LogOptions {
-        replica,
+        replica: replica.0,
         owner: cluster.0,
         segment_bytes: 1 << 30,
         payload_bytes_max: 64 << 20,
@@ -49,8 +44,9 @@ pub fn read_replica(directory: &Path, cluster: ClusterId, replica: u64) -> Vec<L
         settled_through: None,
     };
     let mut entries = Entries(Vec::new());
-    let engine = LogEngine::start(EngineOptions::default()).unwrap_or_else(|error| panic!("{error}"));
-    let opened = Log::open(&engine, Arc::new(RealVfs), directory, &options, &mut entries);
-    drop(opened.unwrap_or_else(|error| panic!("{error}")));
+    let engine = LogEngine::start(EngineOptions::default()).unwrap();
+    let directory = log_directory(&node.data_dir, replica);
+    let opened = Log::open(&engine, node.files(), &directory, &options, &mut entries);
+    drop(opened.unwrap());
     entries.0
 }

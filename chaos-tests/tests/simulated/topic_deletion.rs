@@ -1,9 +1,9 @@
 //! A deleted topic stays deleted, even if a topic with the same name follows.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{ErrorCode, Position, ProducerRecord, Record, TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, alone, connect, consume_all, until};
+use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, connect, consume_all, until};
 
 const GONE_MAX: Duration = Duration::from_secs(15);
 
@@ -13,8 +13,7 @@ fn record(text: &'static str) -> ProducerRecord {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
-    let _alone = alone().await;
-    let cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let before: Vec<_> = cluster.nodes.iter().map(|node| node.replica_directories()).collect();
     let topic: TopicName = cluster.create_topic(&client, "orders", 2).await;
@@ -35,13 +34,11 @@ async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
     let recreated = cluster.create_topic(&client, "orders", 2).await;
 
     for producer in [&producer, &idle_producer] {
-        let began = Instant::now();
         let refused = match producer.send(record("late")).await {
             Ok(delivery) => delivery.await.unwrap_err(),
             Err(error) => error,
         };
         assert_eq!(refused.code(), Some(ErrorCode::TopicDeleted), "{refused}");
-        assert!(began.elapsed() < Duration::from_secs(5), "told after {:?}: {refused}", began.elapsed());
     }
     let refused = until("the old consumer is told", Duration::from_secs(10), async || {
         match consumer.poll(Duration::from_secs(1)).await {
@@ -52,18 +49,18 @@ async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
             Err(error) => Ok(error),
         }
     });
-    let (refused, _) = refused.await;
+    let refused = refused.await;
     assert_eq!(refused.code(), Some(ErrorCode::TopicDeleted), "{refused}");
     assert!(consume_all(&client, &recreated).await.is_empty());
 
-    let ((), took) = until("the deleted replicas' directories are gone", GONE_MAX, async || {
-        match of_topic.iter().flatten().find(|directory| directory.exists()) {
+    until("the deleted replicas' directories are gone", GONE_MAX, async || {
+        let left: Vec<_> = cluster.nodes.iter().flat_map(Node::replica_directories).collect();
+        match of_topic.iter().flatten().find(|directory| left.contains(directory)) {
             None => Ok(()),
             Some(directory) => Err(format!("{} is there", directory.display())),
         }
     })
     .await;
-    crate::show("the directories of the deleted replicas are gone", took);
     let producer = client.producer(&recreated).partition(Some(0)).build().await.unwrap();
     assert_eq!(producer.send(record("new")).await.unwrap().await.unwrap().offset, 0);
     assert_eq!(consume_all(&client, &recreated).await.len(), 1);
@@ -71,8 +68,7 @@ async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_down_during_a_deletion_deletes_its_replicas_when_it_returns() {
-    let _alone = alone().await;
-    let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let before = cluster.nodes[1].replica_directories();
     let topic = cluster.create_topic(&client, "orders", 2).await;
@@ -96,8 +92,7 @@ async fn a_node_that_was_down_during_a_deletion_deletes_its_replicas_when_it_ret
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_that_is_deleted_while_its_replicas_are_made_leaves_nothing() {
-    let _alone = alone().await;
-    let cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let before: Vec<_> = cluster.nodes.iter().map(|node| node.replica_directories()).collect();
     let topic: TopicName = "many".parse().unwrap();

@@ -5,16 +5,15 @@
 use std::time::{Duration, Instant};
 
 use quorate::{Client, Departure, MoveState, NodeId, TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Reader, Writers, alone, connect, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, Reader, Writers, assert_exactly_once, connect, until};
 use quorate_metadata::MoveStep;
 
-use crate::{assert_exactly_once, show};
+use crate::{WITHIN, wait_until_idle};
 
 const PARTITIONS: u32 = 24;
 /// The number of times that a test may retry if the leader died too late for the step.
 const ATTEMPTS: u32 = 5;
 const LOOK_INTERVAL: Duration = Duration::from_millis(3);
-const WITHIN: Duration = Duration::from_secs(60);
 
 macro_rules! killed_while {
     ($($step:ident: $name:ident,)*) => {
@@ -72,15 +71,13 @@ async fn kill_at(cluster: &mut Cluster, step: MoveStep) -> Option<(bool, usize)>
     }
     cluster.nodes[victim].kill_9();
     let left = at_step(&others, step).await;
-    println!("killed node {} with {left} moves {step:?}", victim + 1);
     Some((left > 0, victim))
 }
 
 async fn the_metadata_leader_is_killed_during(step: MoveStep) {
-    let _alone = alone().await;
     // A low speed, so that moves stay at each step for a moment.
     let settings = [("QUORATE_RAFT__CATCH_UP_BYTES_PER_SECOND", "1MiB")];
-    let mut cluster = Cluster::start_with(NodeKind::Shipped, 4, &settings).await;
+    let mut cluster = Cluster::start_with(NodeKind::Simulated, 4, &settings).await;
     let client = cluster.client().await;
     let topic: TopicName = "orders".parse().unwrap();
     let config = TopicConfig { partitions: PARTITIONS, replication_factor: 3, ..TopicConfig::default() };
@@ -95,7 +92,7 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     .await;
     let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
     let reader = Reader::start(&cluster, &topic).await;
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 10).await;
+    writers.wait_for_progress().await;
 
     let mut stays = false;
     for attempt in 1.. {
@@ -108,8 +105,8 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
                 other => Err(format!("{other:?}")),
             })
             .await;
-            let cli = cluster.cli();
-            let cancel = tokio::spawn(async move { cli.run(&["node", "remove", "4", "--cancel"], b"").await });
+            let canceling = cluster.client().await;
+            let cancel = tokio::spawn(async move { canceling.remove_node(NodeId(4), None).await });
             stays = true;
             let killed = kill_at(&mut cluster, step).await;
             drop(cancel.await);
@@ -125,15 +122,10 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     }
     // The response to the cancellation may have been lost with its node.
     if stays {
-        cluster.cli().ok(&["node", "remove", "4", "--cancel"], b"").await;
+        client.remove_node(NodeId(4), None).await.unwrap();
     }
-    let ((), took) = until("nothing is left to do", WITHIN, async || match client.tasks().await {
-        Ok(tasks) if tasks.moves.is_empty() && tasks.leaving.is_empty() => Ok(()),
-        other => Err(format!("{other:?}")),
-    })
-    .await;
-    show("nothing is left to do", took);
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 10).await;
+    wait_until_idle(&client).await;
+    writers.wait_for_progress().await;
     let nodes: Vec<u64> = client.cluster_info().await.unwrap().nodes.iter().map(|node| node.id.0).collect();
     assert_eq!(nodes, if stays { vec![1, 2, 3, 4] } else { vec![1, 2, 3] });
     let partitions = client.topic(&topic).await.unwrap().partitions;

@@ -1,44 +1,41 @@
 //! A node is drained for maintenance and leads again afterwards.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{Client, NodeId, NodeInfo, ProducerRecord, Record, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, alone, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once, until};
 use quorate_faulty_vfs::SplitMix64;
 
-use crate::{assert_exactly_once, busiest_leader, show};
+use crate::{WITHIN, busiest_leader, wait_for_no_conditions};
 
 const PARTITIONS: u32 = 6;
-/// Timeout for leadership to be balanced. The cluster waits for some calm seconds first.
-const EVEN_WITHIN: Duration = Duration::from_secs(60);
 
 async fn nodes(client: &Client) -> (Vec<NodeInfo>, Option<NodeId>) {
     let info = client.cluster_info().await.unwrap();
     (info.nodes, info.metadata_leader)
 }
 
+/// Returns a drained node if it leads neither a partition nor the metadata.
+async fn leads_nothing(client: &Client, id: NodeId) -> Result<NodeInfo, String> {
+    let (nodes, metadata_leader) = nodes(client).await;
+    let node = nodes.into_iter().find(|node| node.id == id).unwrap();
+    let nothing = node.drained && node.leader_count == 0 && metadata_leader != Some(id);
+    if nothing { Ok(node) } else { Err(format!("{node:?}, the metadata is led by {metadata_leader:?}")) }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drained_node_leads_nothing_until_it_is_undrained() {
-    let _alone = alone().await;
-    let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
     let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 50).await;
+    writers.wait_for_progress().await;
     let victim = busiest_leader(&client, &topic).await;
     let id = NodeId(victim as u64 + 1);
-    let number = id.to_string();
 
-    let said = cluster.cli().ok(&["node", "drain", &number], b"").await;
-    assert!(String::from_utf8(said).unwrap().contains("is drained and will not be a leader"));
-    let leads_nothing = async || {
-        let (nodes, metadata_leader) = nodes(&client).await;
-        let node = nodes.iter().find(|node| node.id == id).unwrap().clone();
-        let nothing = node.drained && node.leader_count == 0 && metadata_leader != Some(id);
-        if nothing { Ok(node) } else { Err(format!("{node:?}, the metadata is led by {metadata_leader:?}")) }
-    };
-    leads_nothing().await.unwrap();
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 50).await;
+    client.drain_node(id, true).await.unwrap();
+    until("the node leads nothing", WITHIN, async || leads_nothing(&client, id).await).await;
+    writers.wait_for_progress().await;
 
     cluster.nodes[victim].stop().await;
     cluster.nodes[victim].settings.push(("QUORATE_RACK".to_owned(), "cellar".to_owned()));
@@ -46,24 +43,23 @@ async fn a_drained_node_leads_nothing_until_it_is_undrained() {
     cluster.wait_until_up().await;
     // The node reports its address and rack a moment after it is up.
     let in_its_rack = async || {
-        let node = leads_nothing().await?;
+        let node = leads_nothing(&client, id).await?;
         let rack = node.rack.map(|rack| rack.to_string());
         if rack.as_deref() == Some("cellar") { Ok(()) } else { Err(format!("its rack is {rack:?}")) }
     };
-    until("the node leads nothing and is in its rack after its restart", EVEN_WITHIN, in_its_rack).await;
+    until("the node leads nothing and is in its rack after its restart", WITHIN, in_its_rack).await;
 
-    cluster.cli().ok(&["node", "undrain", &number], b"").await;
+    client.drain_node(id, false).await.unwrap();
     let even = async || {
         let (nodes, _) = nodes(&client).await;
         let leads: Vec<u32> = nodes.iter().map(|node| node.leader_count).collect();
         if leads == [2, 2, 2] { Ok(()) } else { Err(format!("{leads:?}")) }
     };
-    let ((), took) = until("all nodes lead alike", EVEN_WITHIN, even).await;
-    show("all nodes lead alike after one was undrained", took);
+    until("all nodes lead alike", WITHIN, even).await;
     let journal = writers.stop().await;
     assert_exactly_once("after a drain, a restart and its end", &cluster, &topic, &journal).await;
 
-    let said = cluster.cli().refused(1, &["node", "drain", "9"], b"").await;
+    let said = client.drain_node(NodeId(9), true).await.unwrap_err().to_string();
     assert!(said.contains("node 9 is not registered"), "{said}");
 }
 
@@ -84,10 +80,9 @@ async fn lags(client: &Client, topic: &TopicName, node: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_goes_past_what_lags_and_says_what_it_waits_for() {
-    let _alone = alone().await;
     // Node 3 misses some records and catches up slowly.
     let settings = [("QUORATE_RAFT__CATCH_UP_BYTES_PER_SECOND", "768KiB"), ("QUORATE_LOG__TAIL_CACHE_BYTES", "4MiB")];
-    let mut cluster = Cluster::start_with(NodeKind::Shipped, 3, &settings).await;
+    let mut cluster = Cluster::start_with(NodeKind::Simulated, 3, &settings).await;
     let topic = cluster.create_topic(&cluster.client().await, "orders", PARTITIONS).await;
     cluster.nodes[2].kill_9();
     let client = cluster.client().await;
@@ -102,14 +97,15 @@ async fn a_drain_goes_past_what_lags_and_says_what_it_waits_for() {
     cluster.wait_until_up().await;
 
     // Partitions that node 2 can lead do not wait for node 3.
-    cluster.cli().ok(&["node", "drain", "1", "--wait", "20s"], b"").await;
+    client.drain_node(NodeId(1), true).await.unwrap();
+    until("node 1 leads nothing", WITHIN, async || leads_nothing(&client, NodeId(1)).await).await;
     assert!(lags(&client, &topic, 3).await, "it was to lag all the while");
     assert_eq!(leaders(&client, &topic).await.unwrap(), [2; PARTITIONS as usize]);
 
     // Now no other node can take over.
     cluster.nodes[0].kill_9();
     let client = cluster.client().await;
-    cluster.cli().ok(&["node", "drain", "2", "--wait", "0s"], b"").await;
+    client.drain_node(NodeId(2), true).await.unwrap();
     let told = async || {
         let conditions = client.conditions().await.map_err(|error| error.to_string())?;
         match conditions.iter().find(|condition| condition.kind == "still_leads" && condition.node == NodeId(2)) {
@@ -118,15 +114,10 @@ async fn a_drain_goes_past_what_lags_and_says_what_it_waits_for() {
         }
     };
     until("it says what it waits for", Duration::from_secs(10), told).await;
-    let ((), took) = until("node 3 leads all", EVEN_WITHIN, async || match leaders(&client, &topic).await? {
+    until("node 3 leads all", WITHIN, async || match leaders(&client, &topic).await? {
         leaders if leaders == [3; PARTITIONS as usize] => Ok(()),
         leaders => Err(format!("{leaders:?}")),
     })
     .await;
-    show("a drained node has handed over what had lagged", took);
-    until("nothing is left to be told", Duration::from_secs(10), async || match client.conditions().await {
-        Ok(conditions) if conditions.is_empty() => Ok(()),
-        other => Err(format!("{other:?}")),
-    })
-    .await;
+    wait_for_no_conditions(&client).await;
 }

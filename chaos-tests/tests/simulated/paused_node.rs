@@ -6,18 +6,14 @@ use std::{
 };
 
 use quorate::{Client, NodeId, PartitionInfo, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, alone, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once, until};
 use tokio::time::sleep;
 
-use crate::{assert_exactly_once, busiest_leader, show};
+use crate::{WITHIN, busiest_leader};
 
 const PARTITIONS: u32 = 12;
-/// Timeout until every node leads the partitions for which it is preferred. The cluster waits for some calm seconds
-/// before it moves leadership.
-const SPREAD_WITHIN: Duration = Duration::from_secs(60);
 /// Long enough for the node to be suspected, but too short for it to count as down.
 const PAUSED: Duration = Duration::from_secs(1);
-const LED_WITHIN: Duration = Duration::from_secs(30);
 /// For `WATCHED`, the test checks that the paused node disturbs no others.
 const WATCHED: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,7 +38,7 @@ async fn all_led(client: &Client, topic: &TopicName) -> Leaders {
         let leaders = leaders(&partitions);
         if leaders.len() == PARTITIONS as usize { Ok(leaders) } else { Err(format!("{partitions:?}")) }
     };
-    until("all partitions have a leader", LED_WITHIN, all_led).await.0
+    until("all partitions have a leader", WITHIN, all_led).await
 }
 
 /// Checks that partitions which the paused node did not lead still have the same leader and leader epoch.
@@ -64,39 +60,33 @@ async fn settled(client: &Client, topic: &TopicName) -> Leaders {
         let even = (1..=3).all(|node| leads(node) == PARTITIONS as usize / 3);
         if even && partitions.iter().all(preferred) { Ok(leaders(&partitions)) } else { Err(format!("{partitions:?}")) }
     };
-    until("every node leads what it is preferred for", SPREAD_WITHIN, spread).await.0
+    until("every node leads what it is preferred for", WITHIN, spread).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_of_one_node_changes_the_leaders_of_its_own_partitions_only() {
-    let _alone = alone().await;
-    let cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
     let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 30).await;
+    writers.wait_for_progress().await;
     let before = settled(&client, &topic).await;
     let victim = busiest_leader(&client, &topic).await;
     let paused = NodeId(victim as u64 + 1);
 
+    writers.burst().await;
     cluster.nodes[victim].pause();
     sleep(PAUSED).await;
     cluster.nodes[victim].resume();
-    let resumed = Instant::now();
-    let went_on = writers.wait_for_acknowledged(resumed, PARTITIONS, 30).await;
-    show("30 records acknowledged on every partition after a node was paused", went_on);
+    writers.wait_for_progress().await;
     assert_undisturbed(&before, paused, &all_led(&client, &topic).await);
     let watched = Instant::now();
     while watched.elapsed() < WATCHED {
         assert_undisturbed(&before, paused, &leaders(&partitions(&client, &topic).await.unwrap()));
         sleep(LOOK_INTERVAL).await;
     }
-    let now = all_led(&client, &topic).await;
-    assert_undisturbed(&before, paused, &now);
-    let changed = before.iter().filter(|(partition, leader)| now.get(partition) != Some(leader)).count();
-    println!("{changed} of {PARTITIONS} partitions have another leader or leader epoch after node {paused} was paused");
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 30).await;
+    assert_undisturbed(&before, paused, &all_led(&client, &topic).await);
+    writers.wait_for_progress().await;
     let journal = writers.stop().await;
-    println!("longest gap between acknowledgements, by partition: {:.2?}", journal.longest_gaps(PARTITIONS));
     assert_exactly_once("after a pause", &cluster, &topic, &journal).await;
 }

@@ -1,14 +1,11 @@
 //! Nodes of an older and a newer build in one cluster: the common metadata level rises when the last node is upgraded.
 
-use std::time::{Duration, Instant};
-
 use quorate::Client;
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, alone, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once, until, wait_until_healthy};
 
-use crate::{assert_exactly_once, show, wait_until_healthy};
+use crate::WITHIN;
 
 const PARTITIONS: u32 = 6;
-const WITHIN: Duration = Duration::from_secs(30);
 /// The highest metadata level that this build understands.
 const LEVEL: u32 = 7;
 /// Makes a node claim to understand one more metadata level and one more peer protocol version than this build does.
@@ -23,14 +20,12 @@ async fn wait_for_level(client: &Client, wanted: u32) {
         level if level == wanted => Ok(()),
         level => Err(format!("level {level}")),
     };
-    let ((), took) = until("the level rises", WITHIN, risen).await;
-    show("the level has risen", took);
+    until("the level rises", WITHIN, risen).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn older_and_newer_nodes_work_together_and_there_is_no_way_back() {
-    let _alone = alone().await;
-    let mut cluster = Cluster::start(NodeKind::PowerLoss, 3).await;
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     wait_for_level(&client, LEVEL).await;
     let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
@@ -42,7 +37,7 @@ async fn older_and_newer_nodes_work_together_and_there_is_no_way_back() {
         cluster.nodes[node].settings.push((LATER.0.to_owned(), LATER.1.to_owned()));
         cluster.nodes[node].start();
         cluster.wait_until_up().await;
-        writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 30).await;
+        writers.wait_for_progress().await;
     }
     wait_for_level(&client, LEVEL + 1).await;
     wait_until_healthy(&client).await;
@@ -59,7 +54,7 @@ async fn older_and_newer_nodes_work_together_and_there_is_no_way_back() {
     cluster.nodes[2].settings = newer;
     cluster.nodes[2].start();
     cluster.wait_until_up().await;
-    writers.wait_for_acknowledged(Instant::now(), PARTITIONS, 30).await;
+    writers.wait_for_progress().await;
     let journal = writers.stop().await;
     assert_exactly_once("afterwards", &cluster, &topic, &journal).await;
 }

@@ -1,0 +1,72 @@
+//! Scenarios with whole clusters in one process and in virtual time: nodes fail, restart, join and leave under load.
+//!
+//! Behavior that needs real processes or the command line is tested in `../process/`.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+mod drain;
+mod groups;
+mod hand_over;
+mod held_sync;
+mod leader_loss;
+mod membership;
+mod metadata_log;
+mod missing_node;
+mod move_steps;
+mod paused_node;
+mod power_cycle;
+mod rebalance;
+mod recovery;
+mod replica_log;
+mod retention;
+mod rolling_restart;
+mod short_producers;
+mod topic_deletion;
+mod upgrade;
+
+use std::time::Duration;
+
+use quorate::{Client, NodeId, NodeState, TopicName};
+use quorate_chaos_tests::harness::{NodeKind, until};
+
+/// The nodes of `power_cycle`, which `../process/` runs too.
+const NODE_KIND: NodeKind = NodeKind::Simulated;
+/// The timeout of a wait. The cluster waits for several seconds before it moves replicas or leadership.
+const WITHIN: Duration = Duration::from_secs(60);
+
+/// The index of the node that leads most partitions of the topic.
+async fn busiest_leader(client: &Client, topic: &TopicName) -> usize {
+    let partitions = client.topic(topic).await.unwrap().partitions;
+    let leads = |node: &u64| partitions.iter().filter(|partition| partition.leader == Some(NodeId(*node))).count();
+    let busiest = (1..=3).max_by_key(leads).unwrap();
+    assert!(leads(&busiest) > 0, "{partitions:?}");
+    busiest as usize - 1
+}
+
+/// Waits until the cluster reports a node in this state.
+async fn wait_for_state(client: &Client, id: u64, state: NodeState) {
+    let reported = async || {
+        let nodes = client.cluster_info().await.map_err(|error| error.to_string())?.nodes;
+        let is_reported = nodes.iter().any(|node| node.id.0 == id && node.state == state);
+        if is_reported { Ok(()) } else { Err(format!("{nodes:?}")) }
+    };
+    until(&format!("node {id} is {state:?}"), WITHIN, reported).await;
+}
+
+/// Waits until no reassignment, removal or rebalance is in progress.
+async fn wait_until_idle(client: &Client) {
+    let idle = async || match client.tasks().await {
+        Ok(tasks) if tasks.moves.is_empty() && tasks.leaving.is_empty() && !tasks.evening => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until("all tasks have finished", WITHIN, idle).await;
+}
+
+/// Waits until no node reports a condition.
+async fn wait_for_no_conditions(client: &Client) {
+    let none = async || match client.conditions().await {
+        Ok(conditions) if conditions.is_empty() => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until("no node reports a condition", WITHIN, none).await;
+}
