@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::{Client, ClusterInfo, NodeId, TopicInfo};
+use quorate::{Client, ClusterInfo, PartitionInfo};
 
 use super::operator::{Operator, TASKS_MAX, failed};
 use crate::harness::eventually;
@@ -52,7 +52,10 @@ impl Operator<'_> {
     pub(super) async fn balance(&self) -> Result<(), String> {
         self.client.rebalance().await.map_err(failed)?;
         self.wait_until_replicas_balanced(1).await?;
-        let balanced = async || leaders_balanced(&self.client.topics().await.map_err(failed)?);
+        let balanced = async || {
+let topics = self.client.topics().await.map_err(failed)?;
+leaders_balanced(topics.iter().flat_map(|topic| &topic.partitions))
+};
         let balanced = self.wait_until("each node leads its share", balanced).await;
         balanced.map_err(|why| format!("leaders are not balanced: {why}"))
     }
@@ -60,16 +63,13 @@ impl Operator<'_> {
 
 /// Checks that leaders are as balanced as the placement allows: no chain of leadership transfers leads from a node to one
 /// that leads at least two partitions fewer.
-fn leaders_balanced(topics: &[TopicInfo]) -> Result<(), String> {
-    let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
-    let mut successors: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
-    for topic in topics {
-        for partition in &topic.partitions {
-            let leaderless = || format!("{} partition {} has no leader", topic.name, partition.index);
-            let leader = partition.leader.ok_or_else(leaderless)?;
-            *counts.entry(leader).or_default() += 1;
-            successors.entry(leader).or_default().extend(partition.replicas.iter().map(|replica| replica.node));
-        }
+fn leaders_balanced<'a>(partitions: impl Iterator<Item = &'a PartitionInfo>) -> Result<(), String> {
+    let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+    let mut successors: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
+    for partition in partitions {
+        let leader = partition.leader.ok_or_else(|| format!("a partition has no leader: {partition:?}"))?.0;
+        *counts.entry(leader).or_default() += 1;
+        successors.entry(leader).or_default().extend(partition.replicas.iter().map(|replica| replica.node.0));
     }
     for (node, count) in &counts {
         let mut reached = BTreeSet::from([*node]);
@@ -82,4 +82,41 @@ fn leaders_balanced(topics: &[TopicInfo]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate::{NodeId, ReplicaId, ReplicaInfo, ReplicaRole};
+
+    use super::*;
+
+    /// The first node of each partition leads it.
+    fn is_balanced(placement: &[&[u64]]) -> bool {
+        let replica = |node: &u64| ReplicaInfo {
+            id: ReplicaId(0),
+            node: NodeId(*node),
+            role: ReplicaRole::Follower,
+            log_start_offset: 0,
+            log_end_offset: 0,
+            log_bytes: 0,
+            detail: None,
+        };
+        let partition = |nodes: &&[u64]| PartitionInfo {
+            index: 0,
+            leader: nodes.first().copied().map(NodeId),
+            leader_epoch: 1,
+            high_watermark: 0,
+            replicas: nodes.iter().map(replica).collect(),
+        };
+        leaders_balanced(Vec::from_iter(placement.iter().map(partition)).iter()).is_ok()
+    }
+
+    #[test]
+    fn leaders_are_balanced_unless_a_chain_of_transfers_improves_them() {
+        assert!(is_balanced(&[&[1, 2], &[2, 1], &[1, 2]]));
+        assert!(!is_balanced(&[&[1, 2], &[1, 2]]));
+        assert!(is_balanced(&[&[1], &[1], &[1], &[2, 1]]), "no other node can lead these partitions");
+        assert!(!is_balanced(&[&[1, 2], &[1, 2], &[2, 3]]), "node 3 can take over from node 2, and that from node 1");
+        assert!(!is_balanced(&[&[]]), "a partition has no leader");
+    }
 }
