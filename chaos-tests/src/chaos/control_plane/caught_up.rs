@@ -10,7 +10,7 @@ impl Operator<'_> {
     pub(super) async fn replace_in_empty_cluster(&mut self) -> Result<(), String> {
         let lost = self.any_node();
         self.replace(lost).await?;
-        self.slow_down(60, 300)?;
+        self.slow_down(30, 150)?;
         self.stop_any_node().await
     }
 
@@ -41,10 +41,13 @@ impl Operator<'_> {
 
     /// Stops a node as soon as all have caught up, and checks that the others keep working.
     async fn stop_any_node(&mut self) -> Result<(), String> {
+        // The metadata leader is the node whose loss interrupts the most.
+        let leader = self.client.cluster_info().await.map_err(failed)?.metadata_leader.map(|leader| leader.0);
+        let leader = leader.filter(|leader| self.members.contains(leader) && self.random.chance(2, 3));
+        let stopped = leader.unwrap_or_else(|| self.any_node());
         for number in &self.members {
             as_soon_as("all nodes have caught up", async || self.probe(*number, "/readyz?caught-up").await).await?;
         }
-        let stopped = self.any_node();
         self.stop(stopped).await?;
         self.speed_up()?;
         let works = async {

@@ -53,9 +53,9 @@ impl Operator<'_> {
         self.client.rebalance().await.map_err(failed)?;
         self.wait_until_replicas_balanced(1).await?;
         let balanced = async || {
-let topics = self.client.topics().await.map_err(failed)?;
-leaders_balanced(topics.iter().flat_map(|topic| &topic.partitions))
-};
+            let topics = self.client.topics().await.map_err(failed)?;
+            leaders_balanced(topics.iter().flat_map(|topic| &topic.partitions))
+        };
         let balanced = self.wait_until("each node leads its share", balanced).await;
         balanced.map_err(|why| format!("leaders are not balanced: {why}"))
     }
