@@ -79,9 +79,8 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     nemeses.sort_unstable();
     nemeses.dedup();
 
-    // KAFKA: use `&[Kafka], &[Quorate, Kafka]` as the last two choices once the client has landed.
-    use ClientKind::Quorate;
-    let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Quorate], &[Quorate], &[Quorate]]);
+    use ClientKind::{Kafka, Quorate};
+    let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Quorate], &[Kafka], &[Quorate, Kafka]]);
     let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
 
     let settings = [
