@@ -3,11 +3,16 @@
 use std::{
     fs,
     path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
 use futures::{FutureExt, future::BoxFuture};
 use quorate::{NodeId, Position, ProducerRecord, Record, TopicConfig, TopicName};
+use quorate_faulty_vfs::{Fault, Filter, OperationKind};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{
@@ -317,4 +322,24 @@ async fn a_partition_that_takes_nothing_holds_up_no_other_one_of_its_connection(
     assert!(retried.contains(&codes(&waited)[0]), "{waited:?}");
     assert_eq!(codes(&client.receive::<ProduceResponse>(&behind).await), [ErrorCode::NONE]);
     client.call(1, &MetadataRequest::default()).await;
+}
+
+/// The node runs on the thread of the test, so that the subscriber sees its errors. Each attempt logs one.
+#[tokio::test]
+async fn a_node_with_a_broken_disk_pauses_between_attempts_to_reserve_producer_ids() {
+    let errors = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&errors);
+    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR).with_writer(move || {
+        counted.fetch_add(1, Relaxed);
+        std::io::sink()
+    });
+    let _subscribed = tracing::subscriber::set_default(subscriber.finish());
+    let server = Server::start().await;
+    let mut client = server.with_topic("orders", 1).await;
+    server.disk.inject(Filter::on(OperationKind::Write), Fault::Broken);
+    let response = client.call(4, &InitProducerIdRequest::default()).await;
+    assert_eq!(response.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    let errors = errors.load(Relaxed);
+    assert!((1..1_000).contains(&errors), "the node logged {errors} errors");
+    server.stop().await;
 }

@@ -100,8 +100,9 @@ impl Member {
                     *ids = first.0..first.0 + u64::from(PRODUCER_IDS_RESERVED);
                 }
                 Ok((reply, _)) => return Err(ExecuteError::Unknown(format!("unexpected reply {reply:?}"))),
-                // Retrying is safe: ids reserved by a command whose response was lost are never used.
-                Err(ExecuteError::Unknown(_)) if Instant::now() < deadline => {}
+                // Retrying is safe: ids reserved by a command whose response was lost are never used. A leader
+                // whose replica has stopped fails at once, so the retry needs a pause.
+                Err(ExecuteError::Unknown(_)) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
                 Err(error) => return Err(error),
             }
         }
