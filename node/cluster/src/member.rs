@@ -157,21 +157,24 @@ impl Member {
         nodes
     }
 
-    /// Returns [`Member::responsive_nodes`] after giving unresponsive nodes time to respond. A node that has just
-    /// started counts as unresponsive until the next ping, and would permanently miss its share of a new topic.
+    /// Like [`Member::responsive_nodes`], but gives unresponsive nodes time to respond. A node that has just started
+    /// counts as unresponsive until the next ping and as down until the next poll, and would permanently miss its share
+    /// of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
         #[cfg(feature = "planted-bugs")]
         if quorate_planted_bugs::PlantedBug::PlacementSkipsNewNode.is_planted() {
             return self.responsive_nodes();
         }
-        let deadline = Instant::now() + MISSED_WAIT;
-        loop {
-            let answering = self.responsive_nodes();
-            if answering.len() >= self.live_nodes().len() || Instant::now() >= deadline {
-                return answering;
-            }
+        let began = Instant::now();
+        let mut nodes = [self.live_nodes(), self.detector.expected(began)].concat();
+        nodes.sort_unstable();
+        nodes.dedup();
+        let is_missed = |node: &NodeId| self.detector.misses(*node, Instant::now());
+        while nodes.iter().any(is_missed) && began.elapsed() < MISSED_WAIT {
             tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }
+        nodes.retain(|node| !is_missed(node));
+        nodes
     }
 
     /// Stops this node if the other nodes credibly report that it was removed.

@@ -172,3 +172,26 @@ async fn a_node_that_has_just_started_does_not_say_that_nothing_moves() {
     cluster.restart(2).await.unwrap();
     until("it tells its tasks", async || client.tasks().await.map_err(|error| error.to_string())).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_just_restarted_gets_its_share_of_a_new_topic_however_long_it_was_down() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    let address = client.cluster_info().await.unwrap().nodes[2].client_address.to_string();
+    // Before, while and after the others begin to count it as down.
+    for down_ms in [300, 900, 1_600, 1_900, 3_000] {
+        cluster.kill(3).unwrap();
+        tokio::time::sleep(Duration::from_millis(down_ms)).await;
+        let create = async {
+            Client::connect(&address).await.unwrap();
+            let config = TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() };
+            client.create_topic(&orders(), config).await.unwrap()
+        };
+        let (restarted, topic) = tokio::join!(cluster.restart(3), create);
+        restarted.unwrap();
+        let mut nodes: Vec<u64> = topic.partitions.iter().map(|partition| partition.replicas[0].node.0).collect();
+        nodes.sort_unstable();
+        assert_eq!(nodes, [1, 2, 3], "after {down_ms} ms");
+        client.delete_topic(&orders()).await.unwrap();
+    }
+}

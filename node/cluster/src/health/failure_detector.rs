@@ -34,6 +34,8 @@ const PING_OVERDUE: Duration = Duration::from_millis(220);
 const PINGS_MAX: u32 = 5;
 /// The time for which another node's list of suspects remains valid.
 const REPORT_AGE_MAX: Duration = Duration::from_millis(400);
+/// The time for which a node that has opened a connection is expected to respond to pings.
+const EXPECTED_FOR: Duration = Duration::from_secs(2);
 /// The number of responses after which a suspected node is trusted again.
 const TRUSTED_AFTER: u32 = 4;
 
@@ -44,6 +46,8 @@ struct Peer {
     responded: Instant,
     /// The time at which it last pinged this node.
     pinged: Instant,
+    /// The time at which it last opened a connection to this node.
+    connected: Option<Instant>,
     /// The number of responses since it was suspected.
     responses: u32,
     /// The number of in-flight pings.
@@ -74,6 +78,7 @@ impl Peer {
         Self {
             responded: now,
             pinged: now,
+            connected: None,
             responses: 0,
             waiting: 0,
             refused_pings: 0,
@@ -119,6 +124,19 @@ impl FailureDetector {
             peer.doubted = true;
             self.ping_now.notify_one();
         }
+    }
+
+    /// Records that a node has opened a connection to this one, as it does when it starts.
+    pub(crate) fn hear_connection(&self, node: NodeId, now: Instant) {
+        if let Some(peer) = self.peers().get_mut(&node) {
+            peer.connected = Some(now);
+        }
+    }
+
+    /// Returns the nodes that have just opened a connection. They are running, even if they still count as down.
+    pub(crate) fn expected(&self, now: Instant) -> Vec<NodeId> {
+        let is_expected = |peer: &Peer| peer.connected.is_some_and(|at| now.duration_since(at) < EXPECTED_FOR);
+        self.peers().iter().filter(|(_, peer)| is_expected(peer)).map(|(node, _)| *node).collect()
     }
 
     /// Returns true if a node is silent, or has not responded since one of its connections broke. This is known seconds

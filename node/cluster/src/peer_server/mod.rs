@@ -121,6 +121,13 @@ impl PeerServer {
         let (cluster, secured) = (self.cluster.clone(), link.secured);
         // Forwarded clients have their own slots: there may be many, and nodes must still be able to connect.
         let _slot = (purpose != Purpose::Client).then_some(slot);
+        if purpose == Purpose::Rpc
+            && !is_join_only
+            && let (Some(member), Some(node)) = (cluster.member(), from.node)
+        {
+            member.rpc.end_backoff(node);
+            member.detector.hear_connection(node, Instant::now());
+        }
         let serve = async {
             match purpose {
                 Purpose::Rpc => self.rpc(link.stream, is_join_only).await,

@@ -130,6 +130,15 @@ impl RpcPool {
         }
     }
 
+    /// Ends the backoff for a node that is known to be running.
+    pub(crate) fn end_backoff(&self, node: NodeId) {
+        let slot = self.slots.lock().get(&node).cloned();
+        // A locked slot is being connected already.
+        if let Some(mut slot) = slot.as_ref().and_then(|slot| slot.try_lock().ok()) {
+            slot.backoff.succeeded();
+        }
+    }
+
     /// Replaces a plaintext connection with TLS. In-flight requests complete on the old connection. New requests are
     /// not blocked during the attempt, because TLS may not get through.
     pub(super) async fn secure(&self, node: NodeId, address: &Address) -> Result<(), ConnectError> {
