@@ -12,10 +12,7 @@ use super::{
     options::TOPICS,
     workload::{Workload, groups},
 };
-use crate::{
-    harness::eventually,
-    history::{ClientKind, Recorder},
-};
+use crate::{harness::eventually, history::Recorder};
 
 /// The number of writes that every partition must acknowledge before faults begin, and again after they have ended.
 const WARM_WRITES: u64 = 20;
@@ -38,11 +35,10 @@ pub(super) async fn recovered(
 ) -> Recovery {
     let deleted = workload.topics_deleted();
     // The first topic may have been created before the faults ended, so a second one must be deleted, too.
-    let topics = async || match workload.topics_deleted() - deleted {
-        0 | 1 => Err("none has been since the faults ended".to_owned()),
+    let topics = async || match workload.topics_deleted().zip(deleted) {
+        Some((now, before)) if now < before + 2 => Err("none has been since the faults ended".to_owned()),
         _ => Ok(()),
     };
-    let topics = async || if workload.has(ClientKind::Quorate) { topics().await } else { Ok(()) };
     let within = defects.heal_timeout();
     let (writable, caught_up, topics, kafka) = tokio::join!(
         writable(recorder, None, within),

@@ -167,7 +167,7 @@ async fn phases(
     facts.recovery = recovered(&client, &workload, recorder, defects).await;
     control_plane.after_faults(cluster, recorder, &damaged).await?;
     workload.stop_sending().await;
-    facts.topics_deleted = workload.topics_deleted();
+    facts.topics_deleted = workload.topics_deleted().unwrap_or_default();
     facts.group_at_end_after = read_to_the_end(&client, &workload, recorder, defects).await;
     workload.stop_reading().await;
     control_plane.after_clients(cluster).await?;

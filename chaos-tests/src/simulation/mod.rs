@@ -1,6 +1,7 @@
 //! Chaos runs in virtual time. The seed determines the cluster, the clients, the faults and the schedule of all
 //! threads, so a failed run replays exactly.
 
+mod affinity;
 mod scenario;
 mod seed;
 

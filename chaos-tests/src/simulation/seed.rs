@@ -15,7 +15,11 @@ use quorate_testing::simulation::{Finished, minimize, run_scheduled};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Limits, scenario};
+use super::{
+    Limits,
+    affinity::{cpus, pin},
+    scenario,
+};
 use crate::chaos::nemesis::plan;
 
 /// The number of characters at the start of a defect, without digits, that identify its kind.
@@ -107,6 +111,11 @@ impl Simulator {
         command.envs(std::env::vars_os().filter(|(name, _)| name == "QUORATE_LOG_FILTER"));
         #[cfg(feature = "planted-bugs")]
         command.envs(std::env::vars_os().filter(|(name, _)| name == quorate_planted_bugs::VARIABLE));
+        // Larger caches of free blocks make `malloc` faster.
+        command.env(
+            "GLIBC_TUNABLES",
+            "glibc.malloc.tcache_count=500:glibc.malloc.trim_threshold=0x4000000:glibc.malloc.mmap_threshold=0x2000000",
+        );
         let process = run_scheduled(command.envs(self.variables.iter().cloned()), seed)?;
         let verdict =
             fs::read(directory.path().join("verdict.json")).ok().and_then(|text| serde_json::from_slice(&text).ok());
@@ -126,9 +135,13 @@ impl Simulator {
         let (seeds, (sender, results)) = (Mutex::new(seeds), mpsc::sync_channel(0));
         let next = || seeds.lock().unwrap_or_else(PoisonError::into_inner).next();
         thread::scope(|scope| {
-            for _ in 0..jobs.map_or(cpu_count, NonZero::get) {
-                let (sender, work) = (sender.clone(), &work);
-                scope.spawn(move || while next().is_some_and(|seed| sender.send((seed, work(seed))).is_ok()) {});
+            let cpus = cpus();
+            for job in 0..jobs.map_or(cpu_count, NonZero::get) {
+                let (sender, work, cpu) = (sender.clone(), &work, cpus.iter().cycle().nth(job).copied());
+                scope.spawn(move || {
+                    cpu.into_iter().for_each(pin);
+                    while next().is_some_and(|seed| sender.send((seed, work(seed))).is_ok()) {}
+                });
             }
             drop(sender);
             let _ = results.into_iter().try_for_each(|(seed, result)| {

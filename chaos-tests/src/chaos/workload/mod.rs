@@ -9,6 +9,7 @@ mod crashable;
 mod ends;
 pub(super) mod groups;
 mod kafka;
+mod mix;
 mod producers;
 
 use std::{
@@ -29,6 +30,7 @@ use tokio::{
 
 pub(super) use churn::CHURN_PARTITIONS_MAX;
 use groups::Group;
+use mix::Mix;
 pub(super) use producers::outcome;
 
 use super::{
@@ -146,7 +148,11 @@ pub(super) struct Workload {
     stop_reading: watch::Sender<bool>,
     producers: Vec<JoinHandle<()>>,
     readers: Vec<JoinHandle<()>>,
-    topics_deleted: Arc<AtomicU64>,
+    /// The consumers outside of groups, each with its topic.
+    consumers: Vec<(u32, u32)>,
+    groups: Vec<Group>,
+    /// Set if a client creates and deletes topics.
+    topics_deleted: Option<Arc<AtomicU64>>,
 }
 
 impl Workload {
@@ -161,12 +167,8 @@ impl Workload {
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
         let mut workload = Self::without_clients(defects);
-        workload.clients.push(ClientKind::Quorate);
         let start = Start { seed, servers, kafka: &KafkaServers::default(), recorder, defects };
-        for (number, delivery_timeout) in (0..).zip(producers::DELIVERY_TIMEOUTS) {
-            let process = start.process(number, &workload.stop_sending);
-            workload.producers.push(producers::start(process, true, delivery_timeout).await?);
-        }
+        workload.add_lasting_producers(&start, &mut Mix::new(seed, false)).await?;
         Ok(workload)
     }
 
@@ -183,14 +185,11 @@ impl Workload {
         let (clients, seed) = (&options.clients, options.seed);
         let (servers, kafka) = (&cluster.servers(), &cluster.kafka_servers());
         let start = Start { seed, servers, kafka, recorder, defects };
-        let mut workload = match clients.contains(&ClientKind::Quorate) {
-            true => {
-                let mut workload = Self::start_producers(seed, servers, recorder, defects).await?;
-                workload.add_quorate(&start).await?;
-                workload
-            }
-            false => Self::without_clients(defects),
-        };
+        let (mut workload, mut mix) = (Self::without_clients(defects), Mix::new(seed, options.simulated.is_some()));
+        if clients.contains(&ClientKind::Quorate) {
+            workload.add_lasting_producers(&start, &mut mix).await?;
+            workload.add_quorate(&start, &mut mix).await?;
+        }
         if options.simulated.as_ref().is_some_and(|simulated| simulated.has_bulk_writes) {
             workload.producers.push(producers::start_bulk(start.process(BULK, &workload.stop_sending)).await?);
         }
@@ -208,32 +207,53 @@ impl Workload {
             stop_reading: watch::Sender::new(false),
             producers: Vec::new(),
             readers: Vec::new(),
-            topics_deleted: Arc::default(),
+            consumers: Vec::new(),
+            groups: Vec::new(),
+            topics_deleted: None,
         }
     }
 
-    /// Starts the clients of Quorate that do not run yet.
-    async fn add_quorate(&mut self, start: &Start<'_>) -> Result<(), String> {
+    async fn add_lasting_producers(&mut self, start: &Start<'_>, mix: &mut Mix) -> Result<(), String> {
+        self.clients.push(ClientKind::Quorate);
+        for number in mix.some_of(producers::DELIVERY_TIMEOUTS.len() as u32) {
+            let (process, timeout) =
+                (start.process(number, &self.stop_sending), producers::DELIVERY_TIMEOUTS[number as usize]);
+            self.producers.push(producers::start(process, true, timeout).await?);
+        }
+        Ok(())
+    }
+
+    /// Starts the other clients of Quorate.
+    async fn add_quorate(&mut self, start: &Start<'_>, mix: &mut Mix) -> Result<(), String> {
         let sending = |number| start.process(number, &self.stop_sending);
         let reading = |number| start.process(number, &self.stop_reading);
-        for number in 0..PLAIN {
+        for number in (0..PLAIN).filter(|_| mix.has(6)) {
             self.producers.push(producers::start(sending(PLAIN_FROM + number), false, PLAIN_DELIVERY_TIMEOUT).await?);
         }
-        self.producers.push(producers::start_crashing(sending(CRASHING_FROM), CRASHING_DELIVERY_TIMEOUT));
-        for number in 0..CONDITIONAL {
+        if mix.has(5) {
+            self.producers.push(producers::start_crashing(sending(CRASHING_FROM), CRASHING_DELIVERY_TIMEOUT));
+        }
+        for number in (0..CONDITIONAL).filter(|_| mix.has(5)) {
             self.producers.push(conditional::start(sending(CONDITIONAL_FROM + number)).await?);
         }
-        self.producers.push(churn::start(sending(CHURN), Arc::clone(&self.topics_deleted)).await?);
-        for number in 0..MEMBERS {
-            self.readers.push(groups::start(reading(MEMBERS_FROM + NUMBERS_EACH * number)).await?);
+        if mix.has(4) {
+            let deleted = Arc::clone(self.topics_deleted.insert(Arc::default()));
+            self.producers.push(churn::start(sending(CHURN), deleted).await?);
         }
-        self.readers.push(groups::start_reader(reading(GROUP_READER), groups::GROUP).await?);
+        if mix.has(4) {
+            for number in 0..MEMBERS {
+                self.readers.push(groups::start(reading(MEMBERS_FROM + NUMBERS_EACH * number)).await?);
+            }
+            self.readers.push(groups::start_reader(reading(GROUP_READER), groups::GROUP).await?);
+            self.groups.push(groups::GROUP);
+        }
         for topic in 0..TOPICS.len() as u32 {
-            for (at, serve_from) in (0..).zip(CONSUMERS) {
+            for (at, serve_from) in (0..).zip(CONSUMERS).filter(|_| mix.has(4)) {
                 self.readers.push(consumers::start(reading(consumer(topic, at)), topic, serve_from).await?);
+                self.consumers.push((consumer(topic, at), topic));
             }
         }
-        for number in 0..END_READERS {
+        for number in (0..END_READERS).filter(|_| mix.has(3)) {
             self.readers.push(ends::start(reading(END_READERS_FROM + number)).await?);
         }
         Ok(())
@@ -246,6 +266,8 @@ impl Workload {
         self.readers.extend(kafka::start_readers(|number| start.process(number, &self.stop_reading))?);
         let reader = start.process(KAFKA_GROUP_READER, &self.stop_reading);
         self.readers.push(groups::start_reader(reader, kafka::GROUP).await?);
+        self.groups.push(kafka::GROUP);
+        self.consumers.extend((0..TOPICS.len() as u32).map(|topic| (kafka::consumer(topic), topic)));
         Ok(())
     }
 
@@ -256,32 +278,26 @@ impl Workload {
         join(&mut self.producers, longest + STOP_MAX, "a producer", &self.defects).await;
     }
 
-    /// The number of topics that were created, read back and deleted.
-    pub(super) fn topics_deleted(&self) -> u64 {
-        self.topics_deleted.load(Ordering::Relaxed)
+    /// The number of topics that were created, read back and deleted, if a client does that.
+    pub(super) fn topics_deleted(&self) -> Option<u64> {
+        self.topics_deleted.as_ref().map(|deleted| deleted.load(Ordering::Relaxed))
     }
 
     /// Returns true if there are clients of this kind.
-    pub(super) fn has(&self, clients: ClientKind) -> bool {
+    fn has(&self, clients: ClientKind) -> bool {
         self.clients.contains(&clients)
     }
 
     /// The consumers outside of groups, with the partitions that they read.
     pub(super) fn consumers(&self) -> impl Iterator<Item = (u32, PartitionKey)> {
-        let count = if self.has(ClientKind::Quorate) { CONSUMERS.len() as u32 } else { 0 };
-        let has_kafka = self.has(ClientKind::Kafka);
-        let of_topic = move |partition: PartitionKey| {
-            let of_quorate = (0..count).map(move |at| consumer(partition.topic, at));
-            let of_kafka = has_kafka.then(|| kafka::consumer(partition.topic));
-            of_quorate.chain(of_kafka).map(move |consumer| (consumer, partition))
-        };
-        partitions().flat_map(of_topic)
+        self.consumers
+            .iter()
+            .flat_map(|(consumer, topic)| partitions_of(*topic).map(|partition| (*consumer, partition)))
     }
 
     /// The groups with members.
     pub(super) fn groups(&self) -> impl Iterator<Item = Group> {
-        let groups = [(ClientKind::Quorate, groups::GROUP), (ClientKind::Kafka, kafka::GROUP)];
-        groups.into_iter().filter(|(clients, _)| self.has(*clients)).map(|(_, group)| group)
+        self.groups.iter().copied()
     }
 
     /// Kafka's producers that live as long as the run.

@@ -132,13 +132,13 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut deliveries = JoinSet::new();
     let mut number = 0;
-    loop {
+    // In turn, so that even a slow producer soon writes to every partition.
+    for &partition in partitions.iter().cycle().skip(random.below(partitions.len() as u64) as usize) {
         tokio::select! {
             _ = pace.tick() => {}
             _ = process.stopped.changed() => break,
         }
         while deliveries.try_join_next().is_some() {}
-        let partition = partitions[random.below(partitions.len() as u64) as usize];
         for _ in 0..=random.below(burst_max) {
             let value = match load {
                 Load::Mixed(_) => Value { process: process.number, number },
