@@ -146,7 +146,7 @@ impl ChaosCluster {
         shape.kind.program()?;
         let mut cluster = Self {
             nodes: Vec::new(),
-            links: Arc::new(Links::with_clients()),
+            links: Arc::new(Links::default()),
             router: (shape.network == Network::Namespaces).then(Router::start).transpose()?,
             proxies: BTreeMap::new(),
             endpoints: Vec::new(),

@@ -5,7 +5,7 @@ use std::{io, num::NonZero, ops::ControlFlow, path::PathBuf, process::ExitCode};
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use quorate_chaos_tests::{
     history::ClientKind,
-    simulation::{Limits, Run, Simulator, scenario},
+    simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
 use quorate_planted_bugs::{PlantedBug, VARIABLE};
 use serde::Serialize;
@@ -129,7 +129,7 @@ fn search(simulator: &Simulator, bug: PlantedBug, arguments: &Arguments) -> io::
 fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
     let seen = PlantedBug::ALL.into_iter().filter(|bug| is_seen_by(*bug, &arguments.clients));
     let bugs = if arguments.bug.is_empty() { seen.collect() } else { arguments.bug.clone() };
-    let limits = Limits { seconds: 60, clients: arguments.clients.clone(), ..Limits::default() };
+    let limits = Limits { seconds: SECONDS, clients: arguments.clients.clone(), ..Limits::default() };
     let (simulator, mut rows) = (simulator(limits, arguments.results.clone())?, Vec::new());
     if output == Format::Table {
         say!("{:<34} {:>5}  FOUND BY", "BUG", "SEED");

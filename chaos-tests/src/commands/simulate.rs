@@ -15,7 +15,7 @@ use quorate_chaos_tests::{
     chaos::{self, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
-    simulation::{Limits, Run, Simulator, scenario},
+    simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
 use quorate_testing::simulation::{IS_SUPPORTED, add_to_trace, is_simulated};
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FIRST-LAST", default_value = "1-60", value_parser = seeds_parser, conflicts_with = "seed")]
     seeds: RangeInclusive<u64>,
     /// The duration of the fault phase, in simulated seconds
-    #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_800))]
+    #[arg(long, value_name = "S", default_value_t = SECONDS, value_parser = clap::value_parser!(u64).range(1..=1_800))]
     seconds: u64,
     /// The kinds of faults [default: chosen by the seed; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = nemesis_parser())]

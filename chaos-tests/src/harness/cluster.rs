@@ -102,8 +102,7 @@ impl Cluster {
         let ports = free_ports(2 * size);
         let (client_ports, peer_ports) = ports.split_at(usize::from(size));
         let seeds: Vec<String> = peer_ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        // Client connections also use the links, so that they close when a simulated node exits.
-        let links = Arc::new(Links::with_clients());
+        let links = Arc::new(Links::default());
         let node = |(number, ports): (u16, (&u16, &u16))| {
             let place = directory.path().join(number.to_string());
             let mut node = Node::on_links(

@@ -57,7 +57,7 @@ impl ClientKind {
         match self {
             Self::Quorate => "clients that use Quorate's own client library, the Rust SDK",
             Self::Kafka => {
-                "clients that use unmodified librdkafka, the library behind the Kafka clients of many languages"
+                "Kafka clients: unmodified librdkafka in real runs, and a small built-in client in simulated runs"
             }
         }
     }

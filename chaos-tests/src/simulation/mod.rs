@@ -5,5 +5,5 @@ mod affinity;
 mod scenario;
 mod seed;
 
-pub use scenario::{Limits, scenario};
+pub use scenario::{Limits, SECONDS, scenario};
 pub use seed::{Run, Simulator};

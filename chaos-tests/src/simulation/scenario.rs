@@ -16,6 +16,9 @@ use crate::{
 /// Distinct from the streams of the plan and of the clients.
 const STREAM: u64 = u64::MAX;
 
+/// The default duration of the fault phase, in seconds. With its other phases, a run then takes about a minute.
+pub const SECONDS: u64 = 30;
+
 /// The choices that the user makes instead of the seed.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
@@ -54,7 +57,8 @@ impl Limits {
     /// Returns the command that replays a seed with these limits.
     #[must_use]
     pub fn command(&self, seed: u64) -> String {
-        let arguments = self.arguments(seed).into_iter().skip(2).filter(|argument| argument != "--seconds=60");
+        let arguments =
+            self.arguments(seed).into_iter().skip(2).filter(|argument| *argument != format!("--seconds={SECONDS}"));
         match arguments.collect::<Vec<_>>().join(" ").as_str() {
             "" => format!("make simulate SEED={seed}"),
             arguments => format!("make simulate SEED={seed} ARGS='{arguments}'"),
@@ -119,7 +123,7 @@ mod tests {
 
     #[test]
     fn the_seeds_of_ci_cover_all_faults_clients_and_sizes() {
-        let limits = Limits { seconds: 60, ..Limits::default() };
+        let limits = Limits { seconds: SECONDS, ..Limits::default() };
         let all: Vec<_> = (1..=60).map(|seed| scenario(seed, &limits)).collect();
         let nemeses: BTreeSet<_> = all.iter().flat_map(|options| options.nemeses.clone()).collect();
         assert_eq!(nemeses, NemesisKind::ALL.into());
@@ -133,7 +137,7 @@ mod tests {
 
     #[test]
     fn the_command_names_only_what_the_seed_does_not_decide() {
-        let mut limits = Limits { seconds: 60, ..Limits::default() };
+        let mut limits = Limits { seconds: SECONDS, ..Limits::default() };
         assert_eq!(limits.command(7), "make simulate SEED=7");
         (limits.faults, limits.nemeses) = (Some([2, 5].into()), vec![NemesisKind::Kill]);
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --faults=2,5'");

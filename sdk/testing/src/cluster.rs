@@ -36,7 +36,6 @@ pub struct ClusterBuilder {
     pub(crate) nodes: u16,
     timeout: Duration,
     is_secure: bool,
-    has_client_links: bool,
 }
 
 impl ClusterBuilder {
@@ -49,12 +48,6 @@ impl ClusterBuilder {
     /// Sets the timeout of each operation of a [client](Cluster::client). Default: 10 s.
     pub fn client_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
-        self
-    }
-
-    /// Subjects the connections of clients to network faults, too.
-    pub(crate) fn with_client_links(mut self) -> Self {
-        self.has_client_links = true;
         self
     }
 
@@ -71,7 +64,7 @@ impl ClusterBuilder {
         let ports = free_ports(3 * self.nodes)?;
         let (client_ports, rest) = ports.split_at(usize::from(self.nodes));
         let (http_ports, peer_ports) = rest.split_at(usize::from(self.nodes));
-        let links = Arc::new(if self.has_client_links { Links::with_clients() } else { Links::default() });
+        let links = Arc::new(Links::default());
         let ports = client_ports.iter().zip(http_ports).map(|(client, http)| (*client, *http));
         let nodes = (1..).zip(ports).map(|(number, ports)| Member::new(number, ports, peer_ports, links.clone()));
         let nodes = nodes.collect::<Result<_, _>>()?;
@@ -116,7 +109,7 @@ impl Cluster {
 
     /// Returns a builder for a cluster with custom settings.
     pub fn builder(nodes: u16) -> ClusterBuilder {
-        ClusterBuilder { nodes, timeout: TIMEOUT_DEFAULT, is_secure: false, has_client_links: false }
+        ClusterBuilder { nodes, timeout: TIMEOUT_DEFAULT, is_secure: false }
     }
 
     /// Returns a connection string for [`Client::connect`] with the client addresses of all nodes. If the cluster

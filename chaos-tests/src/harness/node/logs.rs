@@ -4,13 +4,21 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io::{self, Write},
-    sync::{Arc, Mutex, Once, PoisonError},
+    sync::{
+        Arc, Mutex, Once, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use quorate_cluster_config::LogLines;
 use quorate_testing::simulation::Process;
 use tracing_subscriber::EnvFilter;
 
+const FILTER: &str = "QUORATE_LOG_FILTER";
+/// Only a node in a busy loop logs this often.
+const LINES_MAX: u64 = 200_000;
+
+static LINE_COUNT: AtomicU64 = AtomicU64::new(0);
 static FILES: Mutex<BTreeMap<Process, Arc<File>>> = Mutex::new(BTreeMap::new());
 
 /// Appends the output of a process to a file. The output of all other threads goes to stderr.
@@ -27,6 +35,10 @@ pub(super) fn detach(process: Process) {
 
 fn output() -> Box<dyn Write> {
     let Some(process) = Process::current() else { return Box::new(io::stderr()) };
+    if LINE_COUNT.fetch_add(1, Ordering::Relaxed) == LINES_MAX && std::env::var_os(FILTER).is_none() {
+        eprintln!("the nodes have logged {LINES_MAX} lines: look for a busy loop at the end of the longest log");
+        std::process::exit(1);
+    }
     match FILES.lock().unwrap_or_else(PoisonError::into_inner).get(&process) {
         Some(file) => Box::new(Arc::clone(file)),
         None => Box::new(io::sink()),
@@ -34,8 +46,8 @@ fn output() -> Box<dyn Write> {
 }
 
 fn install() {
-    let default = |_| EnvFilter::new("info,openraft=error");
-    let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(default);
+    let default = |_| EnvFilter::new("info,openraft=error,tarpc=error");
+    let filter = EnvFilter::try_from_env(FILTER).unwrap_or_else(default);
     // A test may have installed its own.
     drop(
         tracing_subscriber::fmt()

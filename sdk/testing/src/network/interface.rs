@@ -96,9 +96,6 @@ impl Listener for Port {
             };
             let Interface { node, links, .. } = &self.interface;
             self.interface.check()?;
-            if !links.has_clients {
-                return Ok((socket, from));
-            }
             let (client, ours) = links.open(Link { from: CLIENTS, to: *node });
             tokio::spawn(async move { client.relay(&mut socket).await });
             Ok((Box::new(ours) as Stream, from))

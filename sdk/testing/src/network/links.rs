@@ -38,8 +38,6 @@ pub struct Links {
     changed: Notify,
     /// The node that listens or last listened on each port, and the queue of its new connections.
     pub(super) ports: Mutex<BTreeMap<u16, (u64, mpsc::Sender<MemoryStream>)>>,
-    /// True if connections that nodes accept from real sockets follow the rules of [`CLIENTS`].
-    pub(super) has_clients: bool,
 }
 
 #[derive(Debug, Default)]
@@ -53,12 +51,6 @@ struct State {
 }
 
 impl Links {
-    /// Creates links whose rules also apply to the clients of in-process nodes.
-    #[must_use]
-    pub fn with_clients() -> Self {
-        Self { has_clients: true, ..Self::default() }
-    }
-
     /// Applies rules until [`heal`](Self::heal) is called with the same number.
     pub fn install(&self, fault: u64, rules: Vec<(Link, Rule)>) {
         self.change(|faults| faults.entry(fault).or_default().extend(rules));

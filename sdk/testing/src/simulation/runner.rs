@@ -147,7 +147,7 @@ impl Simulation {
         let steps = self.plan(seed).into_iter().map(|step| (step, faults.contains(&step.number))).collect();
         let within = self.faults_for + TIMEOUT;
         let run = async {
-            let cluster = self.cluster.with_client_links().start().await?;
+            let cluster = self.cluster.start().await?;
             let ran = tokio::time::timeout(within, test(&mut SimulatedCluster { cluster, steps })).await;
             ran.map_err(|_| format!("the test did not end within {within:?} of simulated time"))?
         };
