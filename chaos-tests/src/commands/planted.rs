@@ -60,7 +60,8 @@ const NAMED_MAX: usize = 2;
 /// Findings that are typical of this bug. One of them is enough.
 fn signs(bug: PlantedBug) -> &'static [&'static str] {
     match bug {
-        PlantedBug::AckBeforeSync | PlantedBug::VoteBeforeSync => &["lost-write", "unseen", "inconsistent-offsets"],
+        PlantedBug::AckBeforeSync => &["lost-write", "unseen", "inconsistent-offsets"],
+PlantedBug::VoteBeforeSync => &["lost-write", "unseen", "inconsistent-offsets", "both lead in term"],
         PlantedBug::DedupLostOnFailover | PlantedBug::RetryWithNewSequence => &["duplicate"],
         PlantedBug::DedupLostInSnapshot => &["duplicate", "aborted-read"],
         PlantedBug::TornTailTakenForCorruption => &["replica-divergence", "whose disk is intact"],

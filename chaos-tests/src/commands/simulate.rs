@@ -18,6 +18,7 @@ use quorate_chaos_tests::{
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
 use quorate_testing::simulation::{IS_SUPPORTED, add_to_trace, is_simulated};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
 use super::{
@@ -26,6 +27,7 @@ use super::{
 };
 use crate::Format;
 
+const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -106,6 +108,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
 
 /// Runs a seed in this process, which a [`Simulator`] has started under the scheduler.
 fn run_here(seed: u64, limits: &Limits) -> io::Result<ExitCode> {
+    // Nodes report their limit to each other. If it cannot be set, the trace only differs from that on other machines.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_FILES_MAX), ..getrlimit(Resource::Nofile) });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let verdict = runtime.block_on(chaos::run(&scenario(seed, limits)))?;
     add_to_trace(crc32c::crc32c(&fs::read("history.jsonl")?).into());

@@ -16,6 +16,9 @@ use crate::{
 /// Distinct from the streams of the plan and of the clients.
 const STREAM: u64 = u64::MAX;
 
+/// Each seed has one of these, because most bugs show only when leaders change abruptly.
+const FAILOVERS: [NemesisKind; 4] = [NemesisKind::Kill, NemesisKind::PowerCut, NemesisKind::Isolate, NemesisKind::VoteLoss];
+
 /// The default duration of the fault phase, in seconds. With its other phases, a run then takes about a minute.
 pub const SECONDS: u64 = 30;
 
@@ -77,8 +80,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     let random = &mut SplitMix64::stream(seed, STREAM);
     let size = one_of(random, &[3, 3, 3, 3, 4, 5]);
     let mut kinds: Vec<_> = NemesisKind::ALL.into_iter().filter(|kind| kind.nodes_min() <= size).collect();
-    let count = one_of(random, &[2, 3, 5, 8, 12]);
-    let chosen: Vec<_> = (0..count).map(|_| kinds.swap_remove(random.below(kinds.len() as u64) as usize)).collect();
+    let count = one_of(random, &[1, 2, 3, 5, 8]);
+    let mut chosen: Vec<_> = (0..count).map(|_| kinds.swap_remove(random.below(kinds.len() as u64) as usize)).collect();
+    chosen.push(one_of(random, &FAILOVERS));
     let mut nemeses = if limits.nemeses.is_empty() { chosen } else { limits.nemeses.clone() };
     nemeses.sort_unstable();
     nemeses.dedup();
@@ -104,7 +108,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     RunOptions {
         seed,
         faults_for: Duration::from_secs(limits.seconds),
-        pace: Pace { every: Duration::from_millis(one_of(random, &[1_500, 3_500, 6_000])), ..Pace::default() },
+        pace: Pace { every: Duration::from_millis(one_of(random, &[1_500, 3_000, 5_000])), ..Pace::default() },
         size: nemeses.iter().map(|kind| kind.nodes_min()).fold(size, u16::max),
         nemeses,
         network: Network::Memory,
