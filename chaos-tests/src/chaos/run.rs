@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc, time::Duration};
 
 use quorate::{ReplicaId, TopicInfo};
+use tokio::time::timeout;
 
 use super::{
     cluster::{ChaosCluster, Network, Shape, connect, partitions, topic_name},
@@ -28,6 +29,9 @@ use crate::{
 /// Sealed segments are checked as often as possible.
 const SETTINGS: [(&str, &str); 1] = [("QUORATE_LOG__SCRUB_INTERVAL", "1min")];
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The time limit of a run, in addition to the planned duration of its faults.
+const SIMULATED_MAX: Duration = Duration::from_secs(900);
+const REAL_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// The text that a node logs when one of its tasks panics.
 const PANIC: &str = "panicked at";
 /// The text that a node logs when it refuses a log.
@@ -67,8 +71,11 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
         Ok(mut cluster) => {
-            let phases = phases(options, &mut cluster, &recorder, &defects, &mut facts).await;
-            facts.undone.extend(phases.err());
+            let within = options.faults_for + if options.simulated.is_some() { SIMULATED_MAX } else { REAL_MAX };
+            match timeout(within, phases(options, &mut cluster, &recorder, &defects, &mut facts)).await {
+                Ok(phases) => facts.undone.extend(phases.err()),
+                Err(_) => defects.add(format!("the run did not end within {within:?}: a call without a deadline hangs")),
+            }
             stop(&mut cluster, &defects).await;
             data_dirs.extend(cluster.nodes.iter().map(|node| node.data_dir.clone()).filter(|data| data.exists()));
         }

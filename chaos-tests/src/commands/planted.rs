@@ -61,7 +61,7 @@ const NAMED_MAX: usize = 2;
 fn signs(bug: PlantedBug) -> &'static [&'static str] {
     match bug {
         PlantedBug::AckBeforeSync => &["lost-write", "unseen", "inconsistent-offsets"],
-PlantedBug::VoteBeforeSync => &["lost-write", "unseen", "inconsistent-offsets", "both lead in term"],
+        PlantedBug::VoteBeforeSync => &["lost-write", "unseen", "inconsistent-offsets", "both lead in term"],
         PlantedBug::DedupLostOnFailover | PlantedBug::RetryWithNewSequence => &["duplicate"],
         PlantedBug::DedupLostInSnapshot => &["duplicate", "aborted-read"],
         PlantedBug::TornTailTakenForCorruption => &["replica-divergence", "whose disk is intact"],

@@ -17,7 +17,8 @@ use crate::{
 const STREAM: u64 = u64::MAX;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
-const FAILOVERS: [NemesisKind; 4] = [NemesisKind::Kill, NemesisKind::PowerCut, NemesisKind::Isolate, NemesisKind::VoteLoss];
+const FAILOVERS: [NemesisKind; 4] =
+    [NemesisKind::Kill, NemesisKind::PowerCut, NemesisKind::Isolate, NemesisKind::VoteLoss];
 
 /// The default duration of the fault phase, in seconds. With its other phases, a run then takes about a minute.
 pub const SECONDS: u64 = 30;

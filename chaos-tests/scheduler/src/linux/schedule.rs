@@ -99,6 +99,11 @@ impl Schedule {
         self.now
     }
 
+    /// Returns the monotonic time without advancing it.
+    pub(crate) fn peek(&mut self) -> Duration {
+        self.now
+    }
+
     pub(crate) fn new_thread(&mut self) -> &'static Thread {
         self.created_count += 1;
         Box::leak(Box::new(Thread { number: self.created_count, may_run: 0.into() }))

@@ -30,7 +30,9 @@ pub(super) fn clock_offset(clock: clockid_t) -> Duration {
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     // SAFETY: the caller passes a writable `timespec`.
     unsafe {
-        let Some(now) = turn::with(Schedule::now) else {
+        // Reading the wall clock takes no time, so that the timestamps of additional log lines do not change the schedule.
+        let read = if clock_offset(clock).is_zero() { Schedule::now } else { Schedule::peek };
+        let Some(now) = turn::with(read) else {
             return original!(clock_gettime(clockid_t, *mut timespec) -> c_int)(clock, time);
         };
         let now = now + clock_offset(clock);
