@@ -74,7 +74,9 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
             let within = options.faults_for + if options.simulated.is_some() { SIMULATED_MAX } else { REAL_MAX };
             match timeout(within, phases(options, &mut cluster, &recorder, &defects, &mut facts)).await {
                 Ok(phases) => facts.undone.extend(phases.err()),
-                Err(_) => defects.add(format!("the run did not end within {within:?}: a call without a deadline hangs")),
+                Err(_) => {
+                    defects.add(format!("the run did not end within {within:?}: a call without a deadline hangs"))
+                }
             }
             stop(&mut cluster, &defects).await;
             data_dirs.extend(cluster.nodes.iter().map(|node| node.data_dir.clone()).filter(|data| data.exists()));

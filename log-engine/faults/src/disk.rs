@@ -2,8 +2,8 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, Instant},
+    sync::{Arc, PoisonError},
+    time::Duration,
 };
 
 use quorate_log_engine::Vfs;
@@ -264,12 +264,11 @@ impl Disk {
 
     /// Blocks until an operation of this kind waits at its closed gate. Panics if none does for a minute.
     pub fn wait_at_gate(&self, kind: OperationKind) {
-        let deadline = Instant::now() + GATE_PATIENCE;
-        let mut state = self.0.lock();
-        while state.gates.waiting(kind) == 0 {
-            let timeout = self.0.changed.wait_until(&mut state, deadline);
-            assert!(!timeout.timed_out(), "no {kind:?} has come to the gate");
-        }
+        let waited =
+            self.0.changed.wait_timeout_while(self.0.lock(), GATE_PATIENCE, |state| state.gates.waiting(kind) == 0);
+        let (state, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
+        drop(state);
+        assert!(!timeout.timed_out(), "no {kind:?} has come to the gate");
     }
 
     /// Makes syncs of files wait.

@@ -4,10 +4,9 @@ use std::{
     fmt,
     io::{self, IoSlice},
     ops::Range,
-    sync::Arc,
+    sync::{Arc, MutexGuard},
 };
 
-use parking_lot::MutexGuard;
 use quorate_log_engine::VfsFile;
 
 use crate::{

@@ -1,8 +1,14 @@
 //! The state that all handles of a disk share, and the checks before each operation.
 
-use std::{collections::BTreeMap, fmt, io, path::Path, thread, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt, io,
+    path::Path,
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    thread,
+    time::Duration,
+};
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_log_engine::Shortage;
 
 use crate::{
@@ -35,6 +41,7 @@ pub(crate) struct State {
 
 #[derive(Default)]
 pub(crate) struct Shared {
+    /// Not a `parking_lot` mutex, which can be handed to a waiting thread of a paused node and would then block the test.
     state: Mutex<State>,
     pub(crate) changed: Condvar,
 }
@@ -112,11 +119,7 @@ impl State {
 
 impl Shared {
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
-    pub(crate) fn wait(&self, state: &mut MutexGuard<'_, State>) {
-        self.changed.wait(state);
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the operation's gate is open and its delay is over. The caller then applies the returned strike.
@@ -130,9 +133,8 @@ impl Shared {
         if state.gates.is_closed(kind) {
             state.gates.arrive(kind);
             self.changed.notify_all();
-            while state.gates.is_closed(kind) && state.epoch == epoch {
-                self.wait(&mut state);
-            }
+            let is_held = |state: &mut State| state.gates.is_closed(kind) && state.epoch == epoch;
+            state = self.changed.wait_while(state, is_held).unwrap_or_else(PoisonError::into_inner);
             state.gates.leave(kind);
         }
         state.may(kind, epoch)?;

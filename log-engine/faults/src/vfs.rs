@@ -1,8 +1,11 @@
 //! The file system of one process.
 
-use std::{fmt, io, path::Path, sync::Arc};
+use std::{
+    fmt, io,
+    path::Path,
+    sync::{Arc, MutexGuard},
+};
 
-use parking_lot::MutexGuard;
 use quorate_log_engine::{Vfs, VfsFile};
 
 use crate::{
