@@ -217,7 +217,13 @@ impl Connection {
 
     pub(super) fn close_ends_of(&self, node: u64) {
         for (side, _) in [self.link.from, self.link.to].into_iter().enumerate().filter(|(_, end)| *end == node) {
-            self.with(|state| state.close(side));
+            self.with(|state| {
+                // Held bytes are those that the sender would retransmit.
+                if state.pipes[side].is_blocked() {
+                    state.pipes[side].clear();
+                }
+                state.close(side);
+            });
         }
     }
 

@@ -109,7 +109,7 @@ impl Links {
         connection.ends()
     }
 
-    /// Closes the ends that a node holds, as the kernel does when a process exits.
+    /// Closes the ends that a node holds, as when its machine goes down.
     pub(super) fn disconnect(&self, node: u64) {
         self.connections().iter().for_each(|connection| connection.close_ends_of(node));
     }
