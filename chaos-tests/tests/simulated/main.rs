@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod damage;
 mod drain;
 mod groups;
 mod hand_over;

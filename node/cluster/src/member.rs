@@ -166,15 +166,18 @@ impl Member {
             return self.responsive_nodes();
         }
         let began = Instant::now();
-        let mut nodes = [self.live_nodes(), self.detector.expected(began)].concat();
-        nodes.sort_unstable();
-        nodes.dedup();
-        let is_missed = |node: &NodeId| self.detector.misses(*node, Instant::now());
-        while nodes.iter().any(is_missed) && began.elapsed() < MISSED_WAIT {
+        loop {
+            let now = Instant::now();
+            let mut nodes = [self.live_nodes(), self.detector.expected(now)].concat();
+            nodes.sort_unstable();
+            nodes.dedup();
+            let count = nodes.len();
+            nodes.retain(|node| !self.detector.misses(*node, now));
+            if nodes.len() == count || now >= began + MISSED_WAIT {
+                return nodes;
+            }
             tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }
-        nodes.retain(|node| !is_missed(node));
-        nodes
     }
 
     /// Stops this node if the other nodes credibly report that it was removed.

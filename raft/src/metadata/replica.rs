@@ -93,13 +93,21 @@ impl MetadataReplica {
     }
 
     /// Starts the replica again from its log, if it stopped for lack of disk space or open files; returns whether it
-    /// did. One call at a time. The metadata can be read meanwhile.
+    /// did. One call of this or [`restart`](Self::restart) at a time. The metadata can be read meanwhile.
     ///
     /// # Errors
     /// See [`ReplicaOpenError`]; it may be tried again.
     pub async fn revive(&self) -> Result<bool, ReplicaOpenError> {
+        if self.raft().status().storage_full { self.restart().await } else { Ok(false) }
+    }
+
+    /// Starts a stopped replica again from its log, whatever stopped it; returns whether it did.
+    ///
+    /// # Errors
+    /// See [`ReplicaOpenError`]; it may be tried again.
+    pub async fn restart(&self) -> Result<bool, ReplicaOpenError> {
         let last = self.life();
-        if !last.raft.status().storage_full || !last.raft.shutdown().await {
+        if last.raft.status().failure.is_none() || !last.raft.shutdown().await {
             return Ok(false);
         }
         let machine = self.machine.clone();

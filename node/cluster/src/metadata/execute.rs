@@ -102,7 +102,9 @@ impl Member {
                 Ok((reply, _)) => return Err(ExecuteError::Unknown(format!("unexpected reply {reply:?}"))),
                 // Retrying is safe: ids reserved by a command whose response was lost are never used. A leader
                 // whose replica has stopped fails at once, so the retry needs a pause.
-                Err(ExecuteError::Unknown(_)) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
+                Err(ExecuteError::Unknown(_)) if Instant::now() + 2 * PAUSE < deadline => {
+                    tokio::time::sleep(PAUSE).await
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -216,8 +216,8 @@ impl Replicas {
         slot
     }
 
-    /// Restarts a replica that stopped because the disk was full.
-    pub(crate) async fn revive(&self, stopped: Arc<PartitionReplica>) {
+    /// Restarts a replica that has stopped, after the cause is gone.
+    pub(crate) async fn revive(&self, stopped: Arc<PartitionReplica>, why: &str) {
         let replica = stopped.raft().id();
         // No task may use the stopped replica while its log is reopened.
         self.set(replica, Slot::Starting);
@@ -231,7 +231,7 @@ impl Replicas {
         let record = tokio::task::spawn_blocking(move || records.get(id)).await;
         match record {
             Ok(Ok(Some(record))) => {
-                tracing::info!(%replica, "disk space is available again; restarting a stopped replica");
+                tracing::info!(%replica, "{why}; restarting a stopped replica");
                 self.start(&record).await;
             }
             other => {

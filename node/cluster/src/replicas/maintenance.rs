@@ -10,7 +10,12 @@ use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Retention};
 use tokio::runtime::Handle;
 
-use crate::{Member, peers::Expulsion, registry::AnyReplica, timer::every};
+use crate::{
+    Member,
+    peers::Expulsion,
+    registry::{AnyReplica, Slot},
+    timer::every,
+};
 
 /// The interval between checks of the free disk space. Batches written in between are accounted for.
 const SPACE_INTERVAL: Duration = Duration::from_millis(500);
@@ -112,7 +117,7 @@ async fn revive(member: &Member) {
         return;
     }
     for replica in member.replicas.out_of_space() {
-        member.replicas.revive(replica).await;
+        member.replicas.revive(replica, "disk space is available again").await;
     }
 }
 
@@ -126,6 +131,7 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
         damaged.extend(is_damaged.then(|| AnyReplica::Metadata(member.metadata.clone())));
         for replica in damaged {
             let runtime = Handle::current();
+            let repaired = replica.clone();
             let repair = move || {
                 let (started, mut fetched) = (Instant::now(), 0);
                 replica.raft().repair_damage(&runtime, &mut |bytes| {
@@ -137,7 +143,30 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
             if tokio::task::spawn_blocking(repair).await.is_err() {
                 return;
             }
+            restart_if_repaired(&member, repaired).await;
         }
+    }
+}
+
+/// Restarts a replica that Raft stopped when it read the damaged part of its log, once that has been repaired. A
+/// replica that stopped on a full disk is restarted when there is space.
+async fn restart_if_repaired(member: &Member, replica: AnyReplica) {
+    let status = replica.raft().status();
+    if status.failure.is_none() || status.damage.is_some() || status.storage_full {
+        return;
+    }
+    match replica {
+        AnyReplica::Partition(stopped) => {
+            // It may have been removed during the repair.
+            let slot = member.replicas.slot(stopped.raft().id());
+            if slot.is_some_and(|slot| matches!(slot, Slot::Running(current) if Arc::ptr_eq(&current, &stopped))) {
+                member.replicas.revive(stopped, "its log has been repaired").await;
+            }
+        }
+        AnyReplica::Metadata(stopped) => match stopped.restart().await {
+            Ok(restarted) => tracing::info!(restarted, "the log of the stopped metadata replica has been repaired"),
+            Err(error) => tracing::error!(%error, "cannot restart the repaired metadata replica; restart this node"),
+        },
     }
 }
 
