@@ -92,7 +92,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     let (journal, leaders) = (facts.journal.clone(), std::mem::take(&mut facts.leaders));
     let mut report = check(&history);
     match options.simulated {
-        // One of many short runs need not be conclusive by itself. An unfinished final read is reported by the drain.
+        // One of many short runs need not be conclusive. An unfinished final read is reported by the drain.
         Some(_) => report.inconclusive.clear(),
         None => facts.undone.extend(idle(&report, &options.clients)),
     }

@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// The maximum number of seeds for each bug
-    #[arg(long, value_name = "N", default_value = "200")]
+    #[arg(long, value_name = "N", default_value = "100")]
     within: NonZero<u64>,
     /// Skip the runs without bugs
     #[arg(long)]

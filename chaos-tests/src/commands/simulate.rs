@@ -1,6 +1,7 @@
 //! `quorate-chaos simulate`.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, IsTerminal},
     num::NonZero,
@@ -12,7 +13,7 @@ use std::{
 
 use clap::Args;
 use quorate_chaos_tests::{
-    chaos::{self, Procedure, nemesis::NemesisKind},
+    chaos::{self, Outcome, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
@@ -27,6 +28,8 @@ use super::{
 };
 use crate::Format;
 
+/// With this many seeds, a kind of fault that was selected but never injected makes the result inconclusive.
+const CONCLUSIVE_SEEDS: u64 = 60;
 const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
@@ -34,7 +37,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 #[derive(Debug, Args)]
 #[command(
     after_help = "The seed determines the cluster, the clients, the faults and the schedule of all threads, so a \
-     seed replays exactly with the same code. The exit code is 1 if a seed fails. The results of failed seeds are kept.
+     seed replays exactly with the same code. The exit code is 1 if a seed fails, and 3 if none of 60 or more seeds could inject a selected kind of fault. The results of failed seeds are kept.
 
 Examples:
   quorate-chaos simulate --seeds 1-1000
@@ -126,6 +129,29 @@ struct Totals {
     simulated: Duration,
     /// The JSON of each seed that is shown.
     shown: Vec<Value>,
+    /// How often each selected kind of fault was injected, and each kind of client did each of its operations.
+    activity: BTreeMap<String, u64>,
+}
+
+impl Totals {
+    fn add_activity(&mut self, verdict: &Value) {
+        let mut add =
+            |name: String, count: &Value| *self.activity.entry(name).or_default() += count.as_u64().unwrap_or(0);
+        for fault in verdict["faults"].as_array().into_iter().flatten() {
+            add(format!("{} faults", fault[0].as_str().unwrap_or_default()), &fault[1]);
+        }
+        for (kind, done) in verdict["by_clients"].as_object().into_iter().flatten() {
+            for field in ["acknowledged", "records_polled", "assignments", "commits"] {
+                add(format!("{field} of {kind} clients"), &done[field]);
+            }
+        }
+    }
+
+    /// Returns what never happened, although there were enough seeds for it.
+    fn missing(&self) -> Vec<&str> {
+        let missing = self.activity.iter().filter(|(_, count)| **count == 0 && self.count >= CONCLUSIVE_SEEDS);
+        missing.map(|(name, _)| name.as_str()).collect()
+    }
 }
 
 fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::Result<ExitCode> {
@@ -137,6 +163,7 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
     Simulator::for_each(seeds, arguments.jobs, work, |ran: io::Result<(Run, Option<Run>)>| {
         let Ok((mut run, mut again)) = ran.map_err(|why| error = Some(why)) else { return ControlFlow::Break(()) };
         totals.count += 1;
+        totals.add_activity(&run.verdict);
         totals.simulated +=
             run.process.simulated + again.as_ref().map_or(Duration::ZERO, |again| again.process.simulated);
         let differing = again.as_mut().filter(|again| again.process.trace != run.process.trace);
@@ -166,6 +193,14 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
     let (seconds, cpu_seconds) =
         (totals.simulated.as_secs_f64(), children_cpu_time().unwrap_or_default().as_secs_f64());
     let smallest = first_failure.map(|failed| show_smallest(simulator, failed, output));
+    let outcome = match totals.missing().join(", ") {
+        _ if totals.failed_count > 0 => Outcome::Violated,
+        missing if missing.is_empty() => Outcome::Passed,
+        missing => {
+            eprintln!("quorate-chaos: inconclusive: no seed had any of these: {missing}; run more seeds");
+            Outcome::Inconclusive
+        }
+    };
     let Totals { count, failed_count, shown, .. } = totals;
     match output {
         Format::Json => say!(
@@ -182,7 +217,7 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
             seconds / cpu_seconds.max(0.01),
         ),
     }
-    Ok(if failed_count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(exit_code(outcome))
 }
 
 fn trace_of(run: &Run) -> String {

@@ -80,12 +80,20 @@ impl Writers {
     /// # Panics
     /// If that takes too long.
     pub async fn wait_for_progress(&self) {
+        self.wait_for_progress_within(PROGRESS_MAX).await;
+    }
+
+    /// Like [`wait_for_progress`](Self::wait_for_progress), with a shorter deadline.
+    ///
+    /// # Panics
+    /// If that takes too long.
+    pub async fn wait_for_progress_within(&self, within: Duration) {
         let since = Instant::now();
         let acknowledged = async || {
             let counts = self.journal.borrow().acknowledged_since(since, self.partitions);
             if counts.iter().all(|count| *count >= PROGRESS_RECORDS) { Ok(()) } else { Err(format!("{counts:?}")) }
         };
-        until(&format!("each partition has acknowledged {PROGRESS_RECORDS} records"), PROGRESS_MAX, acknowledged).await;
+        until(&format!("each partition has acknowledged {PROGRESS_RECORDS} records"), within, acknowledged).await;
     }
 
     /// Sends records to all partitions at once, and returns at the first outcome. A fault that follows interrupts the other

@@ -33,34 +33,29 @@ pub(super) async fn serve(
 ) -> io::Result<()> {
     dialer.set_nodelay(true)?;
     let (from, hello) = timeout(HELLO_MAX, hear(&mut dialer, dialers)).await??;
-    let ended = carry(&mut dialer, &hello, Link { from, to }, target, links).await;
-    ended.or_else(|error| dialer.set_zero_linger().and(Err(error)))
-}
-
-async fn carry(dialer: &mut TcpStream, hello: &[u8], link: Link, target: SocketAddr, links: &Links) -> io::Result<()> {
-    tokio::select! {
+    let link = Link { from, to };
+    let connected = tokio::select! {
         biased;
-        opened = links.until_open(link) => opened?,
+        opened = links.until_open(link) => opened,
         // The dialer sends nothing before it has a response, so this read returns only at its end.
         read = dialer.read_u8() => return read.map(drop),
-    }
-    let mut listener = timeout(CONNECT_MAX, TcpStream::connect(target)).await??;
+    };
+    let connect = async {
+        connected?;
+        timeout(CONNECT_MAX, TcpStream::connect(target)).await?
+    };
+    let listener = connect.await.or_else(|error| dialer.set_zero_linger().and(Err(error)))?;
     listener.set_nodelay(true)?;
     let (mut near, far) = links.open(link);
-    near.write_all(hello).await?;
+    near.write_all(&hello).await?;
     // Both run to their end: a cut link hides from one side that the other is gone.
-    let (_, ended) = tokio::join!(relay(near, dialer), relay(far, &mut listener));
-    ended
+    let (one, other) = tokio::join!(relay(near, dialer), relay(far, listener));
+    one.and(other)
 }
 
-/// Ends the socket as soon as its end of the connection fails.
-async fn relay(end: MemoryStream, socket: &mut TcpStream) -> io::Result<()> {
-    let ended = end.relay(socket).await;
-    if ended.is_err() {
-        socket.set_zero_linger()?;
-        socket.shutdown().await?;
-    }
-    ended
+/// Resets the socket as soon as its end of the connection fails.
+async fn relay(end: MemoryStream, mut socket: TcpStream) -> io::Result<()> {
+    end.relay(&mut socket).await.or_else(|error| socket.set_zero_linger().and(Err(error)))
 }
 
 /// The dialer, and the first bytes that it sent. It sends no more until it has a response.

@@ -177,7 +177,7 @@ async fn a_reset_ends_the_connections_of_its_link_alone() {
     let (mut one, mut two) = rig.connect(1).await;
     let (mut three, mut two_to_three) = rig.connect(3).await;
     rig.links.reset(&[Link { from: 2, to: 1 }]);
-    assert_over(&mut one).await;
+    assert_eq!(timeout(SOON, one.read_u8()).await.unwrap().unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     assert_over(&mut two).await;
     assert_passes(&mut three, &mut two_to_three).await;
     let (mut one, mut two) = rig.connect(1).await;

@@ -9,6 +9,7 @@ use std::{
     process::Command,
     sync::{Mutex, PoisonError, mpsc},
     thread,
+    time::Duration,
 };
 
 use quorate_testing::simulation::{Finished, minimize, run_scheduled};
@@ -116,7 +117,11 @@ impl Simulator {
             "GLIBC_TUNABLES",
             "glibc.malloc.tcache_count=500:glibc.malloc.trim_threshold=0x4000000:glibc.malloc.mmap_threshold=0x2000000",
         );
-        let process = run_scheduled(command.envs(self.variables.iter().cloned()), seed)?;
+        let process = run_scheduled(
+            command.envs(self.variables.iter().cloned()),
+            seed,
+            Duration::from_secs(self.limits.seconds),
+        )?;
         let verdict =
             fs::read(directory.path().join("verdict.json")).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Ok(Run { seed, process, verdict: verdict.unwrap_or_default(), directory })

@@ -23,7 +23,8 @@ async fn a_leader_that_reads_damage_for_a_follower_runs_again_after_the_repair()
     }
 
     let (leader, replicas) = (leader().await, client.topic(&topic).await.unwrap().partitions.remove(0).replicas);
-    let (node, replica) = (&cluster.nodes[leader.0 as usize - 1], replicas.iter().find(|replica| replica.node == leader));
+    let (node, replica) =
+        (&cluster.nodes[leader.0 as usize - 1], replicas.iter().find(|replica| replica.node == leader));
     let segments = segment_files(&*node.files(), &log_directory(&node.data_dir, replica.unwrap().id)).unwrap();
     node.alter_file(&segments[1], |bytes| bytes.truncate(MIB / 2)).unwrap();
     cluster.nodes[follower].start();

@@ -18,7 +18,7 @@ async fn producers_hardly_notice_that_the_busiest_leader_is_stopped() {
     cluster.nodes[victim].stop().await;
     let log = cluster.nodes[victim].log();
     assert!(!log.contains("not all leadership transfers completed"), "{log}");
-    writers.wait_for_progress().await;
+    writers.wait_for_progress_within(std::time::Duration::from_secs(5)).await;
     let journal = writers.stop().await;
     assert_exactly_once("with a node stopped", &cluster, &topic, &journal).await;
     cluster.nodes[victim].start();

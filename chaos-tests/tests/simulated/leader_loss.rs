@@ -17,7 +17,7 @@ async fn producers_go_on_after_the_busiest_leader_is_killed_and_it_catches_up() 
     let victim = busiest_leader(&client, &topic).await;
     writers.burst().await;
     cluster.nodes[victim].kill_9();
-    writers.wait_for_progress().await;
+    writers.wait_for_progress_within(std::time::Duration::from_secs(10)).await;
     let journal = writers.stop().await;
     assert_exactly_once("with a node dead", &cluster, &topic, &journal).await;
 

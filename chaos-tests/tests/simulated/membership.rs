@@ -271,6 +271,9 @@ async fn a_node_given_up_with_the_only_replica_of_a_partition_may_come_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_is_removed_and_comes_back_as_another() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 4).await;
     let traffic = Traffic::start(&cluster).await;
     let victim = busiest_leader(&cluster.client().await, &traffic.topic).await;

@@ -65,6 +65,9 @@ async fn settled(client: &Client, topic: &TopicName) -> Leaders {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_of_one_node_changes_the_leaders_of_its_own_partitions_only() {
+    if crate::is_real_time() {
+        return;
+    }
     let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;

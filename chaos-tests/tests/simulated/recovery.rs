@@ -37,6 +37,9 @@ async fn recover(client: &Client, topic: &TopicName) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partitions_without_a_majority_go_on_from_what_is_left() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let (twice, thrice) = (create(&client, "twice", 2).await, create(&client, "thrice", 3).await);
@@ -115,6 +118,9 @@ async fn lost_replicas_that_come_back_together_elect_nobody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_log_is_in_doubt_is_replaced_and_its_files_are_kept() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let topic = create(&client, "orders", 3).await;

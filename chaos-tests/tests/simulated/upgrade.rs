@@ -25,6 +25,9 @@ async fn wait_for_level(client: &Client, wanted: u32) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn older_and_newer_nodes_work_together_and_there_is_no_way_back() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     wait_for_level(&client, LEVEL).await;

@@ -222,6 +222,10 @@ impl Cluster {
             return Err(TestingError::State { node, why: "is running" });
         }
         restarted.start().await?;
+        self.wait_until_up_if_possible().await
+    }
+
+    pub(crate) async fn wait_until_up_if_possible(&self) -> Result<(), TestingError> {
         let running = self.nodes.iter().filter(|node| node.is_running()).count();
         // Without a majority no node knows which nodes are up, and a node that is cut off is not up.
         if running > self.nodes.len() / 2 && !self.links.is_installed(PARTITIONS) {

@@ -68,7 +68,17 @@ impl Member {
     /// Starts the node, and returns once it is part of its cluster.
     pub(crate) async fn start(&mut self) -> Result<(), TestingError> {
         self.launch()?;
-        if let Some(Phase::Exited(Err(reason))) = self.node.wait_while(|phase| *phase == Phase::Starting).await {
+        self.wait_until_started().await
+    }
+
+    pub(crate) async fn wait_until_started(&mut self) -> Result<(), TestingError> {
+        self.node.wait_while(|phase| *phase == Phase::Starting).await;
+        self.check_exit()
+    }
+
+    /// Fails if the node has exited with an error.
+    pub(crate) fn check_exit(&mut self) -> Result<(), TestingError> {
+        if let Some(Phase::Exited(Err(reason))) = self.node.phase() {
             self.node.reap();
             return Err(TestingError::Start { node: self.number, reason });
         }

@@ -57,7 +57,7 @@ fn a_test_that_hangs_fails() {
 
 #[test]
 fn a_second_simulation_in_a_test_is_rejected() {
-    one_node().seeds(1..=1).run(async |_| Ok(())).unwrap();
+    one_node().seeds(1..=1).faults_for(Duration::ZERO).run(async |_| Ok(())).unwrap();
     assert!(why_unusable(one_node()).contains("only one simulation"));
 }
 
@@ -70,4 +70,9 @@ async fn a_simulation_inside_a_runtime_is_rejected() {
 fn a_simulation_that_its_process_would_not_reach_does_not_pass() {
     let other = std::thread::Builder::new().name("worker".to_owned()).spawn(|| why_unusable(one_node()));
     assert!(other.unwrap().join().unwrap().contains("did not reach it"));
+}
+
+#[test]
+fn a_simulation_that_injects_no_fault_does_not_pass() {
+    assert!(why_unusable(one_node().seeds(1..=2)).contains("no seed injected a fault"));
 }

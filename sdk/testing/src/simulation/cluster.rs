@@ -27,6 +27,7 @@ pub struct SimulatedCluster {
     pub(super) cluster: Cluster,
     /// The faults that are still to come, and whether each is injected or only its time passes.
     pub(super) steps: VecDeque<(Step, bool)>,
+    pub(super) has_had_faults: bool,
 }
 
 impl SimulatedCluster {
@@ -34,7 +35,8 @@ impl SimulatedCluster {
     /// responses, connection resets, slow links, slow disks and clock jumps. Each lasts up to 8 s.
     ///
     /// The faults end when `work` does, or after [`faults_for`](super::Simulation::faults_for). Returns the result of
-    /// `work` once all nodes are up again.
+    /// `work` once the nodes are up again. Put timeouts inside `work`: if this future is dropped, the current fault is
+    /// never healed.
     ///
     /// # Errors
     /// [`TestingError::Start`] or [`TestingError::TimedOut`] if the cluster does not recover.
@@ -46,7 +48,10 @@ impl SimulatedCluster {
             Ok(result)
         };
         let (result, ()) = tokio::try_join!(biased; work, self.inject_until(has_ended))?;
-        self.cluster.wait_until_up().await?;
+        for member in &mut self.cluster.nodes {
+            member.wait_until_started().await?;
+        }
+        self.cluster.wait_until_up_if_possible().await?;
         Ok(result)
     }
 
@@ -59,6 +64,7 @@ impl SimulatedCluster {
             }
             if is_injected {
                 eprintln!("{step}");
+                self.has_had_faults = true;
                 let end = async { drop(tokio::time::timeout(step.duration, has_ended.changed()).await) };
                 self.inject(step, end).await?;
             }
@@ -96,6 +102,7 @@ impl SimulatedCluster {
             _ => Vec::new(),
         };
         links.install(step.number, rules);
+        members.iter_mut().try_for_each(|member| member.check_exit())?;
         for Member { node, .. } in members.iter_mut().map(|member| &mut **member) {
             match step.fault {
                 Fault::PowerCut(_, seed) => node.kill(PowerCut::Any(seed ^ node.number)),

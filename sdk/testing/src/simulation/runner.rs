@@ -27,6 +27,8 @@ const FAULTS: &str = "SIMULATION_FAULTS";
 const CHILD: &str = "SIMULATION_CHILD";
 /// The line with which that process proves that it has reached the simulation.
 const STARTED: &str = "the simulation has started\n";
+/// Its last line if the test has passed without a fault.
+const NO_FAULTS: &str = "no fault was injected\n";
 /// The simulated time that a test may take in addition to its faults.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const FAULTS_FOR_MAX: Duration = Duration::from_secs(3_600);
@@ -67,7 +69,7 @@ impl Simulation {
     }
 
     /// Sets the simulated time within which faults begin, at most an hour. Default: 30 s. A test fails if it takes five
-    /// simulated minutes longer.
+    /// simulated minutes longer. Unless this is zero, the simulation also fails if no seed injects a fault.
     pub fn faults_for(mut self, duration: Duration) -> Self {
         self.faults_for = duration;
         self
@@ -85,14 +87,21 @@ impl Simulation {
             (Some(&[seed]), Some(faults)) if env::var_os(CHILD).is_some() => self.run_here(seed, &faults, test),
             (Some(&[seed]), faults) => {
                 let faults = faults.unwrap_or_else(|| self.all_faults(seed));
-                let finished = run_child(seed, &faults)?;
+                if let Some(unknown) =
+                    faults.iter().find(|fault| **fault != 0 && !self.all_faults(seed).contains(fault))
+                {
+                    return Err(Failure::unusable(format!(
+                        "seed {seed} has no fault {unknown}; correct or unset {FAULTS}"
+                    )));
+                }
+                let finished = self.run_child(seed, &faults)?;
                 if !finished.status.success() {
                     return Err(self.failure(seed, &faults, finished));
                 }
                 eprintln!("{}seed {seed} passed; {}", finished.output, trace(finished.trace));
                 Ok(())
             }
-            (None, None) => self.seeds.clone().try_for_each(|seed| self.run_seed(seed)),
+            (None, None) => self.run_seeds(),
             _ => Err(Failure::unusable(format!(
                 "{SEED} must be one number; set it as the failure said, or unset {FAULTS}"
             ))),
@@ -122,16 +131,30 @@ impl Simulation {
         self.plan(seed).iter().map(|step| step.number).collect()
     }
 
-    fn run_seed(&self, seed: u64) -> Result<(), Failure> {
-        let mut finished = run_child(seed, &self.all_faults(seed))?;
-        if finished.status.success() {
+    fn run_seeds(&self) -> Result<(), Failure> {
+        let mut has_had_faults = false;
+        for seed in self.seeds.clone() {
+            let finished = self.run_child(seed, &self.all_faults(seed))?;
+            if !finished.status.success() {
+                return Err(self.smallest_failure(seed, finished));
+            }
+            has_had_faults |= !finished.output.contains(NO_FAULTS);
+        }
+        if has_had_faults || self.faults_for.is_zero() {
             return Ok(());
         }
+        let why = "no seed injected a fault; call `with_faults`, and add sleeps so that its work takes several seconds";
+        Err(Failure::unusable(why.to_owned()))
+    }
+
+    fn smallest_failure(&self, seed: u64, mut finished: Finished) -> Failure {
+        // A process that was killed has no kind, and each further attempt could take minutes.
+        let Some(kind) = kind_of(&finished) else { return self.failure(seed, &self.all_faults(seed), finished) };
         let faults = minimize(self.all_faults(seed), |faults| {
-            let failed = run_child(seed, faults).ok().filter(|finished| !finished.status.success());
+            let failed = self.run_child(seed, faults).ok().filter(|again| kind_of(again).as_ref() == Some(&kind));
             failed.map(|failed| finished = failed).is_some()
         });
-        Err(self.failure(seed, &faults, finished))
+        self.failure(seed, &faults, finished)
     }
 
     fn failure(&self, seed: u64, faults: &[u64], finished: Finished) -> Failure {
@@ -148,8 +171,11 @@ impl Simulation {
         let within = self.faults_for + TIMEOUT;
         let run = async {
             let cluster = self.cluster.start().await?;
-            let ran = tokio::time::timeout(within, test(&mut SimulatedCluster { cluster, steps })).await;
-            ran.map_err(|_| format!("the test did not end within {within:?} of simulated time"))?
+            let mut cluster = SimulatedCluster { cluster, steps, has_had_faults: false };
+            let ran = tokio::time::timeout(within, test(&mut cluster)).await;
+            ran.map_err(|_| format!("the test did not end within {within:?} of simulated time"))??;
+            eprint!("{}", if cluster.has_had_faults { "" } else { NO_FAULTS });
+            Ok(())
         };
         let ran = catch_unwind(AssertUnwindSafe(|| -> TestResult {
             // Dropping the runtime would wait for the test's blocking tasks.
@@ -160,30 +186,42 @@ impl Simulation {
         }
         process::exit(i32::from(!matches!(ran, Ok(Ok(())))))
     }
+
+    /// Runs the current test, or this program if the caller is its main thread, in a new process.
+    fn run_child(&self, seed: u64, faults: &[u64]) -> Result<Finished, Failure> {
+        let cannot_start = |error| Failure::unusable(format!("cannot start this program again: {error}"));
+        let mut command = Command::new(env::current_exe().map_err(cannot_start)?);
+        match thread::current().name() {
+            Some("main") => command.args(env::args_os().skip(1)),
+            // The test harness names each thread after its test.
+            Some(test) => command.args(["--exact", test, "--include-ignored", "--nocapture", "--quiet"]),
+            None => {
+                return Err(Failure::unusable("it must run on the thread of the test, not on a new one".to_owned()));
+            }
+        };
+        command.env(CHILD, "1").env(SEED, seed.to_string()).env(FAULTS, list(faults));
+        let mut finished = run_scheduled(&mut command, seed, self.faults_for + TIMEOUT).map_err(cannot_start)?;
+        let Some((_, output)) =
+            finished.output.split_once(STARTED).or(finished.is_truncated.then_some(("", &finished.output)))
+        else {
+            let output = finished.output.trim();
+            return Err(Failure::unusable(format!(
+                "a new process did not reach it; call it directly from the test\n{output}"
+            )));
+        };
+        finished.output = output.to_owned();
+        Ok(finished)
+    }
 }
 
-/// Runs the current test, or this program if the caller is its main thread, in a new process.
-fn run_child(seed: u64, faults: &[u64]) -> Result<Finished, Failure> {
-    let cannot_start = |error| Failure::unusable(format!("cannot start this program again: {error}"));
-    let mut command = Command::new(env::current_exe().map_err(cannot_start)?);
-    match thread::current().name() {
-        Some("main") => command.args(env::args_os().skip(1)),
-        // The test harness names each thread after its test.
-        Some(test) => command.args(["--exact", test, "--include-ignored", "--nocapture", "--quiet"]),
-        None => return Err(Failure::unusable("it must run on the thread of the test, not on a new one".to_owned())),
+/// Returns what identifies a failure across runs: the place of its panic, or the start of its error without numbers.
+fn kind_of(finished: &Finished) -> Option<String> {
+    let without_numbers = |text: &str| text.chars().filter(|sign| !sign.is_ascii_digit()).take(40).collect();
+    let kind = |line: &str| match line.split_once("panicked at ") {
+        Some((_, place)) => Some(place.to_owned()),
+        None => line.strip_prefix("error: ").map(without_numbers),
     };
-    command.env(CHILD, "1").env(SEED, seed.to_string()).env(FAULTS, list(faults));
-    let mut finished = run_scheduled(&mut command, seed).map_err(cannot_start)?;
-    let Some((_, output)) =
-        finished.output.split_once(STARTED).or(finished.is_truncated.then_some(("", &finished.output)))
-    else {
-        let output = finished.output.trim();
-        return Err(Failure::unusable(format!(
-            "a new process did not reach it; call it directly from the test\n{output}"
-        )));
-    };
-    finished.output = output.to_owned();
-    Ok(finished)
+    finished.output.lines().rev().find_map(kind).filter(|_| finished.status.code().is_some_and(|code| code != 0))
 }
 
 /// Parses an environment variable with numbers, separated by commas.

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Ends a run that spins. In real time.
-const TIMEOUT: Duration = Duration::from_secs(600);
+/// The real time after which a run that spins is killed, in addition to the time that it may simulate.
+const GRACE: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of bytes kept from the end of the output.
 const OUTPUT_BYTES_MAX: u64 = 256 << 10;
@@ -32,7 +32,8 @@ pub struct Finished {
 ///
 /// # Errors
 /// If it cannot be started.
-pub fn run_scheduled(command: &mut Command, seed: u64) -> io::Result<Finished> {
+pub fn run_scheduled(command: &mut Command, seed: u64, simulated_max: Duration) -> io::Result<Finished> {
+    let timeout = simulated_max + GRACE;
     let mut log = tempfile::tempfile()?;
     // With one seed, concurrent runs would choose the same names for their temporary files.
     let temporary = tempfile::tempdir()?;
@@ -41,7 +42,7 @@ pub fn run_scheduled(command: &mut Command, seed: u64) -> io::Result<Finished> {
     command.env("TOKIO_WORKER_THREADS", "2");
     let mut child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?).spawn()?;
     let started = Instant::now();
-    while child.try_wait()?.is_none() && started.elapsed() < TIMEOUT {
+    while child.try_wait()?.is_none() && started.elapsed() < timeout {
         thread::sleep(POLL_INTERVAL);
     }
     child.kill()?;
@@ -55,8 +56,8 @@ pub fn run_scheduled(command: &mut Command, seed: u64) -> io::Result<Finished> {
         }
         None => Finished { status, is_truncated, output: output.into_owned(), trace: None, simulated: Duration::ZERO },
     };
-    if started.elapsed() >= TIMEOUT {
-        finished.output.push_str(&format!("killed after {TIMEOUT:?} of real time\n"));
+    if started.elapsed() >= timeout {
+        finished.output.push_str(&format!("killed after {timeout:?} of real time\n"));
     }
     Ok(finished)
 }
