@@ -29,7 +29,8 @@ async fn a_leader_that_reads_damage_for_a_follower_runs_again_after_the_repair()
     node.alter_file(&segments[1], |bytes| bytes.truncate(MIB / 2)).unwrap();
     cluster.nodes[follower].start();
 
-    let (info, _) = cluster.wait_until_replicas_agree(&client, &topic).await;
+    cluster.wait_until_replicas_agree(&client, &topic).await;
+    let info = client.topic(&topic).await.unwrap();
     assert!(info.partitions[0].replicas.iter().all(|replica| replica.log_end_offset == 32), "{info:?}");
     if quorate_testing::simulation::is_simulated() {
         let log = cluster.nodes[leader.0 as usize - 1].log();

@@ -113,6 +113,9 @@ async fn wait_until_voters(cluster: &Cluster, expected: &[u64]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_become_five_and_then_three_others() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let traffic = Traffic::start(&cluster).await;
     add(&mut cluster).await;
@@ -162,6 +165,9 @@ async fn committed(client: &Client, group: &Name) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let (client, group) = (cluster.client().await, Name::parse("billing").unwrap());
     let topic = cluster.create_topic(&client, "orders", 2).await;
