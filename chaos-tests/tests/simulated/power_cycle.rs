@@ -1,10 +1,13 @@
 //! All nodes are killed at the same time. This file is also part of `../process/`.
 
+use std::time::Duration;
+
 use quorate_chaos_tests::harness::{Cluster, Node, Writers, alone, assert_exactly_once};
 
 use crate::NODE_KIND;
 
 const PARTITIONS: u32 = 4;
+const WRITABLE_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_record_and_topic_is_back_after_all_nodes_were_killed() {
@@ -23,7 +26,7 @@ async fn every_record_and_topic_is_back_after_all_nodes_were_killed() {
     // One node continues without a journal, and needs what only that has.
     cluster.nodes[0].settings.push(("QUORATE_LOG__JOURNAL".to_owned(), "false".to_owned()));
     cluster.nodes.iter_mut().for_each(Node::start);
-    writers.wait_for_progress().await;
+    writers.wait_for_progress_within(WRITABLE_MAX).await;
     let journal = writers.stop().await;
 
     let mut names: Vec<_> = client.topics().await.unwrap().into_iter().map(|topic| topic.name).collect();

@@ -34,10 +34,8 @@ async fn handles_of_a_deleted_topic_fail_and_the_recreated_one_is_empty() {
     let recreated = cluster.create_topic(&client, "orders", 2).await;
 
     for producer in [&producer, &idle_producer] {
-        let refused = match producer.send(record("late")).await {
-            Ok(delivery) => delivery.await.unwrap_err(),
-            Err(error) => error,
-        };
+        let send = async { producer.send(record("late")).await?.await };
+        let refused = tokio::time::timeout(Duration::from_secs(5), send).await.unwrap().unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::TopicDeleted), "{refused}");
     }
     let refused = until("the old consumer is told", Duration::from_secs(10), async || {
