@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::{Client, NodeId, NodeInfo, ProducerRecord, Record, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, assert_exactly_once, until};
 use quorate_faulty_vfs::SplitMix64;
 
 use crate::{WITHIN, busiest_leader, wait_for_no_conditions};
@@ -25,10 +25,7 @@ async fn leads_nothing(client: &Client, id: NodeId) -> Result<NodeInfo, String> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drained_node_leads_nothing_until_it_is_undrained() {
-    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let client = cluster.client().await;
-    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
-    let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
+    let (mut cluster, client, topic, writers) = crate::cluster_under_load(PARTITIONS).await;
     writers.wait_for_progress().await;
     let victim = busiest_leader(&client, &topic).await;
     let id = NodeId(victim as u64 + 1);

@@ -1,6 +1,6 @@
 //! A node transfers leadership before a graceful shutdown.
 
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once};
+use quorate_chaos_tests::harness::assert_exactly_once;
 
 use crate::busiest_leader;
 
@@ -8,10 +8,7 @@ const PARTITIONS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn producers_hardly_notice_that_the_busiest_leader_is_stopped() {
-    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let client = cluster.client().await;
-    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
-    let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
+    let (mut cluster, client, topic, writers) = crate::cluster_under_load(PARTITIONS).await;
     writers.wait_for_progress().await;
     let victim = busiest_leader(&client, &topic).await;
     writers.burst().await;

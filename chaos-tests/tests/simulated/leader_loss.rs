@@ -1,6 +1,6 @@
 //! A leader is killed while producers write.
 
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, assert_exactly_once};
+use quorate_chaos_tests::harness::assert_exactly_once;
 
 use crate::busiest_leader;
 
@@ -8,10 +8,7 @@ const PARTITIONS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn producers_go_on_after_the_busiest_leader_is_killed_and_it_catches_up() {
-    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let client = cluster.client().await;
-    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
-    let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
+    let (mut cluster, client, topic, writers) = crate::cluster_under_load(PARTITIONS).await;
     writers.wait_for_progress().await;
 
     let victim = busiest_leader(&client, &topic).await;
@@ -29,10 +26,7 @@ async fn producers_go_on_after_the_busiest_leader_is_killed_and_it_catches_up() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_after_the_other_is_killed_and_restarted_under_load() {
-    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let client = cluster.client().await;
-    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
-    let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
+    let (mut cluster, client, topic, writers) = crate::cluster_under_load(PARTITIONS).await;
     for victim in 0..3 {
         writers.wait_for_progress().await;
         writers.burst().await;

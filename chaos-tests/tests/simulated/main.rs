@@ -28,12 +28,21 @@ mod upgrade;
 use std::time::Duration;
 
 use quorate::{Client, NodeId, NodeState, TopicName};
-use quorate_chaos_tests::harness::{NodeKind, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, Writers, until};
 
 /// The nodes of `power_cycle`, which `../process/` runs too.
 const NODE_KIND: NodeKind = NodeKind::Simulated;
 /// The timeout of a wait. The cluster waits for several seconds before it moves replicas or leadership.
 const WITHIN: Duration = Duration::from_secs(60);
+
+/// Starts three nodes, and three producers that write to a topic with this many partitions.
+async fn cluster_under_load(partitions: u32) -> (Cluster, Client, TopicName, Writers) {
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    let topic = cluster.create_topic(&client, "orders", partitions).await;
+    let writers = Writers::start(&cluster, &topic, 0, 3, partitions).await;
+    (cluster, client, topic, writers)
+}
 
 /// The index of the node that leads most partitions of the topic.
 async fn busiest_leader(client: &Client, topic: &TopicName) -> usize {

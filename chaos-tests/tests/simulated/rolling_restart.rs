@@ -1,15 +1,12 @@
 //! A rolling restart of all nodes under load causes no client errors.
 
-use quorate_chaos_tests::harness::{Cluster, NodeKind, Reader, Writers, assert_exactly_once, wait_until_healthy};
+use quorate_chaos_tests::harness::{Reader, assert_exactly_once, wait_until_healthy};
 
 const PARTITIONS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn producers_and_consumers_see_no_error_while_all_nodes_are_restarted() {
-    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let client = cluster.client().await;
-    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
-    let writers = Writers::start(&cluster, &topic, 0, 3, PARTITIONS).await;
+    let (mut cluster, client, topic, writers) = crate::cluster_under_load(PARTITIONS).await;
     let reader = Reader::start(&cluster, &topic).await;
     writers.wait_for_progress().await;
     for node in 0..cluster.nodes.len() {
