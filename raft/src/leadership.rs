@@ -12,6 +12,7 @@ use std::{
 
 use openraft::{Raft, ServerState, async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
 use quorate_cluster_config::ReplicaId;
+use tokio::task::JoinHandle;
 
 use crate::{
     changes::Change,
@@ -51,9 +52,19 @@ impl RaftReplica {
 
     /// As [`RaftReplica::hand_over`], but to this voter immediately, without waiting for it to catch up.
     pub async fn hand_over_to(&self, to: ReplicaId) -> bool {
-        let handed_over = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone()).await;
-        self.notes().note(Change::Role);
-        handed_over
+        self.start_transfer(to).await.unwrap_or(false)
+    }
+
+    /// Runs a transfer in its own task. If it ended with a cancelled caller, a failure would go unnoticed, and this
+    /// replica would remain a leader that accepts no proposals.
+    pub(crate) fn start_transfer(&self, to: ReplicaId) -> JoinHandle<bool> {
+        let transfer = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone());
+        let notes = self.notes().clone();
+        tokio::spawn(async move {
+            let handed_over = transfer.await;
+            notes.note(Change::Role);
+            handed_over
+        })
     }
 
     /// Returns the number of committed entries that a voter lacks, in this leader's view; `None` if this replica is not
@@ -122,7 +133,7 @@ impl RaftReplica {
 
 /// Transfers leadership; returns whether another replica is known to lead by then. openraft accepts no proposals from
 /// this leader for the rest of its term, even if the transfer fails. In that case the term is recorded in `abdicated`.
-pub(crate) async fn transfer(
+async fn transfer(
     raft: Raft<TypeConfig, StateMachine>,
     us: ReplicaId,
     to: ReplicaId,

@@ -8,8 +8,7 @@ use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use quorate_cluster_config::ReplicaId;
 
 use crate::{
-    changes::Change,
-    leadership::{successor, transfer},
+    leadership::successor,
     replica::{RaftReplica, Role},
 };
 
@@ -44,11 +43,6 @@ impl RaftReplica {
         let found = matched.and_then(|matched| successor(others, matched, metrics.local_committed));
         let Some((to, _)) = found else { return };
         tracing::warn!(replica = %self.id(), %to, damage, "the log of this leader is damaged: transferring leadership");
-        let (transfer, notes) =
-            (transfer(self.raft().clone(), self.id(), to, self.abdicated().clone()), self.notes().clone());
-        tokio::spawn(async move {
-            transfer.await;
-            notes.note(Change::Role);
-        });
+        self.start_transfer(to);
     }
 }

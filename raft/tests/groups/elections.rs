@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_cluster_config::NodeId;
 use quorate_raft::{AppendError, Appended, Elections, ProposeError, ReplicaOpenError, Role};
 
-use crate::support::cluster::{PARTITION, Setup, TestCluster, eventually};
+use crate::support::cluster::{PARTITION, Setup, TestCluster, eventually, replica_of};
 
 async fn start() -> TestCluster {
     TestCluster::start_with(Setup { elections: Elections::Node, ..Setup::default() }).await
@@ -84,6 +84,22 @@ async fn a_replica_whose_log_is_behind_wins_nothing_and_the_longer_tail_says_so(
     assert_eq!(cluster.leader(PARTITION, &[b, c]).await, b);
     append(&cluster, b, 1).await.unwrap();
     eventually("both have both", async || (cluster.read(c).await.len() == 2).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_transfer_fails_steps_down_even_if_the_request_was_cancelled() {
+    let mut cluster = start().await;
+    let [a, b, c] = cluster.all()[..] else { unreachable!("three nodes") };
+    stand(&cluster, a).await;
+    append(&cluster, a, 0).await.unwrap();
+    cluster.settle().await;
+    cluster.crash(b);
+    let leader = cluster.partition(a);
+    let transfer = leader.raft().hand_over_to(replica_of(PARTITION, b));
+    tokio::time::timeout(TRY, transfer).await.unwrap_err();
+    eventually("it no longer claims to lead", async || (role(&cluster, a) == Role::Follower).then_some(())).await;
+    stand(&cluster, c).await;
+    append(&cluster, c, 1).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
