@@ -38,8 +38,6 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
-    // With late wake-ups its members lose their sessions, and cannot make their last commits.
-    ("chaos-tests/tests/simulated groups::nothing_is_lost_or_taken_back", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),

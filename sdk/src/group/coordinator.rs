@@ -1,6 +1,6 @@
 //! Requests to the coordinator of a group.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_cluster_config::{Name, PartitionId, TopicId};
 use quorate_protocol::{
@@ -38,8 +38,13 @@ impl Client {
         // Users do not know the coordinator's partition, so errors do not name it.
         let call = call.about(Box::default());
         let PartitionId { topic, index } = coordinator;
+        let wait_until = Instant::now() + call.wait;
         let asked = self.router().change_at_leader(topic, index, call, |api, context| {
-            let request = request.clone();
+            let mut request = request.clone();
+            // A retry must not restart the wait, because the member's session continues to elapse.
+            if let GroupRequest::Heartbeat(heartbeat) = &mut request.request {
+                heartbeat.max_wait = wait_until.saturating_duration_since(Instant::now());
+            }
             async move {
                 if api.version < FREE_FORM_GROUPS_SINCE && request.request.group().is_some_and(Name::is_free_form) {
                     let message = "the coordinator runs an older build that allows only A-Z a-z 0-9 . _ - in group \

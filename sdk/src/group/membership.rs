@@ -110,7 +110,7 @@ async fn keep(shared: Arc<Shared>) {
     loop {
         let deadline = heard + shared.settings.session_timeout;
         let beat = tokio::select! {
-            beat = tokio::time::timeout_at(deadline.into(), shared.heartbeat()) => beat,
+            beat = tokio::time::timeout_at(deadline.into(), shared.heartbeat(heard)) => beat,
             // The heartbeat in flight has an outdated `owned`: send a new one.
             () = shared.changed.notified() => continue,
         };
@@ -199,7 +199,9 @@ impl Shared {
         Ok(())
     }
 
-    async fn heartbeat(&self) -> Result<(), Error> {
+    /// Sends a heartbeat. The coordinator may hold it until a quarter of the session has passed since the last response,
+    /// at `heard`. If each heartbeat could wait that long, frequent interruptions would let the session expire.
+    async fn heartbeat(&self, heard: Instant) -> Result<(), Error> {
         let heartbeat = {
             let told = self.told();
             Heartbeat {
@@ -210,7 +212,7 @@ impl Shared {
                 join: None,
                 was: None,
                 owned: told.owned.iter().copied().collect(),
-                max_wait: self.settings.session_timeout / 4,
+                max_wait: (self.settings.session_timeout / 4).saturating_sub(heard.elapsed()),
             }
         };
         let assignment = self.send(heartbeat).await?;

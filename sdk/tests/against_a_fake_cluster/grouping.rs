@@ -240,6 +240,23 @@ async fn a_member_whose_coordinator_is_silent_stops_reading_when_its_session_is_
 }
 
 #[tokio::test]
+async fn a_member_whose_heartbeats_are_interrupted_keeps_its_session() {
+    // The client retries the first error within the call. After the second, the member sends a new heartbeat.
+    for code in [ErrorCode::NotReady, ErrorCode::InvalidRequest] {
+        let cluster = FakeCluster::start(1, 1).await;
+        let client = cluster.client().await;
+        let session = Duration::from_secs(4);
+        let mut member = client.group_consumer(&billing(), [orders()]).session_timeout(session).build().await.unwrap();
+        cluster.state().groups.interrupt = Some((session / 8, code));
+        let end = tokio::time::Instant::now() + 2 * session;
+        while tokio::time::Instant::now() < end {
+            member.poll(WAIT).await.unwrap();
+            assert_eq!((member.assignment().len(), cluster.state().groups.heard.len()), (1, 1), "{code:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn new_partitions_are_read_and_a_commit_that_fails_is_made_up_for() {
     let cluster = FakeCluster::start(1, 1).await;
     let client = cluster.client().await;

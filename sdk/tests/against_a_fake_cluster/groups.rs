@@ -16,6 +16,8 @@ pub(crate) struct Groups {
     pub(crate) state: CoordinatorState,
     /// Heartbeats get no response.
     pub(crate) deaf: bool,
+    /// Heartbeats that would wait longer than this fail with this code at that time.
+    pub(crate) interrupt: Option<(Duration, ErrorCode)>,
     /// The commits that arrived.
     pub(crate) commits: usize,
     /// Outcomes of the next commits, before anything is committed.
@@ -109,6 +111,11 @@ pub(crate) async fn coordinate(
     };
     if cluster.state().groups.deaf {
         std::future::pending::<()>().await;
+    }
+    let interrupt = cluster.state().groups.interrupt;
+    if let Some((after, code)) = interrupt.filter(|(after, _)| *after < heartbeat.max_wait) {
+        tokio::time::sleep(after).await;
+        return Err(ApiError::new(code, "interrupted"));
     }
     let news = async {
         loop {
