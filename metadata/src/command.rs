@@ -215,6 +215,12 @@ pub enum MetadataCommand {
         /// The nodes that recently responded to the proposer. They are preferred as leaders of new partitions.
         live: Vec<NodeId>,
     },
+    /// Ends a rebalance, unless a node has joined since it was found complete. See
+    /// [`MetadataState::rebalance_end`](crate::MetadataState::rebalance_end).
+    EndRebalance {
+        /// The nodes for which it is complete.
+        nodes: Vec<NodeId>,
+    },
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested

@@ -258,6 +258,7 @@ impl MetadataState {
             MetadataCommand::SetLeaving { node, leaving } => self.set_leaving(*node, *leaving),
             MetadataCommand::ForgetNode { node } => self.forget_node(*node),
             MetadataCommand::SetEvening { evening } => self.set_evening(*evening),
+            MetadataCommand::EndRebalance { nodes } => self.end_rebalance(nodes),
             MetadataCommand::StartMoves { changes } => self.start_moves(changes),
             MetadataCommand::AdvanceMove { done } => self.advance_move(done),
             MetadataCommand::CancelMove { partition } => self.cancel_move(*partition),

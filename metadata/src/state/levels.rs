@@ -37,6 +37,7 @@ pub struct Levels {
 /// | 7 | free-form group names, also in permissions; negative committed offsets; topic UUIDs that differ between clusters |
 /// | 7 | topic options, each of which names its own level (see [`MetadataState::topic_creation`]) |
 /// | 7 | batches with a log-append time, which only a topic option enables |
+/// | 7 | ending a rebalance only if no node has joined meanwhile |
 pub const LEVELS: Levels = Levels { min: 1, max: 7 };
 
 /// The level that introduces batches from Kafka clients.
@@ -54,6 +55,8 @@ pub(super) const FREE_FORM_GROUPS: (u32, &str) =
 const NEGATIVE_OFFSETS: u32 = 7;
 /// The level that introduces topic UUIDs that differ between clusters.
 const CLUSTER_UUIDS: u32 = 7;
+/// The level that introduces the conditional end of a rebalance.
+pub(super) const END_REBALANCE: u32 = 7;
 
 /// Proof that all nodes of the cluster support batches from Kafka clients.
 ///

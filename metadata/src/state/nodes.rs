@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use quorate_cluster_config::{Address, Name, NodeId, ReplicaId, limits};
 use serde::{Deserialize, Serialize};
 
-use super::{Counters, Levels, MetadataState, Row};
+use super::{Counters, Levels, MetadataState, Row, levels::END_REBALANCE};
 use crate::{
-    command::{Join, MetadataRefusal, MetadataReply},
+    command::{Join, MetadataCommand, MetadataRefusal, MetadataReply},
     placement::NodeLoad,
 };
 
@@ -232,6 +232,21 @@ impl MetadataState {
         let rows: Vec<Row> = tombstones.chain([Row::NodeRetired(id)]).chain(self.without_key_of(id)).collect();
         self.load(rows.clone());
         Ok((MetadataReply::NodeForgotten, rows))
+    }
+
+    /// Returns the command that ends a rebalance which is complete for the current nodes. Below the level of
+    /// [`MetadataCommand::EndRebalance`], a node that joins before the command is applied does not get its share.
+    #[must_use]
+    pub fn rebalance_end(&self) -> MetadataCommand {
+        match self.level() >= END_REBALANCE {
+            true => MetadataCommand::EndRebalance { nodes: self.nodes.keys().copied().collect() },
+            false => MetadataCommand::SetEvening { evening: false },
+        }
+    }
+
+    pub(super) fn end_rebalance(&mut self, nodes: &[NodeId]) -> Applied {
+        let has_new_node = self.nodes.keys().any(|node| !nodes.contains(node));
+        self.set_evening(self.evening && has_new_node)
     }
 
     pub(super) fn set_evening(&mut self, evening: bool) -> Applied {

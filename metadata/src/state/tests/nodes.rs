@@ -31,6 +31,22 @@ fn a_new_node_gets_ids_that_nobody_had_and_the_same_ones_when_it_asks_again() {
 }
 
 #[test]
+fn a_node_that_joins_before_the_end_of_a_rebalance_is_applied_still_gets_its_share() {
+    let mut state = three_nodes();
+    assert_eq!(state.rebalance_end(), MetadataCommand::SetEvening { evening: false }, "older builds may run");
+    state.apply(&MetadataCommand::RaiseLevel { level: LEVELS.max }, 10);
+    join(&mut state, 77);
+    let outdated = state.rebalance_end();
+    join(&mut state, 78);
+    state.apply(&outdated, 21);
+    assert!(state.is_evening());
+    state.apply(&state.rebalance_end(), 22);
+    assert!(!state.is_evening());
+    state.apply(&outdated, 23);
+    assert!(!state.is_evening(), "it never starts a rebalance");
+}
+
+#[test]
 fn a_node_that_was_removed_is_never_known_again() {
     let mut state = three_nodes();
     let (node, _) = join(&mut state, 77);

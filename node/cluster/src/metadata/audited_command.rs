@@ -106,6 +106,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         | MetadataCommand::StartMoves { .. }
         | MetadataCommand::AdvanceMove { .. }
         // Part of ending a rebalance, or a removal.
+        | MetadataCommand::EndRebalance { .. }
         | MetadataCommand::CancelMove { .. }
         | MetadataCommand::ResumeMove { .. }
         | MetadataCommand::ReserveProducerIds { .. }

@@ -141,30 +141,18 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         changes.truncate(capacity);
         let is_complete = paused.is_empty() || !awaits_paused;
         let settled = even && changes.is_empty() && is_complete && state.moves().next().is_none();
-        (changes, settled.then(|| state.nodes().map(|row| row.id).collect()))
+        (changes, settled.then(|| state.rebalance_end()))
     };
     let Ok((changes, settled)) = tokio::task::spawn_blocking(plan).await else { return false };
     match (settled, changes.is_empty()) {
-        (Some(nodes), _) => end_rebalance(member, &nodes).await,
+        #[cfg(feature = "planted-bugs")]
+        (Some(_), _) if quorate_planted_bugs::PlantedBug::RebalanceEndsDespiteJoin.is_planted() => {
+            change(member, &MetadataCommand::SetEvening { evening: false }).await
+        }
+        (Some(end), _) => change(member, &end).await,
         (None, true) => true,
         (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
     }
-}
-
-/// Ends the rebalance, which is complete for the nodes in `planned`. A node that has joined since the plan was made
-/// still gets its share.
-async fn end_rebalance(member: &Arc<Member>, planned: &BTreeSet<NodeId>) -> bool {
-    #[cfg(feature = "planted-bugs")]
-    if quorate_planted_bugs::PlantedBug::RebalanceEndsDespiteJoin.is_planted() {
-        return change(member, &MetadataCommand::SetEvening { evening: false }).await;
-    }
-    let one_has_joined = || member.metadata.state().nodes().any(|row| !planned.contains(&row.id));
-    if one_has_joined() {
-        return true;
-    }
-    let has_ended = change(member, &MetadataCommand::SetEvening { evening: false }).await;
-    // The entry that adds a node may have been committed just before this one.
-    if one_has_joined() { change(member, &MetadataCommand::SetEvening { evening: true }).await } else { has_ended }
 }
 
 impl Member {
