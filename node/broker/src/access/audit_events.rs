@@ -24,6 +24,33 @@ pub(crate) fn outcome<T>(result: &Result<T, ApiError>) -> Option<AuditOutcome> {
     }
 }
 
+/// The audit record of a change in progress. If it is dropped, as when the client disconnects, the outcome is recorded
+/// as unknown, because the change may still take effect.
+#[derive(Debug)]
+pub struct PendingAudit<F: FnOnce(AuditOutcome)>(Option<F>);
+
+impl<F: FnOnce(AuditOutcome)> PendingAudit<F> {
+    /// `record` is called at most once.
+    pub fn new(record: F) -> Self {
+        Self(Some(record))
+    }
+
+    /// Records the outcome; `None` if the change certainly had no effect.
+    pub fn finish(mut self, outcome: Option<AuditOutcome>) {
+        if let Some((record, outcome)) = self.0.take().zip(outcome) {
+            record(outcome);
+        }
+    }
+}
+
+impl<F: FnOnce(AuditOutcome)> Drop for PendingAudit<F> {
+    fn drop(&mut self) {
+        if let Some(record) = self.0.take() {
+            record(AuditOutcome::Unknown);
+        }
+    }
+}
+
 impl Access {
     /// Creates an event attributed to this client.
     pub(crate) fn event(&self, action: &'static str, resource: String, outcome: AuditOutcome) -> Event {
@@ -134,4 +161,18 @@ impl GroupChange {
 
 fn name_of(state: &MetadataState, topic: TopicId) -> String {
     state.topic(topic).map_or_else(|| topic.to_string(), |topic| topic.name.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_whose_request_is_cancelled_is_recorded_as_unknown() {
+        let mut recorded = Vec::new();
+        PendingAudit::new(|outcome| recorded.push(outcome)).finish(Some(AuditOutcome::Done));
+        PendingAudit::new(|outcome| recorded.push(outcome)).finish(None);
+        drop(PendingAudit::new(|outcome| recorded.push(outcome)));
+        assert_eq!(recorded, [AuditOutcome::Done, AuditOutcome::Unknown]);
+    }
 }

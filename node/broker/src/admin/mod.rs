@@ -18,7 +18,7 @@ use quorate_protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    access::{self, Access},
+    access::{self, Access, PendingAudit},
     errors,
 };
 
@@ -124,13 +124,13 @@ pub async fn add_node(
     request: AddNodeRequest,
     deadline: Instant,
 ) -> Result<NodeId, ApiError> {
+    // The join has its own audit record. This one identifies the client that requested it.
+    let resource = format!("node:{}", request.peer_address);
+    let audit = PendingAudit::new(|outcome| access.audit().record(access.event("node.add", resource, outcome)));
     let invited = tokio::time::timeout_at(deadline, invite(member, &request.peer_address)).await;
     let late = |_| ApiError::new(ErrorCode::Timeout, "the node did not join in time; it may still do so");
     let invited = invited.map_err(late).and_then(|node| node.map_err(|error| errors::of_invitation(&error)));
-    // The join has its own audit record. This one identifies the client that requested it.
-    if let Some(outcome) = access::outcome(&invited) {
-        access.audit().record(access.event("node.add", format!("node:{}", request.peer_address), outcome));
-    }
+    audit.finish(access::outcome(&invited));
     let node = invited?;
     // The client's next request may come to this node, and must see the change.
     let mut applied = member.metadata.applied_end();

@@ -40,7 +40,7 @@ const CHECKS_MAX: usize = 2;
 #[derive(Debug)]
 pub struct Logins {
     throttle: Mutex<Throttle>,
-    checks: Semaphore,
+    checks: Arc<Semaphore>,
     cache: SecretCache,
     audit: Arc<Audit>,
 }
@@ -66,7 +66,12 @@ pub struct PendingLogin {
 
 impl Logins {
     pub(crate) fn new(audit: Arc<Audit>) -> Self {
-        Self { throttle: Mutex::default(), checks: Semaphore::new(CHECKS_MAX), cache: SecretCache::default(), audit }
+        Self {
+            throttle: Mutex::default(),
+            checks: Arc::new(Semaphore::new(CHECKS_MAX)),
+            cache: SecretCache::default(),
+            audit,
+        }
     }
 
     /// Responds to the first message of a SCRAM login. If `binding` is set, the login must use it as its channel
@@ -147,10 +152,12 @@ impl Logins {
             return accept(member, name, &verifier);
         }
         let closed = |_| ScramError::Malformed("the node is stopping");
-        let _turn = self.checks.acquire().await.map_err(closed)?;
+        let permit = Arc::clone(&self.checks).acquire_owned().await.map_err(closed)?;
         self.check_throttle(throttle_key)?;
         let (presented, against) = (secret.to_owned(), verifier.clone());
-        let is_correct = tokio::task::spawn_blocking(move || is_secret_of(&presented, &against)).await.unwrap_or(false);
+        // The thread holds the permit, because it continues if this request is cancelled.
+        let checked = tokio::task::spawn_blocking(move || (is_secret_of(&presented, &against), permit)).await;
+        let is_correct = checked.as_ref().is_ok_and(|(is_correct, _)| *is_correct);
         if is_correct && throttle_key.is_none() {
             self.cache.insert(secret, &verifier);
         }

@@ -34,7 +34,7 @@ use tokio::{
 
 use self::kafka::KafkaJob;
 use crate::{
-    access::{self, Access, GroupChange},
+    access::{self, Access, GroupChange, PendingAudit},
     errors,
     locate::find,
 };
@@ -110,9 +110,12 @@ impl Coordinators {
         deadline: Instant,
     ) -> Result<GroupResponse, ApiError> {
         let change = if access.audit().is_on() { GroupChange::of(&request.request) } else { None };
+        let audit = change.map(|change| {
+            PendingAudit::new(move |outcome| access.audit_group_change(&member.metadata.state(), &change, outcome))
+        });
         let response = self.submit(member, access, request, connection.clone(), deadline).await;
-        if let (Some(change), Some(outcome)) = (change, access::outcome(&response)) {
-            access.audit_group_change(&member.metadata.state(), &change, outcome);
+        if let Some(audit) = audit {
+            audit.finish(access::outcome(&response));
         }
         response
     }

@@ -8,7 +8,7 @@ use quorate_protocol::{ApiError, ErrorCode, TrimRequest, TrimResponse};
 use tokio::time::Instant;
 
 use crate::{
-    access::{self, Access},
+    access::{self, Access, PendingAudit},
     errors,
     locate::find_to_change,
 };
@@ -21,10 +21,9 @@ pub async fn trim(
     deadline: Instant,
 ) -> Result<TrimResponse, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
+    let audit = PendingAudit::new(|outcome| access.audit_trim(&member.metadata.state(), id, request.before, outcome));
     let trimmed = trim_partition(member, id, request.before, deadline).await;
-    if let Some(outcome) = access::outcome(&trimmed) {
-        access.audit_trim(&member.metadata.state(), id, request.before, outcome);
-    }
+    audit.finish(access::outcome(&trimmed));
     trimmed
 }
 

@@ -23,7 +23,7 @@ use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest, Requester};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{AuditOutcome, NoKafkaBatches};
 use quorate_node_broker::{
-    access::{self, GroupChange},
+    access::{self, GroupChange, PendingAudit},
     coordinators,
 };
 use quorate_node_cluster::{Member, budget::Claim};
@@ -71,15 +71,18 @@ pub(super) async fn send(
     let access = session.names.access();
     let change = if access.audit().is_on() { GroupChange::of_kafka(&request) } else { None };
     let request = (access.as_member(&member.metadata.state(), group), request);
+    let audit = change.map(|change| {
+        PendingAudit::new(move |outcome| access.audit_group_change(&member.metadata.state(), &change, outcome))
+    });
     let response = send_to_coordinator(member, session, coordinator_of(group), request, default_deadline(), None).await;
-    if let Some(change) = change {
+    if let Some(audit) = audit {
         let outcome = match &response {
             Ok(_) => Some(AuditOutcome::Done),
             // There was no response, so the change may have been applied.
             Err(error) if error.code == ErrorCode::COORDINATOR_NOT_AVAILABLE => Some(AuditOutcome::Unknown),
             Err(_) => None,
         };
-        outcome.into_iter().for_each(|outcome| access.audit_group_change(&member.metadata.state(), &change, outcome));
+        audit.finish(outcome);
     }
     response.inspect_err(|error| log(group, error))
 }
