@@ -11,6 +11,7 @@ pub(crate) enum Request {
     Pause(u64),
     Resume(u64),
     AddToTrace(u64),
+    SetClockReadsFree(bool),
 }
 
 #[allow(unreachable_code, unused_variables, reason = "depends on the system")]
@@ -34,6 +35,14 @@ pub fn is_active() -> bool {
 /// Makes the trace depend on a value, so that runs in which the value differs have different traces.
 pub fn add_to_trace(value: u64) {
     send(Request::AddToTrace(value));
+}
+
+/// Calls a function whose clock readings take no virtual time, so that the schedule does not depend on the call.
+pub fn without_clock_cost<T>(observe: impl FnOnce() -> T) -> T {
+    send(Request::SetClockReadsFree(true));
+    let result = observe();
+    send(Request::SetClockReadsFree(false));
+    result
 }
 
 /// A simulated process: a set of threads that can be paused together. A new thread belongs to the process of its creator.

@@ -20,7 +20,7 @@ mod control;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64", not(target_feature = "crt-static")))]
 mod linux;
 
-pub use control::{Process, add_to_trace, is_active};
+pub use control::{Process, add_to_trace, is_active, without_clock_cost};
 
 /// True if the scheduler supports this system: 64-bit Linux with a dynamically linked glibc.
 pub const IS_SUPPORTED: bool =

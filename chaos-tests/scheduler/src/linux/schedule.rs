@@ -71,6 +71,7 @@ pub(crate) struct Schedule {
     /// The program's random bytes. Separate from `choices`, so that using more of them does not change the schedule.
     pub(crate) entropy: Random,
     has_late_wakeups: bool,
+    pub(crate) are_clock_reads_free: bool,
     turn_count: u64,
     trace: u64,
 }
@@ -88,6 +89,7 @@ impl Schedule {
             choices,
             entropy,
             has_late_wakeups,
+            are_clock_reads_free: false,
             turn_count: 0,
             trace: 0,
         }
@@ -95,7 +97,9 @@ impl Schedule {
 
     /// Reads the monotonic clock.
     pub(crate) fn now(&mut self) -> Duration {
-        self.now += CLOCK_READ;
+        if !self.are_clock_reads_free {
+            self.now += CLOCK_READ;
+        }
         self.now
     }
 

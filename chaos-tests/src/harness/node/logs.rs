@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    fmt,
     fs::File,
     io::{self, Write},
     sync::{
@@ -11,8 +12,12 @@ use std::{
 };
 
 use quorate_cluster_config::LogLines;
-use quorate_testing::simulation::Process;
-use tracing_subscriber::EnvFilter;
+use quorate_testing::simulation::{Process, without_clock_cost};
+use tracing_subscriber::{
+    EnvFilter,
+    field::RecordFields,
+    fmt::format::{DefaultFields, FormatFields, Writer},
+};
 
 const FILTER: &str = "QUORATE_LOG_FILTER";
 /// Only a node in a busy loop logs this often.
@@ -45,12 +50,22 @@ fn output() -> Box<dyn Write> {
     }
 }
 
+/// Formats fields without changing the schedule. openraft reads the clock to display an instant.
+struct Fields;
+
+impl<'a> FormatFields<'a> for Fields {
+    fn format_fields<R: RecordFields>(&self, writer: Writer<'a>, fields: R) -> fmt::Result {
+        without_clock_cost(|| DefaultFields::new().format_fields(writer, fields))
+    }
+}
+
 fn install() {
     let default = |_| EnvFilter::new("info,openraft=error,tarpc=error");
     let filter = EnvFilter::try_from_env(FILTER).unwrap_or_else(default);
     // A test may have installed its own.
     drop(
         tracing_subscriber::fmt()
+            .fmt_fields(Fields)
             .with_env_filter(filter)
             .with_writer(|| LogLines(output()))
             .with_ansi(false)

@@ -46,7 +46,7 @@ pub use cluster::SimulatedCluster;
 #[doc(hidden)]
 pub use minimize::minimize;
 #[doc(hidden)]
-pub use quorate_scheduler::{IS_SUPPORTED, Process, add_to_trace};
+pub use quorate_scheduler::{IS_SUPPORTED, Process, add_to_trace, without_clock_cost};
 pub use runner::{Failure, Simulation};
 #[doc(hidden)]
 pub use subprocess::{Finished, run_scheduled};

@@ -28,6 +28,7 @@ pub(super) unsafe fn serve(request: *const Request) -> c_long {
             Request::Pause(process) => schedule.set_paused(process, true),
             Request::Resume(process) => schedule.set_paused(process, false),
             Request::AddToTrace(value) => schedule.add_to_trace(value),
+            Request::SetClockReadsFree(are_free) => schedule.are_clock_reads_free = are_free,
         }
         process
     });
