@@ -5,7 +5,7 @@ use std::{
     net::Ipv4Addr,
     ops::RangeInclusive,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -104,9 +104,15 @@ pub(super) fn topic_name(topic: u32) -> Result<TopicName, String> {
     name.parse().map_err(|error| format!("{name}: {error}"))
 }
 
+/// Overrides the numbers of partitions in [`TOPICS`]. Only a simulated run sets it, which has its own process.
+pub(super) static PARTITIONS_PER_TOPIC: OnceLock<u32> = OnceLock::new();
+
 /// All partitions of the run.
 pub(super) fn partitions() -> impl Iterator<Item = PartitionKey> {
-    (0..).zip(TOPICS).flat_map(|(topic, (_, count))| (0..count).map(move |index| PartitionKey { topic, index }))
+    let indexes = |count| 0..PARTITIONS_PER_TOPIC.get().copied().unwrap_or(count);
+    (0..)
+        .zip(TOPICS)
+        .flat_map(move |(topic, (_, count))| indexes(count).map(move |index| PartitionKey { topic, index }))
 }
 
 /// The network between nodes and their clients.

@@ -60,16 +60,23 @@ pub(super) async fn recovered(
     Recovery { writable: expect(writable), caught_up: expect(caught_up) }
 }
 
-/// Waits until every partition has acknowledged some new writes, of this producer or of all.
+/// Waits until every partition has acknowledged some new writes, of this producer or of all. At least one of them must
+/// begin after this call, because an earlier one may have been committed long ago.
 pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Duration) -> Result<Duration, String> {
-    let (before, needed) = (recorder.acknowledged(of), if is_simulated() { 1 } else { WARM_WRITES });
+    let (before, began_ns) = (recorder.acknowledged(of), recorder.now_ns());
+    let needed = if is_simulated() { 1 } else { WARM_WRITES };
     let acknowledged = async || {
         let now = recorder.acknowledged(of);
-        let count = |partition| now.get(&partition).unwrap_or(&0) - before.get(&partition).unwrap_or(&0);
-        match partitions().find(|partition| count(*partition) < needed) {
-            Some(partition) => Err(format!("{partition} acknowledged {} writes", count(partition))),
-            None => Ok(()),
+        for partition in partitions() {
+            let [before, now] = [&before, &now].map(|sends| sends.get(&partition).copied().unwrap_or_default());
+            if now.count - before.count < needed {
+                return Err(format!("{partition} acknowledged {} writes", now.count - before.count));
+            }
+            if now.invoked_ns < began_ns {
+                return Err(format!("{partition} acknowledged only writes that began earlier"));
+            }
         }
+        Ok(())
     };
     let waited = eventually("every partition acknowledges writes", within, acknowledged).await;
     waited.map(|((), took)| took)

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{harness::NodeKind, history::ClientKind};
 
-/// The topics of a run, each with its number of partitions. All have three replicas.
+/// The topics of a run, each with its number of partitions, which a simulated run may lower. All have three replicas.
 pub const TOPICS: [(&str, u32); 3] = [("orders", 4), ("shop/audit", 4), ("shop/payments", 4)];
 
 /// Small, so that logs have sealed segments.
@@ -60,6 +60,10 @@ pub struct RunOptions {
 pub struct Simulated {
     /// The settings of all nodes: names of environment variables and values.
     pub settings: Vec<(String, String)>,
+    /// The number of partitions of each topic.
+    pub partitions: u32,
+    /// The age at which segments are sealed while faults are injected, unless they are full earlier.
+    pub segment_time: Option<Duration>,
     /// The one-way latency of the slowest links without a fault.
     pub latency: Duration,
     /// True if one more producer writes enough to fill segments.

@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc, time::Duration};
 
-use quorate::{ReplicaId, TopicInfo};
+use quorate::{Client, ReplicaId, TopicAlteration, TopicInfo};
+use quorate_cluster_config::topic_options::{SEGMENT_MS, TopicOptionChanges};
 use tokio::time::timeout;
 
 use super::{
-    cluster::{ChaosCluster, Network, Shape, connect, partitions, topic_name},
+    cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, partitions, topic_name},
     control_plane::ControlPlane,
     defects::Defects,
     drain::drain,
@@ -154,9 +155,8 @@ async fn phases(
     control_plane.before_topics(cluster).await?;
     let servers = cluster.servers();
     let client = connect(&servers, TIMEOUT).await?;
-    for (topic, (_, partitions)) in (0..).zip(TOPICS) {
-        cluster.create_topic(&client, &topic_name(topic)?, partitions).await?;
-    }
+    create_topics(options, cluster, &client).await?;
+    set_short_segments(options, &client, true).await?;
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
@@ -174,6 +174,8 @@ async fn phases(
     drop(observer);
 
     facts.recovery = recovered(&client, &workload, recorder, defects).await;
+    // The procedures delay syncs. Sealing segments would then overload the disks.
+    set_short_segments(options, &client, false).await?;
     control_plane.after_faults(cluster, recorder, &damaged).await?;
     workload.stop_sending().await;
     facts.topics_deleted = workload.topics_deleted().unwrap_or_default();
@@ -204,6 +206,30 @@ async fn phases(
         facts.undone.push("no replica installed a snapshot from another replica".to_owned());
     }
     drained
+}
+
+async fn create_topics(options: &RunOptions, cluster: &ChaosCluster, client: &Client) -> Result<(), String> {
+    let simulated = options.simulated.as_ref();
+    if let Some(simulated) = simulated {
+        PARTITIONS_PER_TOPIC.set(simulated.partitions).map_err(|_| "a process can simulate only one run")?;
+    }
+    for (topic, (_, partitions)) in (0..).zip(TOPICS) {
+        let name = topic_name(topic)?;
+        cluster.create_topic(client, &name, simulated.map_or(partitions, |simulated| simulated.partitions)).await?;
+    }
+    Ok(())
+}
+
+/// Applies the segment time of a simulated run, if it has one, or restores the default.
+async fn set_short_segments(options: &RunOptions, client: &Client, is_on: bool) -> Result<(), String> {
+    let Some(age) = options.simulated.as_ref().and_then(|simulated| simulated.segment_time) else { return Ok(()) };
+    let changes = TopicOptionChanges::new();
+    let changes = if is_on { changes.set(SEGMENT_MS, age.as_millis()) } else { changes.reset(SEGMENT_MS) };
+    let alteration = TopicAlteration::default().options(&changes);
+    for topic in 0..TOPICS.len() as u32 {
+        client.alter_topic(&topic_name(topic)?, &alteration).await.map_err(|error| error.to_string())?;
+    }
+    Ok(())
 }
 
 /// Counts the unacknowledged sends of producers that never crash.

@@ -91,7 +91,8 @@ pub(super) fn simulator(limits: Limits, results: Option<PathBuf>) -> io::Result<
         return Err(io::Error::other("simulation requires 64-bit Linux with glibc; use `quorate-chaos run` instead"));
     }
     let results = std::path::absolute(results.unwrap_or_else(default_results))?;
-    Ok(Simulator { program: std::env::current_exe()?, limits, results, variables: Vec::new() })
+    // Unlike the program's path, this still refers to the same program after a rebuild.
+    Ok(Simulator { program: "/proc/self/exe".into(), limits, results, variables: Vec::new() })
 }
 
 pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {

@@ -13,5 +13,5 @@ pub use clients::{ClientKind, KAFKA_FROM, WITHOUT_LIBRDKAFKA};
 pub use file::{HistoryError, read, write};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};
-pub use recorder::{PendingOperation, Recorder};
+pub use recorder::{Acknowledged, PendingOperation, Recorder};
 pub use value::Value;

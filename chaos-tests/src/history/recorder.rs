@@ -24,6 +24,21 @@ pub struct Recorder {
 #[must_use = "an operation that never ends is unknown"]
 pub struct PendingOperation(u64);
 
+/// A summary of acknowledged sends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Acknowledged {
+    /// Their number.
+    pub count: u64,
+    /// The time at which the latest one began.
+    pub invoked_ns: u64,
+}
+
+impl Acknowledged {
+    fn add(&mut self, other: Self) {
+        *self = Self { count: self.count + other.count, invoked_ns: self.invoked_ns.max(other.invoked_ns) };
+    }
+}
+
 #[derive(Debug, Default)]
 struct History {
     operations: Vec<Operation>,
@@ -32,8 +47,8 @@ struct History {
     /// The number of operations that have begun.
     begun_count: u64,
     entries: usize,
-    /// The number of acknowledged sends by producer.
-    acknowledged: BTreeMap<(u32, PartitionKey), u64>,
+    /// The acknowledged sends by producer.
+    acknowledged: BTreeMap<(u32, PartitionKey), Acknowledged>,
     /// The next offset of each consumer.
     positions: BTreeMap<(u32, PartitionKey), u64>,
 }
@@ -85,13 +100,13 @@ impl Recorder {
         self.history().give_up(now_ns, |operation| operation.process == process);
     }
 
-    /// The number of acknowledged sends so far, by partition: those of one process, or of all.
+    /// The acknowledged sends so far, by partition: those of one process, or of all.
     #[must_use]
-    pub fn acknowledged(&self, process: Option<u32>) -> BTreeMap<PartitionKey, u64> {
-        let mut by_partition = BTreeMap::new();
-        for ((of, partition), count) in &self.history().acknowledged {
+    pub fn acknowledged(&self, process: Option<u32>) -> BTreeMap<PartitionKey, Acknowledged> {
+        let mut by_partition = BTreeMap::<_, Acknowledged>::new();
+        for ((of, partition), sends) in &self.history().acknowledged {
             if process.is_none_or(|process| process == *of) {
-                *by_partition.entry(*partition).or_default() += count;
+                by_partition.entry(*partition).or_default().add(*sends);
             }
         }
         by_partition
@@ -136,7 +151,8 @@ impl History {
         };
         self.positions.extend(next.map(|next| ((operation.process, operation.partition), next)));
         if operation.call.acknowledged().is_some() {
-            *self.acknowledged.entry((operation.process, operation.partition)).or_default() += 1;
+            let send = Acknowledged { count: 1, invoked_ns: operation.invoked_ns };
+            self.acknowledged.entry((operation.process, operation.partition)).or_default().add(send);
         }
         self.entries += 1 + reads;
         self.operations.push(operation);

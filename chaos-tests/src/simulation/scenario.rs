@@ -100,6 +100,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     ];
     let simulated = Simulated {
         settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
+        partitions: one_of(random, &[1, 1, 1, 2, 4]),
+        // Each new segment begins with a checkpoint, from which a restarted replica recovers its state.
+        segment_time: one_of(random, &[None, None, Some(100), Some(1_000)]).map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         has_bulk_writes: random.chance(1, 3) || nemeses.contains(&NemesisKind::Damage),
         faults: limits.faults.clone(),

@@ -206,6 +206,9 @@ impl<'a> Injector<'a> {
                 Action::Faults(nodes, faults)
             }
             Action::Damage(node) => {
+                if self.owed.iter().any(|owed| matches!(owed, Owed::GiveUp(_))) {
+                    return Err("the replicas of a lost disk have not been rebuilt yet".to_owned());
+                }
                 let mut replicas = self.replicas_on(node).await?;
                 // With more replicas in doubt at once, the cluster doubts the whole disk and replaces none of them.
                 // Damaged replicas count, too, before the node has noticed.
