@@ -125,8 +125,10 @@ SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-de
 simulator: rocksdb
 	$(CARGO) build $(SIMULATOR)
 
-simulate: simulator
-	@"$(TARGET)/simulation/quorate-chaos" simulate $(call option,SEED,--seed) $(call option,SEEDS,--seeds) $(call option,ARGS,)
+# DEV=1 uses the build of `make test`, which is several times slower but needs no further compilation.
+simulate: $(if $(call switch,DEV,1),build,simulator)
+	@"$(TARGET)/$(if $(call switch,DEV,1),debug,simulation)/quorate-chaos" simulate \
+		$(call option,SEED,--seed) $(call option,SEEDS,--seeds) $(call option,ARGS,)
 
 chaos-tests:
 	@$(MAKE) --no-print-directory test SUITE=chaos-tests/tests/faults
