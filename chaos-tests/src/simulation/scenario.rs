@@ -98,13 +98,17 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         ("CHAOS_NODE_JOURNAL_REGION_BYTES", one_of(random, &[32 << 10, 64 << 10, 256 << 10])),
         ("CHAOS_NODE_SYNC_MICROS", one_of(random, &[0, 1_000, 10_000])),
     ];
+    // Only large segments are damaged.
+    let has_damage = nemeses.contains(&NemesisKind::Damage);
     let simulated = Simulated {
         settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
         partitions: one_of(random, &[1, 1, 1, 2, 4]),
         // Each new segment begins with a checkpoint, from which a restarted replica recovers its state.
-        segment_time: one_of(random, &[None, None, Some(100), Some(1_000)]).map(Duration::from_millis),
+        segment_time: one_of(random, &[None, None, Some(100), Some(1_000)])
+            .filter(|_| !has_damage)
+            .map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
-        has_bulk_writes: random.chance(1, 3) || nemeses.contains(&NemesisKind::Damage),
+        has_bulk_writes: random.chance(1, 3) || has_damage,
         faults: limits.faults.clone(),
         procedures: if limits.procedures.is_empty() { Procedure::of_seed(seed) } else { limits.procedures.clone() },
         command: limits.command(seed),

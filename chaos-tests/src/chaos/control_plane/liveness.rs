@@ -36,7 +36,6 @@ impl Operator<'_> {
     /// Waits until a rebalance has ended, and the numbers of replicas on the nodes differ by at most `difference_max`.
     pub(super) async fn wait_until_replicas_balanced(&self, difference_max: u32) -> Result<(), String> {
         self.wait_until_idle().await?;
-        // A rebalance that ends just as a node joins is started again.
         let balanced = async || {
             let info = self.idle(&self.client).await?;
             let counts: BTreeMap<u64, u32> = info.nodes.iter().map(|node| (node.id.0, node.replica_count)).collect();

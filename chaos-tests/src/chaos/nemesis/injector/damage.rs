@@ -33,7 +33,9 @@ pub(super) fn alter(node: &Node, replica: ReplicaId, choice: u64) -> Result<bool
     if files.is_empty() {
         return Err("no segment is large enough".to_owned());
     }
-    let Segment { path, sound, finished } = &files[random.below(files.len() as u64) as usize];
+    // The last segment is preferred, because only there can damage be mistaken for a torn write.
+    let index = random.below(2 * files.len() as u64) as usize;
+    let Segment { path, sound, finished } = &files[index.min(files.len() - 1)];
     // Spares the header: damage there shows nothing that damage after it does not.
     let position = (BLOCK + random.below(sound - BLOCK)) as usize;
     let (kind, bit, block) = (random.below(3), random.below(8), BLOCK as usize);

@@ -17,6 +17,7 @@ use crate::history::KAFKA_FROM;
 use reads::{partition_key, record_reads};
 
 /// Process numbers. Crashing producers and members take a new number for each life.
+const STALLING: u32 = KAFKA_FROM + 50;
 const CONSUMERS_FROM: u32 = KAFKA_FROM + 100;
 const CRASHING_FROM: u32 = KAFKA_FROM + 1_000_000;
 const MEMBERS_FROM: u32 = KAFKA_FROM + 2_000_000;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use tokio::{spawn, task::JoinHandle};
 
-use super::{CRASHING_FROM, MEMBERS, consumer, first_member, lasting_producers};
+use super::{CRASHING_FROM, MEMBERS, STALLING, consumer, first_member, lasting_producers};
 use crate::chaos::{options::TOPICS, workload::Process};
 use error::Error;
 
@@ -27,7 +27,8 @@ const BACKOFF: Duration = Duration::from_millis(300);
 pub(super) fn start_producers(process: impl Fn(u32) -> Process) -> Vec<JoinHandle<()>> {
     let lasting = lasting_producers().zip(producers::LASTING);
     let lasting = lasting.map(|(number, settings)| spawn(producers::run(process(number), settings)));
-    lasting.chain([spawn(producers::run_crashing(process(CRASHING_FROM)))]).collect()
+    let crashing = spawn(producers::run_crashing(process(CRASHING_FROM)));
+    lasting.chain([crashing, spawn(producers::run_stalling(process(STALLING)))]).collect()
 }
 
 /// Starts all consumers and members.

@@ -1,4 +1,4 @@
-//! Idempotent producers with several batches in flight. One of them crashes repeatedly.
+//! Idempotent producers with several batches in flight. One of them crashes repeatedly, and one retries late.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -35,6 +35,9 @@ pub(super) type Settings = (Compression, Duration);
 pub(super) const LASTING: [Settings; super::super::COMPRESSIONS.len()] =
     [(Compression::None, Duration::from_secs(4)), (Compression::Lz4, Duration::from_secs(30))];
 const CRASHING: Settings = (Compression::None, Duration::from_secs(10));
+const STALLING: Settings = (Compression::None, Duration::from_secs(60));
+/// The longest time between the loss of a response and the retry, for the stalling producer.
+const STALL_MS_MAX: u64 = 10_000;
 
 /// The interval at which each producer sends a burst to the next few partitions.
 const PACE: Duration = Duration::from_millis(40);
@@ -49,7 +52,13 @@ const LIFE_MS: (u64, u64) = (1_000, 10_000);
 
 /// Sends records until the process is told to stop and every record has an outcome.
 pub(super) async fn run(process: Process, settings: Settings) {
-    report(&process, "producer", produce(&process, settings).await);
+    report(&process, "producer", produce(&process, settings, false).await);
+}
+
+/// Like [`run`], but often discards responses and retries seconds later, as a paused application does. By then, a
+/// restarted replica may know the batches only from a checkpoint.
+pub(super) async fn run_stalling(process: Process) {
+    report(&process, "producer", produce(&process, STALLING, true).await);
 }
 
 /// Runs producers one after the other, each with a new number, and ends each without waiting for its records.
@@ -65,7 +74,7 @@ pub(super) async fn run_crashing(process: Process) {
     }
 }
 
-async fn produce(process: &Process, (compression, delivery_timeout): Settings) -> Result<(), Error> {
+async fn produce(process: &Process, (compression, delivery_timeout): Settings, stalls: bool) -> Result<(), Error> {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
     let mut router = Router::new(process);
     let Some(id) = producer_id(process, &mut router).await? else { return Ok(()) };
@@ -78,7 +87,13 @@ async fn produce(process: &Process, (compression, delivery_timeout): Settings) -
     while !process.is_stopped() || !producer.batches.values().all(Batches::is_empty) {
         tokio::select! {
             biased;
-            responses = producer.router.receive() => producer.complete(responses?)?,
+            responses = producer.router.receive() => match responses? {
+                lost if stalls && !lost.is_empty() && !process.is_stopped() && random.chance(1, 2) => {
+                    let stall = Duration::from_millis(random.below(STALL_MS_MAX));
+                    drop(timeout(stall, process.stopped.clone().changed()).await);
+                }
+                responses => producer.complete(responses)?,
+            },
             _ = pace.tick() => if !process.is_stopped() {
                 for partition in partitions.by_ref().take(BURST_PARTITIONS) {
                     producer.enqueue(*partition, &mut random);
