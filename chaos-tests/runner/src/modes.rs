@@ -38,6 +38,8 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
+    // The trim must reach the leader before that notices its isolation.
+    ("node/tests/access audit::a_trim_is_audited", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),

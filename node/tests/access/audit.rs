@@ -171,3 +171,19 @@ async fn nobody_writes_to_the_audit_or_deletes_it_and_an_open_cluster_without_us
         "that was before the first user"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trim_is_audited_although_its_client_cancels_it() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    first_user(&client).await;
+    let mut audit = Audit::open(&client).await;
+    let orders = TopicName::parse("orders").unwrap();
+    client.create_topic(&orders, TopicConfig::default()).await.unwrap();
+    client.append(&orders).records([Record::new("one cup", 0)]).await.unwrap();
+    // The leader accepts the trim, but cannot commit it. The client gives up long before its own timeout.
+    (1..=3).for_each(|node| cluster.isolate(node).unwrap());
+    tokio::time::timeout(Duration::from_secs(1), client.trim(&orders, 0, 1)).await.unwrap_err();
+    cluster.heal();
+    audit.wait_for(&[["anonymous", "topic.trim", "topic:orders", "unknown"]]).await;
+}
