@@ -37,7 +37,10 @@ pub(super) fn alter(node: &Node, replica: ReplicaId, choice: u64) -> Result<bool
     let index = random.below(2 * files.len() as u64) as usize;
     let Segment { path, sound, finished } = &files[index.min(files.len() - 1)];
     // Spares the header: damage there shows nothing that damage after it does not.
-    let position = (BLOCK + random.below(sound - BLOCK)) as usize;
+    let anywhere = BLOCK + random.below(sound - BLOCK);
+    // A random position rarely hits the header of a large frame, and only that interrupts the scan of the next open.
+    let header = before.frames.iter().rfind(|frame| (BLOCK..=anywhere).contains(*frame));
+    let position = header.filter(|_| !finished && random.chance(1, 2)).map_or(anywhere, |header| *header) as usize;
     let (kind, bit, block) = (random.below(3), random.below(8), BLOCK as usize);
     let done = node.alter_file(path, |bytes| match kind {
         0 => bytes[position] ^= 1 << bit,
@@ -55,6 +58,8 @@ struct Tail {
     segment: u64,
     /// The position in that segment up to which everything was on stable storage. A frame at least one block after it says so.
     durable: u64,
+    /// The positions of the frames in that segment.
+    frames: Vec<u64>,
     /// Bytes of a torn write that the next open would cut off; 0 if it would refuse the log.
     torn_bytes: u64,
 }
@@ -68,6 +73,7 @@ fn tail(vfs: &dyn Vfs, directory: &Path) -> Result<Tail, String> {
             }
             let told = frame.header.durable_position.min(frame.position.saturating_sub(2 * BLOCK));
             tail.durable = tail.durable.max(told);
+            tail.frames.push(frame.position);
         }
         Ok(())
     });
