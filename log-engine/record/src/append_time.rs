@@ -34,7 +34,8 @@ pub fn without_log_append_time(batch: &Bytes) -> Bytes {
     }
 }
 
-fn with_attributes(mut batch: Vec<u8>, attributes: i16) -> Bytes {
+/// Sets the attributes of a batch, and computes its CRC.
+pub(crate) fn with_attributes(mut batch: Vec<u8>, attributes: i16) -> Bytes {
     batch[ATTRIBUTES..LAST_OFFSET_DELTA].copy_from_slice(&attributes.to_be_bytes());
     let crc = crc32c::crc32c(&batch[ATTRIBUTES..]);
     batch[CRC..ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());

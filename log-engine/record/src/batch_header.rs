@@ -15,8 +15,9 @@ pub type KnownBatchHeader = HeaderOf<Compression>;
 /// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec.
 /// [`log_append_time`](crate::log_append_time) reads the timestamp type, and all others are rejected.
 ///
-/// Invariants of a parsed header: `batch_length >= 49`, `record_count >= 1`, `last_offset_delta == record_count - 1`,
-/// no offset exceeds `i64::MAX`, and the [producer](Self::producer) is valid.
+/// Invariants of a parsed header: `batch_length >= 49`, `record_count >= 1`, `last_offset_delta >= record_count - 1`,
+/// no offset exceeds `i64::MAX`, and the [producer](Self::producer) is valid. Only compaction writes batches
+/// [with gaps](Self::has_gaps).
 ///
 /// Without a producer, `producer_epoch` and `base_sequence` are meaningless: clients write -1 or 0 there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,7 +172,12 @@ impl<C: Copy + Into<Codec>> HeaderOf<C> {
 
     /// Offset of the record that follows the batch.
     pub fn next_offset(&self) -> i64 {
-        self.base_offset.saturating_add(i64::from(self.record_count))
+        self.last_offset().saturating_add(1)
+    }
+
+    /// Returns true if compaction has removed records between the first and the last one.
+    pub fn has_gaps(&self) -> bool {
+        self.last_offset_delta >= self.record_count
     }
 
     /// The producer's fields together; [`ProducerStamp::NONE`] if the batch has no producer.
@@ -207,10 +213,10 @@ impl<C: Copy + Into<Codec>> HeaderOf<C> {
         if record_count < 1 {
             return Err(BatchError::InvalidRecordCount { found: record_count });
         }
-        if last_offset_delta != record_count - 1 {
+        if last_offset_delta < record_count - 1 {
             return Err(BatchError::InvalidLastOffsetDelta { expected: record_count - 1, found: last_offset_delta });
         }
-        if base_offset.checked_add(i64::from(record_count)).is_none() {
+        if base_offset.checked_add(i64::from(last_offset_delta) + 1).is_none() {
             return Err(BatchError::OffsetOverflow { base_offset, record_count });
         }
         self.producer().check()
@@ -288,8 +294,8 @@ mod tests {
             Err(BatchError::InvalidRecordCount { found: 0 })
         );
         assert_eq!(
-            parse(BatchHeader { last_offset_delta: 5, ..HEADER }),
-            Err(BatchError::InvalidLastOffsetDelta { expected: 4, found: 5 })
+            parse(BatchHeader { last_offset_delta: 3, ..HEADER }),
+            Err(BatchError::InvalidLastOffsetDelta { expected: 4, found: 3 })
         );
         assert_eq!(
             parse(BatchHeader { base_offset: i64::MAX - 4, ..HEADER }),

@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes};
 use crate::compression::Decompressor;
 use crate::cursor::Cursor;
 use crate::layout::HEADER_SIZE;
-use crate::record_decoding::{Body, read_timestamp_delta};
+use crate::record_decoding::{Body, Deltas};
 use crate::validate::check_intact;
 use crate::{BatchError, BatchHeader, DecodeLimits, RecordError};
 
@@ -40,6 +40,9 @@ pub struct BatchReader {
     pending: Cursor,
     /// The number of heads returned.
     count: i32,
+    deltas: Deltas,
+    /// The timestamp that the producer gave the current record.
+    own_timestamp_ms: i64,
     /// The bytes of the current record that are not read yet.
     unread_size: usize,
 }
@@ -71,6 +74,8 @@ impl BatchReader {
             memory_size,
             pending,
             count: 0,
+            deltas: Deltas::new(&header),
+            own_timestamp_ms: 0,
             unread_size: 0,
         })
     }
@@ -94,19 +99,29 @@ impl BatchReader {
         self.check_end().map(|()| body)
     }
 
-    /// Checks that the key, the value and the headers of the current record can be decoded. Copies them only if they span
-    /// several pieces.
-    pub(crate) fn check_body(&mut self, header_count_max: usize) -> Result<(), BatchError> {
+    /// Checks that the key, the value and the headers of the current record can be decoded, and passes them to `look`.
+    /// Copies them only if they span several pieces.
+    pub(crate) fn inspect_body<T>(
+        &mut self,
+        header_count_max: usize,
+        look: impl FnOnce(&[u8], &Body<&[u8]>) -> T,
+    ) -> Result<T, BatchError> {
         let index = self.count - 1;
-        let check = |body: &[u8]| {
-            let checked = Body::parse(Cursor::new(body), header_count_max).and_then(Body::check);
+        let check = |encoded: &[u8]| {
+            let checked = Body::parse(Cursor::new(encoded), header_count_max)
+                .and_then(|mut body| body.check().map(|()| look(encoded, &body)));
             checked.map_err(|source| BatchError::MalformedRecord { index, source })
         };
         let pending = self.pending.bytes_mut();
         let Some(body) = pending.get(..self.unread_size) else { return check(&self.body(true)?) };
-        check(body)?;
+        let seen = check(body)?;
         pending.advance(std::mem::take(&mut self.unread_size));
-        self.check_end()
+        self.check_end().map(|()| seen)
+    }
+
+    /// The timestamp that the producer gave the current record, even if the batch has a log-append time.
+    pub(crate) fn own_timestamp_ms(&self) -> i64 {
+        self.own_timestamp_ms
     }
 
     /// Checks that nothing follows the current record, if it is the last one.
@@ -157,7 +172,6 @@ impl BatchReader {
     fn next_head(&mut self) -> Result<RecordHead, BatchError> {
         self.consume(|_| {})?;
         self.fill(HEAD_SIZE_MAX);
-        let index = self.count;
         self.count += 1;
         let found = self.pending.varint("record length").map_err(|error| self.malformed(error))?;
         let remaining = self.pending.remaining();
@@ -167,11 +181,12 @@ impl BatchReader {
             (Ok(length), Some(decompressor)) => decompressor.allows(length - remaining).map(|()| length)?,
             _ => return Err(self.malformed(invalid)),
         };
-        let delta = read_timestamp_delta(&mut self.pending, index).map_err(|error| self.malformed(error))?;
+        let (delta, offset_delta) = self.deltas.read(&mut self.pending).map_err(|error| self.malformed(error))?;
         let size = length.checked_sub(remaining - self.pending.remaining()).ok_or_else(|| self.malformed(invalid))?;
         self.unread_size = size;
-        let timestamp_ms = self.log_append_time.unwrap_or(self.header.base_timestamp.wrapping_add(delta));
-        Ok(RecordHead { offset: self.header.base_offset + i64::from(index), timestamp_ms, size })
+        self.own_timestamp_ms = self.header.base_timestamp.wrapping_add(delta);
+        let timestamp_ms = self.log_append_time.unwrap_or(self.own_timestamp_ms);
+        Ok(RecordHead { offset: self.header.base_offset + i64::from(offset_delta), timestamp_ms, size })
     }
 
     /// Returns the error for the current record. If decompression has failed, that is the cause.

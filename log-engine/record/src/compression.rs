@@ -75,6 +75,15 @@ pub(crate) fn compress(codec: Compression, plain: &[u8], head_size: usize) -> Re
     compressed.map_err(|reason| BuildError::Compress { codec, reason })
 }
 
+/// Like [`compress`], with any codec that Kafka defines.
+pub(crate) fn recompress(codec: Codec, plain: &[u8], head_size: usize) -> Option<Vec<u8>> {
+    match Compression::try_from(codec) {
+        Ok(own) => compress(own, plain, head_size).ok()?,
+        Err(Codec::Gzip) => gzip::compress(plain, head_size),
+        Err(_) => snappy::compress(plain, head_size),
+    }
+}
+
 /// Decompresses `records` completely. Without a codec, shares their bytes.
 ///
 /// # Errors

@@ -15,7 +15,10 @@
 //! Quorate's own clients write batches with LZ4, Zstandard or no compression. [`validate_of_kafka`] also accepts
 //! batches from Kafka clients, and [`decode_batch`] reads them.
 //!
-//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not support transactions, control batches
+//! Compaction removes records from a batch ([`retain_records`]). The others keep their offsets, so such a batch may have
+//! gaps. The decoders accept it, and [`validate`] does not.
+//!
+//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not store transactions, control batches
 //! or Kafka's older message formats.
 //!
 //! ```
@@ -42,8 +45,10 @@ mod batch_reader;
 mod batches;
 mod build_error;
 mod codec;
+mod compaction;
 mod compression;
 mod cursor;
+mod filler;
 pub mod layout;
 mod producer_stamp;
 mod record;
@@ -65,7 +70,9 @@ pub use batch_reader::{BatchReader, RecordHead};
 pub use batches::{Batches, split_batches};
 pub use build_error::BuildError;
 pub use codec::Codec;
+pub use compaction::{for_each_key, retain_records};
 pub use compression::{Compression, ParseCompressionError};
+pub use filler::filler;
 pub use layout::{HEADER_SIZE, UNPROTECTED_SIZE};
 pub use producer_stamp::{ProducerStamp, advance_sequence};
 pub use record::{Header, Record};

@@ -3,21 +3,41 @@
 use bytes::Bytes;
 
 use crate::cursor::{Cursor, Input};
-use crate::{Header, Record, RecordError};
+use crate::{BatchHeader, Header, Record, RecordError};
 
 /// A header has a key length and a value length, one byte each.
 const HEADER_SIZE_MIN: usize = 2;
 /// The maximum number of headers for which memory is allocated before they are read: a record may state a wrong count.
 const HEADERS_TRUSTED: usize = 16;
 
-/// Reads the fields before the key of the record with this position in its batch.
-pub(crate) fn read_timestamp_delta(record: &mut Cursor, index: i32) -> Result<i64, RecordError> {
-    // Record attributes: reserved by Kafka, without a meaning.
-    record.byte("record attributes")?;
-    let timestamp_delta = record.varlong("timestamp delta")?;
-    match record.varint("offset delta")? {
-        found if found == index => Ok(timestamp_delta),
-        found => Err(RecordError::InvalidOffsetDelta { expected: index, found }),
+/// The position of a decoder among the records of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deltas {
+    /// The lowest and the highest offset delta that the next record may have. They are equal in a batch without gaps.
+    lowest: i32,
+    highest: i32,
+    last: i32,
+}
+
+impl Deltas {
+    pub(crate) fn new(header: &BatchHeader) -> Self {
+        let last = header.last_offset_delta;
+        Self { lowest: 0, highest: last - (header.record_count - 1), last }
+    }
+
+    /// Reads the fields before the key of the next record. Returns its timestamp delta and its offset delta.
+    pub(crate) fn read(&mut self, record: &mut Cursor) -> Result<(i64, i32), RecordError> {
+        // Record attributes: reserved by Kafka, without a meaning.
+        record.byte("record attributes")?;
+        let timestamp_delta = record.varlong("timestamp delta")?;
+        let found = record.varint("offset delta")?;
+        // A batch ends at its last record.
+        let expected = if self.highest == self.last { self.last } else { self.lowest };
+        if !(expected..=self.highest).contains(&found) {
+            return Err(RecordError::InvalidOffsetDelta { expected, found });
+        }
+        (self.lowest, self.highest) = (found.saturating_add(1), self.highest.saturating_add(1));
+        Ok((timestamp_delta, found))
     }
 }
 
@@ -40,6 +60,14 @@ impl<B: Input> Body<B> {
         Ok(Self { key, value, header_count, headers: body })
     }
 
+    pub(crate) fn key(&self) -> Option<&[u8]> {
+        self.key.as_ref().map(AsRef::as_ref)
+    }
+
+    pub(crate) fn has_value(&self) -> bool {
+        self.value.is_some()
+    }
+
     /// Returns the most memory that the decoded headers take, in bytes: their vector, and the copies of their keys.
     pub(crate) fn headers_memory_size(&self) -> usize {
         match self.header_count {
@@ -49,7 +77,7 @@ impl<B: Input> Body<B> {
     }
 
     /// Checks that the headers can be decoded. Allocates nothing.
-    pub(crate) fn check(mut self) -> Result<(), RecordError> {
+    pub(crate) fn check(&mut self) -> Result<(), RecordError> {
         self.read_headers(|_, _| {})
     }
 

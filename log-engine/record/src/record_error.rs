@@ -28,14 +28,17 @@ pub enum RecordError {
         /// Bytes remaining after the field.
         remaining: usize,
     },
-    /// The offset deltas of a batch must count from 0 without gaps.
+    /// The offset deltas of a batch must count from 0 without gaps, or ascend if the batch is compacted.
     #[error("the offset delta is {found}, expected {expected}")]
     InvalidOffsetDelta {
-        /// Position of the record in the batch.
+        /// The lowest valid delta.
         expected: i32,
         /// Delta in the record.
         found: i32,
     },
+    /// The record has no key, and the topic is compacted.
+    #[error("the record has no key")]
+    NoKey,
     /// The record has more headers than the limit.
     #[error("the record has {found} headers, the limit is {header_count_max}")]
     TooManyHeaders {

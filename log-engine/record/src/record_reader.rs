@@ -140,7 +140,8 @@ impl RecordReader {
         loop {
             while let Some(head) = self.batch.as_mut().and_then(Iterator::next) {
                 let head = head.map_err(Failure::Batch)?;
-                if u64::try_from(head.offset).is_ok_and(|offset| offset >= self.next_offset) {
+                if let Some(offset) = u64::try_from(head.offset).ok().filter(|offset| *offset >= self.next_offset) {
+                    self.next_offset = offset;
                     return Ok(Some(head));
                 }
             }
@@ -184,7 +185,7 @@ impl RecordReader {
             && let Err(Failure::Record(error)) = self.decode(head, reserve)
             && discriminant(&error) == discriminant(first)
         {
-            end += 1;
+            end = head.offset.cast_unsigned() + 1;
         }
         end
     }

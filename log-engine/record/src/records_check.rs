@@ -15,6 +15,7 @@ pub struct RecordsCheck {
     reader: BatchReader,
     header_count_max: usize,
     record_size_max: usize,
+    requires_keys: bool,
 }
 
 impl RecordsCheck {
@@ -31,7 +32,13 @@ impl RecordsCheck {
         record_size_max: usize,
     ) -> Result<Self, BatchError> {
         let reader = BatchReader::of_intact(batch, header, limits)?;
-        Ok(Self { reader, header_count_max: limits.header_count_max, record_size_max })
+        Ok(Self { reader, header_count_max: limits.header_count_max, record_size_max, requires_keys: false })
+    }
+
+    /// Makes a record without a key an error: [`RecordError::NoKey`].
+    #[must_use]
+    pub fn requiring_keys(self, requires_keys: bool) -> Self {
+        Self { requires_keys, ..self }
     }
 
     /// Returns the most memory that [`run`](Self::run) takes at once, in bytes.
@@ -52,7 +59,10 @@ impl RecordsCheck {
                 let source = RecordError::TooLargeToRead { size: head.size, size_max: self.record_size_max };
                 return Err(BatchError::MalformedRecord { index, source });
             }
-            self.reader.check_body(self.header_count_max)?;
+            let has_key = self.reader.inspect_body(self.header_count_max, |_, body| body.key().is_some())?;
+            if self.requires_keys && !has_key {
+                return Err(BatchError::MalformedRecord { index, source: RecordError::NoKey });
+            }
             if head.timestamp_ms != NO_TIMESTAMP {
                 (earliest, latest) = (earliest.min(head.timestamp_ms), latest.max(head.timestamp_ms));
             }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::cursor::Cursor;
 use crate::layout::HEADER_SIZE;
-use crate::record_decoding::{Body, read_timestamp_delta};
+use crate::record_decoding::{Body, Deltas};
 use crate::validate::check_intact;
 use crate::{BatchError, BatchHeader, KnownBatchHeader, Record, RecordError, compression};
 
@@ -51,6 +51,7 @@ pub struct RecordsIter {
     log_append_time: Option<i64>,
     header_count_max: usize,
     records: Cursor,
+    deltas: Deltas,
     /// Position of the next record in the batch; equals the record count at the end.
     index: i32,
 }
@@ -77,6 +78,7 @@ pub fn decode_batch(batch: Bytes, limits: &DecodeLimits) -> Result<RecordsIter, 
         log_append_time,
         header_count_max,
         records: Cursor::new(records),
+        deltas: Deltas::new(&header),
         index: 0,
     })
 }
@@ -89,13 +91,13 @@ impl RecordsIter {
 
     fn decode_next(&mut self) -> Result<DecodedRecord, RecordError> {
         let mut body = Cursor::new(self.records.bytes("record length")?);
-        let delta = read_timestamp_delta(&mut body, self.index)?;
+        let (delta, offset_delta) = self.deltas.read(&mut body)?;
         let timestamp_ms = self.log_append_time.unwrap_or(self.header.base_timestamp.wrapping_add(delta));
         let record = Body::parse(body, self.header_count_max)?.into_record(timestamp_ms)?;
-        if self.index == self.header.last_offset_delta && self.records.remaining() > 0 {
+        if offset_delta == self.header.last_offset_delta && self.records.remaining() > 0 {
             return Err(RecordError::TrailingBytes { count: self.records.remaining() });
         }
-        Ok(DecodedRecord { offset: self.header.base_offset + i64::from(self.index), record })
+        Ok(DecodedRecord { offset: self.header.base_offset + i64::from(offset_delta), record })
     }
 }
 

@@ -40,6 +40,10 @@ pub fn validate_of_kafka(batch: &[u8], limits: &BatchLimits) -> Result<BatchHead
 fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader) -> Result<BatchHeader, BatchError> {
     // Parsing ignores the timestamp type, which only the leader may set.
     attributes::decode(attributes::of(batch))?;
+    if header.has_gaps() {
+        let (expected, found) = (header.record_count - 1, header.last_offset_delta);
+        return Err(BatchError::InvalidLastOffsetDelta { expected, found });
+    }
     let BatchLimits { batch_bytes_max, record_count_max } = *limits;
     if header.total_size() > batch_bytes_max {
         return Err(BatchError::TooLarge { size: header.total_size(), size_max: batch_bytes_max });

@@ -1,14 +1,22 @@
-//! Gzip decompression. Quorate's own clients write only faster codecs.
+//! Gzip. Quorate's own clients write only faster codecs, but compaction keeps the codec of a batch.
 //!
 //! Format: RFC 1952.
 
+use std::io::Write;
+
 use bytes::{Buf, Bytes};
-use flate2::bufread::MultiGzDecoder;
+use flate2::{Compression, bufread::MultiGzDecoder, write::GzEncoder};
 
 use super::{Opened, Stream};
 
 /// The window and the tables of a decoder, in bytes.
 const STATE_SIZE: usize = 64 << 10;
+
+/// Appends one member to `head_size` zero bytes.
+pub(super) fn compress(plain: &[u8], head_size: usize) -> Option<Vec<u8>> {
+    let mut encoder = GzEncoder::new(vec![0; head_size], Compression::default());
+    encoder.write_all(plain).and_then(|()| encoder.finish()).ok()
+}
 
 /// Decompresses all members, as Java's `GZIPInputStream` does.
 pub(super) fn open(members: Bytes, _size_max: usize) -> Opened {
@@ -18,10 +26,6 @@ pub(super) fn open(members: Bytes, _size_max: usize) -> Opened {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests")]
-
-    use std::io::Write;
-
-    use flate2::{Compression, write::GzEncoder};
 
     use super::*;
     use crate::compression::DecompressError;

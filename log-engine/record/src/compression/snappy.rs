@@ -1,4 +1,5 @@
-//! Snappy decompression, for both framings that Kafka clients use. Quorate's own clients write other codecs.
+//! Snappy, in both framings that Kafka clients use. Quorate's own clients write other codecs, but compaction keeps the
+//! codec of a batch.
 //!
 //! librdkafka writes one raw block. Java's `snappy-java`, and clients that follow it, write a header of 16 bytes and
 //! then blocks, each prefixed with its size. No raw block can begin like that header, because its bytes would be a
@@ -7,7 +8,7 @@
 //! Format of a block: <https://github.com/google/snappy/blob/main/format_description.txt>
 
 use bytes::{Buf, Bytes};
-use snap::raw::{Decoder, decompress_len};
+use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 
 use super::snappy_stream::LargeBlock;
 use super::{DecompressError, Opened, Pieces};
@@ -20,6 +21,14 @@ const EXPANSION_MAX: usize = 22;
 
 /// Larger blocks are decompressed in pieces, which is slower.
 const WHOLE_BLOCK_SIZE_MAX: usize = 1 << 20;
+
+/// Appends one raw block to `head_size` zero bytes.
+pub(super) fn compress(plain: &[u8], head_size: usize) -> Option<Vec<u8>> {
+    let mut output = vec![0; head_size + max_compress_len(plain.len())];
+    let size = Encoder::new().compress(plain, &mut output[head_size..]).ok()?;
+    output.truncate(head_size + size);
+    Some(output)
+}
 
 pub(super) fn open(records: Bytes, _size_max: usize) -> Opened {
     let mut blocks = Blocks { is_framed: records.starts_with(&FRAMES_MAGIC), remaining: Some(records) };
