@@ -47,7 +47,7 @@ pub use inspect::{
 };
 pub use journal::{JournalOptions, JournalRecovery, journal_is_needed, recover_journal};
 pub use log::{Log, LogOptions, ReadPlan, ReadStart, SegmentInfo};
-pub use read::{ColdRead, RecordTime, TimeLookup, TimeLookupStep, TimedRecord};
+pub use read::{ColdRead, RecordTime, TimeLookup, TimeLookupStep, TimedRecord, record_timestamps};
 pub use recover::{Opened, RecoveredEntry, Recovery};
 pub use repair::{DamagedSegment, RepairError, RepairReport};
 pub use scrub::{ScrubOptions, ScrubReport};

@@ -70,6 +70,10 @@ pub enum FrameKind {
     /// A record batch with an idempotency key in place of a producer. Builds that predate this kind would mistake the
     /// key for a producer.
     KeyedBatch = 10,
+    /// Batches that compaction has copied. They keep their offsets and take no new ones.
+    Survivors = 11,
+    /// A step of compaction, for example the switch of readers to copied batches.
+    Compaction = 12,
 }
 
 impl FrameKind {
@@ -85,6 +89,8 @@ impl FrameKind {
             8 => Self::Start,
             9 => Self::KafkaBatch,
             10 => Self::KeyedBatch,
+            11 => Self::Survivors,
+            12 => Self::Compaction,
             _ => return None,
         })
     }
@@ -93,6 +99,12 @@ impl FrameKind {
     #[must_use]
     pub fn is_entry(self) -> bool {
         !matches!(self, Self::Vote | Self::Start)
+    }
+
+    /// Returns true if frames of this kind hold records: a batch, or the copies that compaction makes.
+    #[must_use]
+    pub fn has_records(self) -> bool {
+        self.is_batch() || self == Self::Survivors
     }
 
     /// Returns true if frames of this kind hold a record batch.

@@ -78,7 +78,7 @@ pub struct FrameCounts {
 }
 
 impl FrameCounts {
-    const KINDS: [FrameKind; 10] = [
+    const KINDS: [FrameKind; 12] = [
         FrameKind::Batch,
         FrameKind::Membership,
         FrameKind::Blank,
@@ -89,6 +89,8 @@ impl FrameCounts {
         FrameKind::Start,
         FrameKind::KafkaBatch,
         FrameKind::KeyedBatch,
+        FrameKind::Survivors,
+        FrameKind::Compaction,
     ];
 
     pub(super) fn count(&mut self, header: &FrameHeader) {

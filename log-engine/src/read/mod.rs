@@ -11,6 +11,7 @@ pub use cold::ColdRead;
 pub(crate) use cold::{Stretch, failed_read, point_is_before};
 pub(crate) use open_segments::{OpenSegments, open_segment_file};
 pub(crate) use record_times::RecordTimes;
+pub use record_times::record_timestamps;
 pub(crate) use tail::{FrameEnd, Tail, TailCache};
 pub(crate) use time_lookup::Part;
 pub use time_lookup::{RecordTime, TimeLookup, TimeLookupStep, TimedRecord};

@@ -92,11 +92,11 @@ pub(crate) fn stated(batch: &BatchHeader) -> Option<i64> {
     (batch.max_timestamp >= batch.base_timestamp).then_some(batch.max_timestamp)
 }
 
-/// Offset and timestamp of each record, if this is a batch that was accepted.
+/// Returns the offset and the timestamp of each record, if this is a batch that was accepted.
 ///
 /// Keys, values and headers are not decoded. The rest of a batch that cannot be decompressed or split into records counts
 /// as one record with the timestamp from the batch header.
-pub(crate) fn records(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
+pub fn record_timestamps(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
     let batch = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok());
     batch.into_iter().flat_map(|(stamp, header)| {
         let (heads, failed) = match BatchReader::new(&frame.payload, &DecodeLimits::of_readers()) {
@@ -106,10 +106,14 @@ pub(crate) fn records(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
         let is_large = heads.as_ref().is_some_and(|heads| heads.memory_size() > DECOMPRESSION_BYTES_MAX);
         let guard = is_large.then(|| LARGE_WINDOW.lock());
         let stated_ms = header.max_timestamp.max(header.base_timestamp);
-        let times = heads.into_iter().flatten().chain(failed).map(move |head| {
+        let mut next_offset = stamp.base_offset;
+        heads.into_iter().flatten().chain(failed).map(move |head| {
             let _held_by_the_iterator = &guard;
-            head.map_or(stated_ms, |head| head.timestamp_ms)
-        });
-        (stamp.base_offset..stamp.base_offset + header.record_count as u64).zip(times)
+            let found = head.map_or((next_offset, stated_ms), |head| {
+                (stamp.base_offset + head.offset.abs_diff(header.base_offset), head.timestamp_ms)
+            });
+            next_offset = found.0 + 1;
+            found
+        })
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{
     Found, Stretch, Walk, failed_read, open_segment_file,
-    record_times::{NO_TIME, RecordTimes, records, stated},
+    record_times::{NO_TIME, RecordTimes, record_timestamps, stated},
 };
 use crate::{Frame, FrameError, IndexPoint, LogStart, ReadError, VfsFile, shared::Shared};
 
@@ -90,7 +90,8 @@ impl TimeLookup {
 
     fn greatest(&self, left: &mut u64) -> Result<Option<TimedRecord>, Stopped<'_>> {
         loop {
-            let recent = self.recent.iter().flat_map(records).filter(|(offset, _)| *offset >= self.first_offset);
+            let recent =
+                self.recent.iter().flat_map(record_timestamps).filter(|(offset, _)| *offset >= self.first_offset);
             let mut greatest = recent.map(|(_, time_ms)| time_ms).max().unwrap_or(NO_TIME);
             for part in &self.parts {
                 let mut times = part.stretch.file.times.lock();
@@ -198,7 +199,7 @@ impl TimeLookup {
     /// The first record of this time or later in a batch; otherwise the greatest timestamp in it.
     fn first_in(&self, frame: &Frame, time_ms: i64) -> Result<TimedRecord, i64> {
         let mut greatest_ms = NO_TIME;
-        for (offset, timestamp_ms) in records(frame).filter(|(offset, _)| *offset >= self.first_offset) {
+        for (offset, timestamp_ms) in record_timestamps(frame).filter(|(offset, _)| *offset >= self.first_offset) {
             if timestamp_ms >= time_ms {
                 return Ok(TimedRecord { offset, timestamp_ms, term: frame.term });
             }
@@ -231,5 +232,5 @@ fn greatest_of(walk: &mut Walk<'_>, found: &Found) -> Result<i64, ReadError> {
         return Ok(stated_ms);
     }
     let frame = walk.take(found)?;
-    Ok(records(&frame).map(|(_, time_ms)| time_ms).max().unwrap_or(NO_TIME))
+    Ok(record_timestamps(&frame).map(|(_, time_ms)| time_ms).max().unwrap_or(NO_TIME))
 }

@@ -40,7 +40,7 @@ pub struct RecoveredEntry<'a> {
     pub header: &'a FrameHeader,
     /// The batch header, for a batch.
     pub batch: Option<&'a BatchHeader>,
-    /// The payload, for all kinds but a batch.
+    /// The payload, for all kinds but those that have records.
     pub payload: Bytes,
 }
 
@@ -195,9 +195,10 @@ impl SegmentScanner<'_> {
             Ok(batch) if header.rejected || batch.base_offset.cast_unsigned() == scan.end_offset => Ok(batch),
             _ => Err(FrameError::Payload(header.kind)),
         };
-        if header.kind.is_batch() && position < self.verify_from {
+        if header.kind.has_records() && position < self.verify_from {
             window.chunk = if header.disk_size() > CHUNK_FOR_HEADERS * 8 { CHUNK_FOR_HEADERS } else { CHUNK };
-            return Ok(parse(&bytes[FRAME_HEADER_SIZE..]).map(|batch| (header, Some(batch), Bytes::new())));
+            let batch = header.kind.is_batch().then(|| parse(&bytes[FRAME_HEADER_SIZE..])).transpose();
+            return Ok(batch.map(|batch| (header, batch, Bytes::new())));
         }
         window.chunk = CHUNK;
         let frame = window.get(position, header.disk_size())?;

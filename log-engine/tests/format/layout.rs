@@ -98,8 +98,10 @@ fn the_kinds_of_frames_have_their_codes() {
         FrameKind::Start,
         FrameKind::KafkaBatch,
         FrameKind::KeyedBatch,
+        FrameKind::Survivors,
+        FrameKind::Compaction,
     ];
-    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
 }
 
 const SEGMENT_HEADER: [(&str, usize, &str); 20] = [

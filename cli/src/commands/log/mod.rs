@@ -36,6 +36,8 @@ fn kind_name(kind: quorate_log_engine::FrameKind) -> &'static str {
         FrameKind::Start => "start",
         FrameKind::KafkaBatch => "kafka_batch",
         FrameKind::KeyedBatch => "keyed_batch",
+        FrameKind::Survivors => "survivors",
+        FrameKind::Compaction => "compaction",
     }
 }
 
