@@ -60,7 +60,7 @@ pub use node::{
 pub use node_key::NodeKey;
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};
-pub use topic_options::{TopicOptionChanges, TopicOptions};
+pub use topic_options::{CompactionPolicy, TopicOptionChanges, TopicOptions};
 pub use verifier::{InvitationVerifier, ScramHash, Verifier};
 pub use visible::{LogLines, is_control, shell_quoted, visible, visible_bytes};
 pub use web_origin::{WebOrigin, WebOriginError};

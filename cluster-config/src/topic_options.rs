@@ -6,6 +6,7 @@
 //! Three options stand for fields of [`TopicConfig`](crate::TopicConfig), which the rest of the code keeps reading.
 
 mod changes;
+mod compaction;
 mod error;
 mod linked;
 mod option;
@@ -15,11 +16,13 @@ mod table;
 mod tests;
 
 pub use changes::TopicOptionChanges;
+pub use compaction::CompactionPolicy;
 pub use error::TopicOptionError;
 pub use option::{OptionClass, OptionType, TopicOption};
 pub use options::{OptionValue, TopicOptions};
 pub use table::{
-    MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_MS,
+    CLEANUP_POLICY, DELETE_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES, MIN_CLEANABLE_DIRTY_RATIO,
+    MIN_COMPACTION_LAG_MS, MIN_INSYNC_REPLICAS, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_MS,
     TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS,
 };
 

@@ -82,7 +82,7 @@ impl TopicOptions {
     }
 
     /// The greatest value is Kafka's way to write that there is no limit.
-    fn time_limit(&self, name: &str) -> Option<Duration> {
+    pub(super) fn time_limit(&self, name: &str) -> Option<Duration> {
         let ms = self.get(name)?.parse::<u64>().ok();
         ms.filter(|ms| *ms < i64::MAX as u64).map(Duration::from_millis)
     }

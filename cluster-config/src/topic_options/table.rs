@@ -10,6 +10,16 @@ use super::{
 };
 use crate::limits;
 
+/// The option that selects retention, compaction, or both.
+pub const CLEANUP_POLICY: &str = "cleanup.policy";
+/// The option for the time that compaction keeps a tombstone.
+pub const DELETE_RETENTION_MS: &str = "delete.retention.ms";
+/// The option for the age at which a record forces a compaction pass.
+pub const MAX_COMPACTION_LAG_MS: &str = "max.compaction.lag.ms";
+/// The option for the share of uncompacted bytes at which a compaction pass is due.
+pub const MIN_CLEANABLE_DIRTY_RATIO: &str = "min.cleanable.dirty.ratio";
+/// The option for the age below which a record is not compacted.
+pub const MIN_COMPACTION_LAG_MS: &str = "min.compaction.lag.ms";
 /// The option for the maximum size of a batch.
 pub const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 /// The option for the number of replicas that a write needs.
@@ -35,7 +45,6 @@ const INT_MAX: i64 = i32::MAX as i64;
 const LONG_MAX: &str = "9223372036854775807";
 
 const ONLY_REMOTE: &str = "Applies only to remote storage, which is always disabled.";
-const ONLY_COMPACTED: &str = "Applies only to compacted topics.";
 const NO_RECOMPRESSION: &str = "Has no effect: batches keep the compression that the producer chose.";
 const NO_THROTTLE: &str =
     "Has no effect: the node setting raft.catch_up_bytes_per_second limits all replicas that catch up.";
@@ -44,6 +53,32 @@ const NO_INDEX_TUNING: &str = "Has no effect: indexes need no tuning.";
 
 /// All topic options, by class and then by name.
 pub static TOPIC_OPTIONS: &[TopicOption] = &[
+    option(
+        CLEANUP_POLICY,
+        Words(&["delete", "compact"]),
+        "With delete, retention deletes old records. With compact, compaction keeps the last record of each key. An \
+             empty list keeps all records.",
+        Implemented,
+    )
+    .default("delete")
+    .synonym("log.cleanup.policy"),
+    option(
+        DELETE_RETENTION_MS,
+        Long(0),
+        "The minimum time in milliseconds for which a tombstone stays after compaction has removed the older records \
+             of its key.",
+        Implemented,
+    )
+    .default("86400000")
+    .synonym("log.cleaner.delete.retention.ms"),
+    option(
+        MAX_COMPACTION_LAG_MS,
+        Long(1),
+        "The age in milliseconds at which an uncompacted record forces a compaction pass.",
+        Implemented,
+    )
+    .default(LONG_MAX)
+    .synonym("log.cleaner.max.compaction.lag.ms"),
     option(
         MAX_MESSAGE_BYTES,
         Int(0, INT_MAX),
@@ -78,6 +113,22 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("CreateTime")
     .synonym("log.message.timestamp.type"),
+    option(
+        MIN_CLEANABLE_DIRTY_RATIO,
+        Ratio,
+        "The share of a partition's bytes that must be uncompacted before a compaction pass is due.",
+        Implemented,
+    )
+    .default("0.5")
+    .synonym("log.cleaner.min.cleanable.ratio"),
+    option(
+        MIN_COMPACTION_LAG_MS,
+        Long(0),
+        "The age in milliseconds below which a record is not compacted. At most max.compaction.lag.ms.",
+        Implemented,
+    )
+    .default("0")
+    .synonym("log.cleaner.min.compaction.lag.ms"),
     option(
         RETENTION_BYTES,
         Long(i64::MIN),
@@ -128,9 +179,6 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     option("compression.zstd.level", Int(-131_072, 22), NO_RECOMPRESSION, Accepted)
         .default("3")
         .synonym("compression.zstd.level"),
-    option("delete.retention.ms", Long(0), ONLY_COMPACTED, Accepted)
-        .default("86400000")
-        .synonym("log.cleaner.delete.retention.ms"),
     option(
         "file.delete.delay.ms",
         Long(0),
@@ -148,15 +196,6 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     option("leader.replication.throttled.replicas", Replicas, NO_THROTTLE, Accepted).default(""),
     option("local.retention.bytes", Long(-2), ONLY_REMOTE, Accepted).default("-2").synonym("log.local.retention.bytes"),
     option("local.retention.ms", Long(-2), ONLY_REMOTE, Accepted).default("-2").synonym("log.local.retention.ms"),
-    option("max.compaction.lag.ms", Long(1), ONLY_COMPACTED, Accepted)
-        .default(LONG_MAX)
-        .synonym("log.cleaner.max.compaction.lag.ms"),
-    option("min.cleanable.dirty.ratio", Ratio, ONLY_COMPACTED, Accepted)
-        .default("0.5")
-        .synonym("log.cleaner.min.cleanable.ratio"),
-    option("min.compaction.lag.ms", Long(0), ONLY_COMPACTED, Accepted)
-        .default("0")
-        .synonym("log.cleaner.min.compaction.lag.ms"),
     option(
         MIN_INSYNC_REPLICAS,
         Int(1, INT_MAX),
@@ -177,17 +216,6 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     option("segment.jitter.ms", Long(0), "Has no effect: segments are sealed without a random offset.", Accepted)
         .default("0")
         .synonym("log.roll.jitter.ms"),
-    option(
-        "cleanup.policy",
-        Words(&["delete", "compact"]),
-        "Old records are deleted by retention.",
-        Rejected(
-            "compaction is not implemented, and old records are always deleted by retention; use delete, with \
-             retention.ms=-1 and retention.bytes=-1 to keep all records",
-        ),
-    )
-    .default("delete")
-    .synonym("log.cleanup.policy"),
     option(
         "errors.deadletterqueue.group.enable",
         Boolean,
