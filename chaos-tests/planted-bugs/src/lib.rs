@@ -46,11 +46,33 @@ pub enum PlantedBug {
     CaughtUpBeforeVoting,
     /// See [`what`](Self::what).
     RecoveryRejectedEarly,
+    /// See [`what`](Self::what).
+    RetentionIgnoresRuns,
+    /// See [`what`](Self::what).
+    PurgePassesRun,
+    /// See [`what`](Self::what).
+    ShortKeyHash,
+    /// See [`what`](Self::what).
+    CleanAfterPartialPass,
+    /// See [`what`](Self::what).
+    TombstoneDroppedFirst,
+    /// See [`what`](Self::what).
+    SurvivorsRenumbered,
+    /// See [`what`](Self::what).
+    NoFiller,
+    /// See [`what`](Self::what).
+    MissedDeleteUnnoticed,
+    /// See [`what`](Self::what).
+    LagIgnored,
+    /// See [`what`](Self::what).
+    CleanerStopsSilently,
+    /// See [`what`](Self::what).
+    JournalNotReplaced,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 28] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -68,6 +90,17 @@ impl PlantedBug {
         Self::RebalanceEndsDespiteJoin,
         Self::CaughtUpBeforeVoting,
         Self::RecoveryRejectedEarly,
+        Self::RetentionIgnoresRuns,
+        Self::PurgePassesRun,
+        Self::ShortKeyHash,
+        Self::CleanAfterPartialPass,
+        Self::TombstoneDroppedFirst,
+        Self::SurvivorsRenumbered,
+        Self::NoFiller,
+        Self::MissedDeleteUnnoticed,
+        Self::LagIgnored,
+        Self::CleanerStopsSilently,
+        Self::JournalNotReplaced,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -91,6 +124,17 @@ impl PlantedBug {
             Self::RebalanceEndsDespiteJoin => "rebalance-ends-despite-join",
             Self::CaughtUpBeforeVoting => "caught-up-before-voting",
             Self::RecoveryRejectedEarly => "recovery-rejected-early",
+            Self::RetentionIgnoresRuns => "retention-ignores-runs",
+            Self::PurgePassesRun => "purge-passes-run",
+            Self::ShortKeyHash => "short-key-hash",
+            Self::CleanAfterPartialPass => "clean-after-partial-pass",
+            Self::TombstoneDroppedFirst => "tombstone-dropped-first",
+            Self::SurvivorsRenumbered => "survivors-renumbered",
+            Self::NoFiller => "no-filler",
+            Self::MissedDeleteUnnoticed => "missed-delete-unnoticed",
+            Self::LagIgnored => "lag-ignored",
+            Self::CleanerStopsSilently => "cleaner-stops-silently",
+            Self::JournalNotReplaced => "journal-not-replaced",
         }
     }
 
@@ -123,6 +167,19 @@ impl PlantedBug {
             Self::RebalanceEndsDespiteJoin => "a rebalance ends although a node has joined since the last plan",
             Self::CaughtUpBeforeVoting => "a replacement node has caught up before it is a metadata voter",
             Self::RecoveryRejectedEarly => "a recovery is rejected for good while the survivors are not known yet",
+            Self::RetentionIgnoresRuns => "retention takes the first segment for the start of a compacted partition",
+            Self::PurgePassesRun => "a replica purges entries that hold compacted records",
+            Self::ShortKeyHash => "compaction takes keys with the same short hash for one key",
+            Self::CleanAfterPartialPass => "an interrupted compaction pass counts as complete",
+            Self::TombstoneDroppedFirst => "compaction removes a tombstone before the older records of its key",
+            Self::SurvivorsRenumbered => {
+                "compaction moves a batch that it shortens to the first offset of the original"
+            }
+            Self::NoFiller => "a Kafka fetch that finds only a gap returns nothing",
+            Self::MissedDeleteUnnoticed => "a table does not notice that it has missed a tombstone",
+            Self::LagIgnored => "compaction ignores min.compaction.lag.ms",
+            Self::CleanerStopsSilently => "compaction of a partition stops after its first pass",
+            Self::JournalNotReplaced => "a node reports deleted records as erased while its journal has them",
         }
     }
 

@@ -78,6 +78,7 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RebalanceEndsDespiteJoin => &["replicas are not balanced"],
         PlantedBug::CaughtUpBeforeVoting => &["all nodes had caught up"],
         PlantedBug::RecoveryRejectedEarly => &["an accepted recovery did not end"],
+        _ => &[],
     }
 }
 
