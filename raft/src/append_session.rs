@@ -54,7 +54,7 @@ impl RaftReplica {
                 };
                 let bytes = bytes_of_batches(&request.entries);
                 // A new leader may send entries that this replica already has.
-                let news = |entry: &Entry| is_batch(entry) && !store.holds(entry.log_id);
+                let news = |entry: &Entry| has_records(entry) && !store.holds(entry.log_id);
                 if bytes > 0 && space.is_exhausted() && request.entries.iter().any(news) {
                     tracing::debug!(%replica, "the disk is full: this replica is rejecting batches from the leader");
                     return None;
@@ -81,12 +81,12 @@ impl RaftReplica {
 /// The bytes of the batches among these entries.
 fn bytes_of_batches(entries: &[Entry]) -> u64 {
     let bytes = |entry: &Entry| match &entry.payload {
-        EntryPayload::Normal(proposal) if is_batch(entry) => proposal.payload.len() as u64,
+        EntryPayload::Normal(proposal) if has_records(entry) => proposal.payload.len() as u64,
         _ => 0,
     };
     entries.iter().map(bytes).sum()
 }
 
-fn is_batch(entry: &Entry) -> bool {
-    matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.kind.is_batch())
+fn has_records(entry: &Entry) -> bool {
+    matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.kind.has_records())
 }

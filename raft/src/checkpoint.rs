@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  0  version u8 = 2       1  state kind u8: 0 nothing, 1 a partition's state, 2 the metadata,
-//!                            3 the state of a partition with idempotency keys
+//!                            3 the state of a partition with idempotency keys, 4 that of a compacted partition
 //!  2  log id of the membership (see the codec)      19  bytes of the membership u32, and the membership
 //!  …  the partition's end offset u64                 …  its log start offset u64        …  producers u32
 //!  …  each producer, ascending by id: id i64, epoch i16, leader time of its last batch i64, batches u8 (plus 128
@@ -11,6 +11,7 @@
 //!     base offset u64, log index u64
 //!  …  with idempotency keys, their count u32, and each, oldest first: key hash i64, record hash i16 and i32, base
 //!     offset u64
+//!  …  if compacted, the keys even if there are none, then bytes u32, and bincode of `partition::Compaction`
 //!  …  or the metadata: bincode of its rows
 //! ```
 //! Little-endian. The log engine writes each checkpoint to its own file, with a checksum. The applied metadata is in
@@ -54,6 +55,7 @@ impl GroupState {
     fn code(&self) -> u8 {
         match self {
             Self::Elsewhere => 0,
+            Self::Partition(state) if state.compaction().is_used() => 4,
             // Builds before idempotency keys read this one.
             Self::Partition(state) if state.keys().is_empty() => 1,
             Self::Partition(_) => 3,
@@ -99,7 +101,7 @@ impl Checkpoint {
         };
         let state = match code {
             0 => GroupState::Elsewhere,
-            1 | 3 => GroupState::Partition(PartitionState::decode(&mut bytes, code == 3)?),
+            1 | 3 | 4 => GroupState::Partition(PartitionState::decode(&mut bytes, code == 3, code == 4)?),
             2 => GroupState::Metadata(Arc::new(MetadataState::decode(&bytes.split_off(0))?)),
             _ => return Err(DecodeError::Malformed("checkpoint")),
         };

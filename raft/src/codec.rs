@@ -125,11 +125,14 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
         | FrameKind::KeyedBatch
         | FrameKind::Command
         | FrameKind::Trim
-        | FrameKind::ProducerExpiry => {
+        | FrameKind::ProducerExpiry
+        | FrameKind::Survivors
+        | FrameKind::Compaction => {
             // Reject malformed payloads before they reach the log: they are about to change its state.
             match frame.kind {
                 FrameKind::Trim => drop(decode_trim(frame.payload.clone())?),
                 FrameKind::ProducerExpiry => drop(decode_expiry(frame.payload.clone())?),
+                FrameKind::Compaction => drop(crate::partition::Step::decode(&frame.payload)?),
                 _ => {}
             }
             EntryPayload::Normal(Proposal {

@@ -18,6 +18,9 @@ pub enum FetchError {
     /// The disk failed, or the log is damaged there.
     #[error(transparent)]
     Log(#[from] ReadError),
+    /// The entries with this offset have been purged, or this replica has not received their replacement yet.
+    #[error("this replica does not have offset {0}")]
+    Missing(u64),
     /// The read did not finish: it panicked, or the node is stopping.
     #[error("the read was aborted: {0}")]
     BrokenOff(String),
@@ -47,14 +50,33 @@ impl ColdReads {
     /// Runs one step of a lookup off the async threads. The step is planned only when it has a slot, because a plan
     /// needs memory.
     pub(crate) async fn look_up(&self, plan: impl FnOnce() -> TimeLookup) -> Result<TimeLookupStep, FetchError> {
+        let prepare = || {
+            let lookup = plan();
+            move || lookup.run()
+        };
+        self.in_lookup_slot(prepare).await?.map_err(FetchError::Log)
+    }
+
+    /// Runs work that may read or decompress off the async threads, in one of the slots for lookups.
+    pub(crate) async fn decode<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, FetchError> {
+        self.in_lookup_slot(|| work).await
+    }
+
+    async fn in_lookup_slot<T: Send + 'static, W: FnOnce() -> T + Send + 'static>(
+        &self,
+        prepare: impl FnOnce() -> W,
+    ) -> Result<T, FetchError> {
         let turn = self.lookups.clone().acquire_owned().await;
         let turn = turn.map_err(|closed| FetchError::BrokenOff(closed.to_string()))?;
-        let lookup = plan();
-        let run = move || {
+        let work = prepare();
+        self.blocking(move || {
             let _turn = turn;
-            lookup.run()
-        };
-        self.blocking(run).await?.map_err(FetchError::Log)
+            work()
+        })
+        .await
     }
 
     async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, FetchError> {

@@ -197,7 +197,7 @@ fn open(
         partition.commit(last.index);
     }
     let committed = committed.max(trimmed);
-    let log_start_offset = partition.as_ref().map_or(0, |partition| partition.log_start_offset());
+    let may_start_at = partition.as_deref().unwrap_or(&PartitionRecovery::default()).may_start_at();
     if let Some(end_offset) = partition.map(|partition| partition.end_offset()).filter(|end| *end != log.end_offset()) {
         return inconsistent(format!(
             "its state ends at offset {end_offset}, but the log ends at {}",
@@ -215,7 +215,7 @@ fn open(
     tracing::info!(
         %replica, group = %record.group, entries, scanned_from, torn_bytes, rewritten_bytes, holes, "log opened"
     );
-    let snapshots = match Snapshots::open(&log, committed, log_start_offset) {
+    let snapshots = match Snapshots::open(&log, committed, may_start_at) {
         Ok(snapshots) => snapshots,
         Err(reason) => return inconsistent(reason),
     };

@@ -64,12 +64,13 @@ pub(crate) enum Decision {
     Unknown,
 }
 
-fn ms(duration: Duration) -> i64 {
+/// Returns a duration in milliseconds.
+pub(crate) fn ms(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Returns true if records are due for deletion, given that the newest was written at `ended_ms`.
-fn is_due(ended_ms: i64, kept: Duration, time: AgreedTime) -> bool {
+pub(crate) fn is_due(ended_ms: i64, kept: Duration, time: AgreedTime) -> bool {
     let due_ms = ended_ms.saturating_add(ms(kept));
     let was_overdue = due_ms.saturating_add(ms(kept / 10)) < time.since_ms;
     time.now_ms > if was_overdue { time.since_ms.saturating_add(ms(kept)) } else { due_ms }

@@ -1,9 +1,10 @@
 //! Partition snapshots: the state at a segment boundary, which replaces all earlier entries. Metadata snapshots are
 //! built on demand: see `state_machine`.
 //!
-//! A trim entry only marks records as deleted. Each replica then deletes whole segments independently. It selects its
-//! newest committed checkpoint whose end offset is at or below the log start offset and triggers a Raft snapshot there,
-//! after which Raft purges the log up to that point. So a snapshot is small, and a new replica that installs one
+//! A trim entry only marks records as deleted, and compaction only moves their readers to a copy.
+//! Each replica then deletes whole segments independently. It selects its
+//! newest committed checkpoint before which no retained record is read, and triggers a Raft snapshot there, after which
+//! Raft purges the log up to that point. So a snapshot is small, and a new replica that installs one
 //! receives the whole retained log after it.
 //!
 //! *Architecture invariant:* only entries that the current snapshot replaces are purged.
@@ -66,7 +67,11 @@ impl Snapshots {
     ///
     /// # Errors
     /// If there is none: this replica could never bring a new one up to date.
-    pub(crate) fn open(log: &Log, committed: Option<LogId>, log_start_offset: u64) -> Result<Self, String> {
+    pub(crate) fn open(
+        log: &Log,
+        committed: Option<LogId>,
+        may_start_at: impl Fn(u64, u64) -> bool,
+    ) -> Result<Self, String> {
         let start = log.start().index;
         if start == 0 {
             return Ok(Self::default());
@@ -75,7 +80,7 @@ impl Snapshots {
         let segments = log.segments();
         let could_be = segments.iter().filter(|segment| {
             let in_reach = segment.base_index >= start && segment.base_index <= end;
-            in_reach && (segment.base_index == start || segment.base_offset <= log_start_offset)
+            in_reach && (segment.base_index == start || may_start_at(segment.base_index, segment.base_offset))
         });
         let begins_there = |base_index: u64| {
             let snapshot = of_checkpoint(log, base_index)?;

@@ -102,13 +102,13 @@ impl Eq for Queued {}
 /// An entry that a leader proposes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
-    /// A kind of batch, [`FrameKind::Trim`] or [`FrameKind::ProducerExpiry`] in a partition, [`FrameKind::Command`] elsewhere.
+    /// [`FrameKind::Command`] in the metadata group. In a partition, any kind of entry that Raft itself does not write.
     pub kind: FrameKind,
     /// The leader's clock, milliseconds since 1970.
     pub leader_time_ms: i64,
     /// The end offset the append is conditional on.
     pub expected_end_offset: Option<u64>,
-    /// A record batch, an encoded command, or the payload of a trim or an expiry.
+    /// A record batch, an encoded command, or the payload of a trim, an expiry or an entry of compaction.
     pub payload: Bytes,
     /// Counts the batch on the leader until its log has the entry or the entry is rejected.
     pub queued: Option<Queued>,

@@ -3,13 +3,15 @@
 //! Time is divided into windows of equal length, and no segment contains records from two windows: the active segment
 //! is sealed just before the first entry of the next window. The decision uses the leader timestamps in the log, so all
 //! replicas seal their segments at the same entries. No clock is read, so an idle partition starts no new segment.
+//!
+//! Compaction can also ask for a new segment, with an entry that begins it on all replicas.
 
 use std::time::Duration;
 
-use quorate_log_engine::{Completion, Frame};
+use quorate_log_engine::{Completion, Frame, FrameKind};
 
 use super::LogStore;
-use crate::clock::CLOCKS_APART_MAX_MS;
+use crate::{clock::CLOCKS_APART_MAX_MS, partition::Step};
 
 /// The time windows of one log.
 #[derive(Debug)]
@@ -44,11 +46,11 @@ impl TimeWindows {
         })
     }
 
-    /// Splits the frames, in order, at window boundaries. The first part may be empty.
+    /// Splits the frames, in order, at window boundaries and before entries that seal. The first part may be empty.
     fn cut(&mut self, frames: Vec<Frame>) -> Vec<Vec<Frame>> {
         let mut parts = vec![Vec::new()];
         for frame in frames {
-            if self.begins_at(frame.leader_time_ms) {
+            if self.begins_at(frame.leader_time_ms) || seals(&frame) {
                 parts.push(Vec::new());
             }
             let last = parts.len() - 1;
@@ -56,6 +58,10 @@ impl TimeWindows {
         }
         parts
     }
+}
+
+fn seals(frame: &Frame) -> bool {
+    frame.kind == FrameKind::Compaction && Step::seals(&frame.payload)
 }
 
 impl LogStore {
@@ -79,17 +85,19 @@ impl LogStore {
     /// Appends frames, and seals the active segment where its window ends. Called with `order` held.
     pub(super) fn append_by_age(&self, frames: Vec<Frame>, done: Completion) {
         let log = &self.0.log;
-        let mut parts = self.0.windows.lock().cut(frames);
-        let last = parts.pop().unwrap_or_default();
+        let mut parts = self.0.windows.lock().cut(frames).into_iter();
+        let mut last = parts.next().unwrap_or_default();
         let mut begun = Vec::new();
-        for part in parts {
-            if !part.is_empty() {
-                begun.extend(log.append(part, Box::new(|_| ())));
+        for next in parts {
+            if !last.is_empty() {
+                begun.extend(log.append(last, Box::new(|_| ())));
             }
             // In a segment without records there is nothing for retention to delete.
-            if log.segments().last().is_some_and(|active| active.base_offset < log.end_offset()) {
+            let has_records = log.segments().last().is_some_and(|active| active.base_offset < log.end_offset());
+            if has_records || next.first().is_some_and(seals) {
                 begun.extend(log.seal());
             }
+            last = next;
         }
         begun.extend(log.append(last, done));
         begun.into_iter().for_each(|base_index| self.checkpoint(base_index));

@@ -1,10 +1,13 @@
-//! Lookups of records by timestamp, and end offsets of leader epochs. Only the leader serves them, and
+//! Lookups of records by time, and end offsets of leader epochs. Only the leader serves them, and
 //! only from committed entries.
 
 use quorate_log_engine::{ReadStart, RecordTime, TimeLookupStep, TimedRecord};
 
-use super::{LookupError, PartitionReplica};
+use super::{LookupError, PartitionReplica, compaction::select, machine::Committed};
 use crate::{cold_reads::FetchError, log_store::OUTDATED_READS_MAX, replica::ProposeError};
+
+/// Bytes per read when an offset is looked up by leader time.
+const LOOKUP_BYTES: usize = 64 << 10;
 
 /// The end of a leader epoch. A leader epoch is a Raft term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,17 +28,80 @@ impl PartitionReplica {
     /// When this replica does not lead, no majority responds, or the log cannot be read.
     pub async fn record_at(&self, wanted: RecordTime) -> Result<Option<TimedRecord>, LookupError> {
         self.raft.linearize().await?;
-        let committed = *self.machine.committed().borrow();
-        let log = self.raft.store().log();
-        let mut tries = 0;
+        let mut attempts = self.attempts();
         loop {
-            let plan = || log.plan_time_lookup(wanted, committed.log_start_offset, committed.end_index);
+            let found = self.find_record(&attempts.committed, wanted).await;
+            if !attempts.should_retry(&found) {
+                return Ok(found?);
+            }
+        }
+    }
+
+    async fn find_record(&self, committed: &Committed, wanted: RecordTime) -> Result<Option<TimedRecord>, FetchError> {
+        let in_runs = self.record_in_runs(committed, wanted).await?;
+        if in_runs.is_some() && wanted != RecordTime::Greatest {
+            return Ok(in_runs);
+        }
+        let (log, first_offset) = (self.raft.store().log(), committed.first_original());
+        let mut tries = 0;
+        let in_originals = loop {
+            let plan = || log.plan_time_lookup(wanted, first_offset, committed.end_index);
             match self.cold_reads.look_up(plan).await {
-                Ok(TimeLookupStep::Done(found)) => return Ok(found),
+                Ok(TimeLookupStep::Done(found)) => break found,
                 Ok(TimeLookupStep::Unfinished) => {}
                 Err(FetchError::Log(error)) if error.is_outdated() && tries < OUTDATED_READS_MAX => tries += 1,
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(error),
             }
+        };
+        self.check_not_moved(committed)?;
+        Ok(select(in_runs.into_iter().chain(in_originals), wanted))
+    }
+
+    /// The first offset of the first retained batch whose leader time is at or after this (milliseconds since 1970), or
+    /// the linearizable end offset if there is none.
+    ///
+    /// # Errors
+    /// When this replica does not lead, no majority responds, or the log cannot be read.
+    pub async fn offset_at_time(&self, time_ms: i64) -> Result<u64, LookupError> {
+        let end = self.linearizable_end_offset().await?;
+        let mut attempts = self.attempts();
+        loop {
+            let found = self.first_offset_at(&attempts.committed, time_ms).await;
+            if !attempts.should_retry(&found) {
+                return Ok(found?.map_or(end, |offset| offset.max(self.log_start_offset())));
+            }
+        }
+    }
+
+    /// As [`offset_at_time`](Self::offset_at_time), in one applied state.
+    pub(super) async fn first_offset_at(&self, committed: &Committed, time_ms: i64) -> Result<Option<u64>, FetchError> {
+        let is_late_enough = |leader_time_ms| leader_time_ms >= time_ms;
+        if let Some(found) =
+            self.leader_time_in_runs(committed, committed.log_start_offset, is_late_enough).await?.found
+        {
+            return Ok(Some(found));
+        }
+        let mut start = ReadStart::Time(time_ms);
+        loop {
+            let frames = self.frames(start, committed.end_index, LOOKUP_BYTES).await?;
+            self.check_not_moved(committed)?;
+            let found =
+                frames.iter().filter(|frame| is_late_enough(frame.leader_time_ms)).find_map(|frame| frame.stamp);
+            match (found, frames.last()) {
+                (Some(stamp), _) => return Ok(Some(stamp.base_offset.max(committed.first_original()))),
+                (None, Some(last)) if last.index + 1 < committed.end_index => start = ReadStart::Index(last.index + 1),
+                _ => return Ok(None),
+            }
+        }
+    }
+
+    /// Fails if compaction has moved original batches that a lookup may have skipped because they were purged.
+    fn check_not_moved(&self, committed: &Committed) -> Result<(), FetchError> {
+        let (first, start) = (committed.first_original(), self.raft.store().log().start().offset);
+        if start > first && self.machine.now().compaction.copied_to() > first {
+            Err(FetchError::Missing(first))
+        } else {
+            Ok(())
         }
     }
 
@@ -57,7 +123,7 @@ impl PartitionReplica {
 
     /// `None` if the log was trimmed meanwhile.
     async fn try_end_of_epoch(&self, epoch: u64) -> Result<Option<EpochEnd>, LookupError> {
-        let committed = *self.machine.committed().borrow();
+        let committed = self.machine.now();
         let log = self.raft.store().log();
         let (start, last) = (log.start(), committed.end_index.saturating_sub(1));
         let starts = log.term_starts(start.index..=last);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use super::{Outcome, PartitionState, Tracker, ages::Ages, entries::decode_expiry, forgotten::Forgotten};
+use super::{Compaction, Outcome, PartitionState, Tracker, ages::Ages, entries::decode_expiry, forgotten::Forgotten};
 use crate::{
     changes::{Change, Notes},
     clock::WallClock,
@@ -32,7 +32,7 @@ pub(crate) struct PartitionMachine {
 }
 
 /// The committed position of a partition, in this replica's view.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Committed {
     /// One past the last applied log index.
     pub(crate) end_index: u64,
@@ -40,12 +40,20 @@ pub(crate) struct Committed {
     pub(crate) high_watermark: u64,
     /// The first retained offset.
     pub(crate) log_start_offset: u64,
+    /// The runs that readers use. Those of the tracker may not be committed yet.
+    pub(crate) compaction: Arc<Compaction>,
 }
 
 impl Committed {
-    /// Returns the committed position after the entry at this log index, which results in this state.
-    fn after(index: u64, state: &PartitionState) -> Self {
-        Self { end_index: index + 1, high_watermark: state.end_offset(), log_start_offset: state.log_start_offset() }
+    /// Returns the committed position before the entry at `end_index`, where the partition has this state.
+    pub(super) fn before(end_index: u64, state: &PartitionState) -> Self {
+        let (high_watermark, log_start_offset) = (state.end_offset(), state.log_start_offset());
+        Self { end_index, high_watermark, log_start_offset, compaction: state.compaction().clone() }
+    }
+
+    /// The first retained offset that is read from its original batch.
+    pub(super) fn first_original(&self) -> u64 {
+        self.log_start_offset.max(self.compaction.copied_to())
     }
 }
 
@@ -77,11 +85,22 @@ impl PartitionMachine {
         self.committed.subscribe()
     }
 
+    /// The committed position at this moment.
+    pub(crate) fn now(&self) -> Committed {
+        self.committed.borrow().clone()
+    }
+
     pub(crate) fn apply(&self, entry: &Entry) -> Applied {
         let index = entry.log_id.index;
-        let outcome = self.tracker().apply(index);
+        let (compaction, outcome) = {
+            let mut tracker = self.tracker();
+            (tracker.next_compaction(), tracker.apply(index))
+        };
         self.committed.send_modify(|committed| {
             committed.end_index = index + 1;
+            if let Some(compaction) = compaction {
+                committed.compaction = compaction;
+            }
             match (outcome, &entry.payload) {
                 (Some(Outcome::Appended { base_offset }), EntryPayload::Normal(proposal)) => {
                     assert_eq!(base_offset, committed.high_watermark, "append and apply agree on every offset");
@@ -122,7 +141,7 @@ impl PartitionMachine {
     /// Counts all entries up to this log index as committed and applied, since a snapshot ends there. The log keeps them.
     pub(crate) fn skip_through(&self, index: u64, at: &PartitionState) {
         self.tracker().skip_through(index);
-        self.committed.send_replace(Committed::after(index, at));
+        self.committed.send_replace(Committed::before(index + 1, at));
         self.note_change();
         self.ages.lock().note(index + 1, self.clock.instant());
     }
@@ -132,7 +151,7 @@ impl PartitionMachine {
         let mut tracker = self.tracker();
         restart_log();
         *tracker = Tracker::new(at.clone());
-        self.committed.send_replace(Committed::after(index, at));
+        self.committed.send_replace(Committed::before(index + 1, at));
         self.note_change();
         self.ages.lock().note(index + 1, self.clock.instant());
     }

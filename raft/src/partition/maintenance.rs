@@ -1,4 +1,4 @@
-//! Partition maintenance: trimming, and purging trimmed entries.
+//! Partition maintenance: trimming, and purging entries that were trimmed or compacted.
 
 use quorate_log_engine::FrameKind;
 
@@ -42,13 +42,14 @@ impl PartitionReplica {
     /// # Errors
     /// When the store fails.
     pub fn tick(&self) -> Result<bool, KvError> {
-        self.give_up_trimmed();
+        self.purge_obsolete();
         self.raft.tick()
     }
 
-    /// Finds the newest segment with only trimmed records before it, makes Raft take a snapshot there and purge the log up to it.
-    fn give_up_trimmed(&self) {
-        let committed = *self.machine.committed().borrow();
+    /// Finds the newest segment before which no retained record is read, and makes Raft take a snapshot there and purge
+    /// the log up to it. Blocks.
+    pub(super) fn purge_obsolete(&self) {
+        let committed = self.machine.now();
         let store = self.raft.store();
         let (log, mut segments) = (store.log(), store.log().segments());
         // If all records of the active segment are trimmed, begin another one, so that it can be purged.
@@ -61,9 +62,10 @@ impl PartitionReplica {
             segments = log.segments();
         }
         let start = log.start().index;
+        let may_start_at = committed.compaction.may_start_at(committed.log_start_offset);
         let newest = segments.iter().rfind(|segment| {
             let kept = segment.checkpointed && segment.durable && segment.base_index > start;
-            kept && segment.base_offset <= committed.log_start_offset && segment.base_index <= committed.end_index
+            kept && may_start_at(segment.base_index, segment.base_offset) && segment.base_index <= committed.end_index
         });
         let Some(snapshot) = newest.and_then(|segment| snapshots::of_checkpoint(log, segment.base_index)) else {
             return;

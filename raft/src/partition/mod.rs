@@ -1,6 +1,7 @@
 //! A partition: the pure logic that decides the outcome of an append, and the Raft group around it.
 
 mod ages;
+mod compaction;
 pub(crate) mod entries;
 mod expiry;
 mod forgotten;
@@ -17,6 +18,8 @@ mod state;
 mod state_codec;
 mod tracker;
 
+pub use compaction::{CleanerLimits, CompactedRange, CompactionStatus, Fetched, PassError, PassReason, PassSummary};
+pub(crate) use compaction::{Compaction, Step};
 pub use entries::IdleProducer;
 pub use keys::{KeyTable, KeyedBatch};
 pub use lookups::EpochEnd;

@@ -11,14 +11,14 @@ use crate::{clock::WallClock, types::LogId};
 #[derive(Debug, Default)]
 pub(crate) struct PartitionRecovery {
     tracker: Tracker,
-    high_watermark: u64,
-    log_start_offset: u64,
+    /// The last state that is known to be committed. Its log index is set at the end.
+    committed: Committed,
 }
 
 impl PartitionRecovery {
     /// Begins with the state of a checkpoint. A recovery uses only checkpoints with nothing uncommitted before them.
     pub(crate) fn restore(&mut self, state: PartitionState) {
-        (self.high_watermark, self.log_start_offset) = (state.end_offset(), state.log_start_offset());
+        self.committed = Committed::before(0, &state);
         self.tracker = Tracker::new(state);
     }
 
@@ -26,16 +26,14 @@ impl PartitionRecovery {
     pub(crate) fn entry(&mut self, entry: &RecoveredEntry<'_>, committed: Option<u64>) -> Result<(), String> {
         self.tracker.recover(entry, committed)?;
         if committed.is_some_and(|committed| entry.header.index <= committed) {
-            let state = self.tracker.state();
-            (self.high_watermark, self.log_start_offset) = (state.end_offset(), state.log_start_offset());
+            self.committed = Committed::before(0, self.tracker.state());
         }
         Ok(())
     }
 
     /// Counts the entries read up to this log index as committed. That was not known when they were read.
     pub(crate) fn commit(&mut self, index: u64) {
-        let state = self.tracker.state_before(index + 1);
-        (self.high_watermark, self.log_start_offset) = (state.end_offset(), state.log_start_offset());
+        self.committed = Committed::before(0, &self.tracker.state_before(index + 1));
         self.tracker.skip_through(index);
     }
 
@@ -44,16 +42,16 @@ impl PartitionRecovery {
         self.tracker.state().end_offset()
     }
 
-    /// The first retained offset, as far as is known to be committed.
-    pub(crate) fn log_start_offset(&self) -> u64 {
-        self.log_start_offset
+    /// Returns a test whether the log may begin with a segment, given its first log index and offset, as far as is
+    /// known to be committed.
+    pub(crate) fn may_start_at(&self) -> impl Fn(u64, u64) -> bool + use<> {
+        self.committed.compaction.may_start_at(self.committed.log_start_offset)
     }
 
     /// The machine of a log that is known to be committed through this log id.
     pub(crate) fn into_machine(self, committed: Option<LogId>, clock: Arc<dyn WallClock>) -> Arc<PartitionMachine> {
         let end_index = committed.map_or(0, |id| id.index + 1);
-        let Self { tracker, high_watermark, log_start_offset } = self;
-        PartitionMachine::new(tracker, Committed { end_index, high_watermark, log_start_offset }, clock)
+        PartitionMachine::new(self.tracker, Committed { end_index, ..self.committed }, clock)
     }
 }
 
@@ -72,6 +70,9 @@ mod tests {
         recovery.restore(PartitionState::new(7, 3, ProducerTable::default(), KeyTable::default()));
         assert_eq!(recovery.end_offset(), 7);
         let machine = recovery.into_machine(Some(log_id(2, 4)), Arc::new(SystemClock));
-        assert_eq!(*machine.committed().borrow(), Committed { end_index: 5, high_watermark: 7, log_start_offset: 3 });
+        assert_eq!(
+            machine.now(),
+            Committed { end_index: 5, high_watermark: 7, log_start_offset: 3, ..Committed::default() }
+        );
     }
 }

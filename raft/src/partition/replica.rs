@@ -12,6 +12,7 @@ use quorate_record::BatchHeader;
 
 use super::{
     Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry,
+    compaction::CleanerState,
     expiry::Departures,
     retain::{FirstTimes, SegmentSpans},
 };
@@ -29,9 +30,6 @@ use crate::{
 
 #[cfg(feature = "planted-bugs")]
 use quorate_planted_bugs::PlantedBug;
-
-/// Bytes per read when an offset is looked up by time.
-const LOOKUP_BYTES: usize = 64 << 10;
 
 /// The error of an offset lookup.
 #[derive(Debug, thiserror::Error)]
@@ -155,6 +153,7 @@ pub struct PartitionReplica {
     pub(super) departures: Departures,
     pub(super) first_times: Mutex<FirstTimes>,
     pub(super) segment_spans: Mutex<SegmentSpans>,
+    pub(super) cleaner: Mutex<CleanerState>,
 }
 
 impl PartitionReplica {
@@ -183,7 +182,8 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        Ok(Self { raft, machine, clock, cold_reads, queue, departures, first_times, segment_spans: Mutex::default() })
+        let (segment_spans, cleaner) = (Mutex::default(), Mutex::default());
+        Ok(Self { raft, machine, clock, cold_reads, queue, departures, first_times, segment_spans, cleaner })
     }
 
     /// The part that all replicas share, of partitions and of the metadata.
@@ -347,28 +347,6 @@ impl PartitionReplica {
         Ok(self.high_watermark())
     }
 
-    /// The first offset of the first retained batch whose leader time is at or after this (milliseconds since 1970), or
-    /// the linearizable end offset if there is none.
-    ///
-    /// # Errors
-    /// When this replica does not lead, no majority responds, or the log cannot be read.
-    pub async fn offset_at_time(&self, time_ms: i64) -> Result<u64, LookupError> {
-        let end = self.linearizable_end_offset().await?;
-        let end_index = self.machine.committed().borrow().end_index;
-        let mut start = ReadStart::Time(time_ms);
-        loop {
-            let frames = self.frames(start, end_index, LOOKUP_BYTES).await?;
-            let found = frames.iter().find(|frame| frame.leader_time_ms >= time_ms && frame.stamp.is_some());
-            if let Some(stamp) = found.and_then(|frame| frame.stamp) {
-                return Ok(stamp.base_offset.max(self.log_start_offset()));
-            }
-            match frames.last() {
-                Some(last) if last.index + 1 < end_index => start = ReadStart::Index(last.index + 1),
-                _ => return Ok(end),
-            }
-        }
-    }
-
     /// Checks that this replica considers itself the leader.
     ///
     /// # Errors
@@ -383,47 +361,6 @@ impl PartitionReplica {
             (Role::Leader, _) => Ok(()),
             (_, Some(failure)) => Err(ProposeError::Stopped(failure)),
             _ => Err(ProposeError::NotLeader { leader: status.leader_node }),
-        }
-    }
-
-    /// Committed batches from the one that holds `offset` on, at most `bytes_max` bytes beyond the first, as frames;
-    /// rejected batches and Raft's own entries are left out. Reads from the disk run off the async threads.
-    ///
-    /// # Errors
-    /// When the disk fails or the log is damaged there, or the read is cancelled.
-    pub async fn read(&self, offset: u64, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
-        let first = self.raft.store().log().start().offset;
-        if offset < first {
-            return Err(FetchError::BrokenOff(format!("this replica has nothing before offset {first}")));
-        }
-        let end_index = self.machine.committed().borrow().end_index;
-        #[cfg(feature = "planted-bugs")]
-        let end_index = match PlantedBug::ReadsBeyondCommit.is_planted() {
-            true => self.raft.store().log().next_index(),
-            false => end_index,
-        };
-        let mut start = ReadStart::Offset(offset);
-        // Ranges without any accepted batch are skipped; each round moves on in the log.
-        loop {
-            let frames = self.frames(start, end_index, bytes_max).await?;
-            let Some(last) = frames.last().map(|frame| frame.index) else {
-                return Ok(frames);
-            };
-            let batches: Vec<Frame> = frames.into_iter().filter(|frame| frame.stamp.is_some()).collect();
-            if !batches.is_empty() || last + 1 >= end_index {
-                return Ok(batches);
-            }
-            start = ReadStart::Index(last + 1);
-        }
-    }
-
-    /// As [`read`](Self::read), but only what is still in memory, without waiting. Empty if `offset` is not.
-    #[must_use]
-    pub fn read_recent(&self, offset: u64, bytes_max: usize) -> Vec<Frame> {
-        let end_index = self.machine.committed().borrow().end_index;
-        match self.raft.store().log().plan_read(ReadStart::Offset(offset), end_index, bytes_max) {
-            ReadPlan::Ready(frames) => frames.into_iter().filter(|frame| frame.stamp.is_some()).collect(),
-            ReadPlan::Cold(_) => Vec::new(),
         }
     }
 

@@ -46,15 +46,40 @@ impl PartitionReplica {
             return Ok(None);
         }
         let (log, time) = (self.raft.store().log(), self.clock.agreed());
-        // Read in this order: appends in between can only make the log look newer.
-        let high_watermark = self.high_watermark();
-        let segments = log.segments();
+        // Read in this order. The log is purged after the entry that allows it is applied, and appends in between can
+        // only make the log look newer.
+        let (start, segments) = (log.start(), self.original_segments().await);
+        let committed = self.machine.now();
+        // After a restart or a snapshot, a new leader may not have applied the entries that replace its purged records.
+        if committed.end_index.checked_sub(1).and_then(|last| log.term_of(last)) != Some(self.term()) {
+            return Ok(None);
+        }
+        let (high_watermark, log_start_offset) = (committed.high_watermark, committed.log_start_offset);
+        let has_runs = committed.first_original() > log_start_offset;
+        #[cfg(feature = "planted-bugs")]
+        let has_runs = has_runs && !quorate_planted_bugs::PlantedBug::RetentionIgnoresRuns.is_planted();
+        if has_runs && self.give_up_missing(start, &committed).await? {
+            return Ok(None);
+        }
+        if has_runs {
+            let Ok(before) = self.retained_in_runs(&committed, &segments, retention, time).await else {
+                return Ok(None);
+            };
+            if before > log_start_offset {
+                return self.trim(before).await.map(Some);
+            }
+            if committed.compaction.has_records_from(log_start_offset) {
+                return Ok(None);
+            }
+        }
+        // The first segment may begin anywhere in the runs, although none of their offsets has expired.
+        let kept_from = if has_runs { committed.first_original() } else { log_start_offset };
         let (end_offset, newest_ms) = (log.end_offset(), log.newest_time_ms());
         let view = LogView { segments: &segments, high_watermark, end_offset, newest_ms };
         let mut known: BTreeMap<usize, Option<i64>> = BTreeMap::new();
         loop {
             match retention.decide(&view, time, |at| known.get(&at).copied()) {
-                Decision::KeepFrom(before) if before > self.log_start_offset() => {
+                Decision::KeepFrom(before) if before > kept_from.max(self.log_start_offset()) => {
                     return self.trim(before).await.map(Some);
                 }
                 Decision::KeepFrom(_) => return Ok(None),

@@ -46,7 +46,7 @@ impl PartitionReplica {
 
     /// Returns the rejection of the batch if committed entries alone determine it, regardless of entries in flight.
     pub(super) fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
-        let committed = *self.machine.committed().borrow();
+        let committed = self.machine.now();
         let tracker = self.machine.tracker();
         let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *append.batch;
         let last = tracker.state().producer(producer_id).and_then(ProducerEntry::last);

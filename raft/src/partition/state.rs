@@ -2,10 +2,13 @@
 //!
 //! It depends on no clock, configuration or randomness, so replicas with the same entries have the same state.
 
+use std::sync::Arc;
+
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
 
 use super::{
+    compaction::{Compaction, Position, Step},
     entries::IdleProducer,
     keys::{KeyTable, KeyedBatch},
     producers::{ProducerEntry, ProducerTable, Written},
@@ -89,6 +92,15 @@ pub enum Outcome {
         /// The number of expired producers. Producers that have written since are kept.
         count: usize,
     },
+    /// An entry of compaction was accepted.
+    Compacted {
+        /// Its log index.
+        index: u64,
+        /// The end offset at this point of the log.
+        end_offset: u64,
+    },
+    /// A step of compaction does not fit the state, and has no effect.
+    StaleStep,
 }
 
 /// Restores the state before an entry.
@@ -108,20 +120,30 @@ enum UndoTables {
     /// The new producer evicted the other one.
     Replaced(i64, Box<(i64, ProducerEntry)>),
     Expired(Vec<(i64, ProducerEntry)>),
+    Compacted(Arc<Compaction>),
 }
 
-/// End offset, log start offset, producers and idempotency keys after some prefix of the log.
+/// End offset, log start offset, producers, idempotency keys and compacted runs after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     end_offset: u64,
     log_start_offset: u64,
     producers: ProducerTable,
     keys: KeyTable,
+    compaction: Arc<Compaction>,
 }
 
 impl PartitionState {
     pub(super) fn new(end_offset: u64, log_start_offset: u64, producers: ProducerTable, keys: KeyTable) -> Self {
-        Self { end_offset, log_start_offset, producers, keys }
+        Self { end_offset, log_start_offset, producers, keys, compaction: Arc::default() }
+    }
+
+    pub(super) fn with_compaction(self, compaction: Compaction) -> Self {
+        Self { compaction: Arc::new(compaction), ..self }
+    }
+
+    pub(crate) fn compaction(&self) -> &Arc<Compaction> {
+        &self.compaction
     }
 
     /// The first retained offset.
@@ -223,11 +245,31 @@ impl PartitionState {
         (Outcome::Expired { count }, undo)
     }
 
+    /// Counts the bytes of a `Survivors` entry. Its records are not visible before a step refers to them.
+    pub(super) fn add_survivors(&mut self, index: u64, bytes: u64) -> (Outcome, Undo) {
+        self.set_compaction(index, self.compaction.with_survivors(bytes))
+    }
+
+    /// Decides a step of compaction.
+    pub(super) fn compact(&mut self, index: u64, step: &Step) -> (Outcome, Undo) {
+        let at = Position { index, log_start_offset: self.log_start_offset, end_offset: self.end_offset };
+        match self.compaction.after(step, at) {
+            Some(next) => self.set_compaction(index, next),
+            None => (Outcome::StaleStep, self.undo_nothing()),
+        }
+    }
+
+    fn set_compaction(&mut self, index: u64, next: Compaction) -> (Outcome, Undo) {
+        let tables = UndoTables::Compacted(std::mem::replace(&mut self.compaction, Arc::new(next)));
+        (Outcome::Compacted { index, end_offset: self.end_offset }, Undo { tables, ..self.undo_nothing() })
+    }
+
     /// Undoes the last entry.
     pub fn undo(&mut self, undo: Undo) {
         (self.end_offset, self.log_start_offset) = (undo.end_offset, undo.log_start_offset);
         match undo.tables {
             UndoTables::Untouched => {}
+            UndoTables::Compacted(before) => self.compaction = before,
             UndoTables::Keyed(forgotten) => self.keys.undo(forgotten),
             UndoTables::Written(producer_id, before) => _ = self.producers.set(producer_id, before),
             UndoTables::Replaced(producer_id, evicted) => {

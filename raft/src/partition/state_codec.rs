@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX};
 
-use super::{KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written};
+use super::{Compaction, KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written};
 use crate::codec::bytes::{DecodeError, need};
 
 /// Bytes of a producer without its batches, and of each of these.
@@ -38,13 +38,19 @@ impl PartitionState {
                 buffer.put_u64_le(written.index);
             }
         }
-        if !self.keys().is_empty() {
+        let is_compacted = self.compaction().is_used();
+        if !self.keys().is_empty() || is_compacted {
             encode_keys(self.keys(), buffer);
+        }
+        if is_compacted {
+            let compaction = self.compaction().encode();
+            buffer.put_u32_le(compaction.len() as u32);
+            buffer.put(compaction);
         }
     }
 
     /// Decodes a state from the front of `bytes`.
-    pub(crate) fn decode(bytes: &mut Bytes, has_keys: bool) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(bytes: &mut Bytes, has_keys: bool, is_compacted: bool) -> Result<Self, DecodeError> {
         need(bytes, 20)?;
         let (end_offset, log_start_offset) = (bytes.get_u64_le(), bytes.get_u64_le());
         let count = bytes.get_u32_le() as usize;
@@ -75,8 +81,18 @@ impl PartitionState {
             let producer = (0..batches).map(written).fold(ProducerEntry::new(epoch, is_of_kafka), remember);
             producers.set(id, Some(producer));
         }
-        let keys = if has_keys { decode_keys(bytes, end_offset)? } else { KeyTable::default() };
-        Ok(Self::new(end_offset, log_start_offset, producers, keys))
+        let keys = if has_keys || is_compacted { decode_keys(bytes, end_offset)? } else { KeyTable::default() };
+        if has_keys && keys.is_empty() {
+            return Err(DecodeError::Malformed("number of idempotency keys"));
+        }
+        let state = Self::new(end_offset, log_start_offset, producers, keys);
+        if !is_compacted {
+            return Ok(state);
+        }
+        need(bytes, 4)?;
+        let size = bytes.get_u32_le() as usize;
+        need(bytes, size)?;
+        Ok(state.with_compaction(Compaction::decode(&bytes.split_to(size))?))
     }
 }
 
@@ -94,7 +110,7 @@ fn encode_keys(keys: &KeyTable, buffer: &mut BytesMut) {
 fn decode_keys(bytes: &mut Bytes, end_offset: u64) -> Result<KeyTable, DecodeError> {
     need(bytes, 4)?;
     let count = bytes.get_u32_le() as usize;
-    if !(1..=KEYS_PER_PARTITION_MAX).contains(&count) {
+    if count > KEYS_PER_PARTITION_MAX {
         return Err(DecodeError::Malformed("number of idempotency keys"));
     }
     need(bytes, count * KEY_SIZE)?;

@@ -1,12 +1,13 @@
 //! The partition's state at the end of the log, and the outcomes of entries that are not applied yet.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use quorate_log_engine::{Frame, FrameKind, RecoveredEntry, Stamp};
 use quorate_record::BatchHeader;
 
 use super::{
+    compaction::{Compaction, Step},
     entries::{decode_expiry, decode_trim},
     state::{Append, Outcome, PartitionState, Undo},
 };
@@ -19,6 +20,8 @@ struct Unapplied {
     index: u64,
     /// `None` for one of Raft's own entries.
     decided: Option<(Outcome, Undo)>,
+    /// The state of compaction after the entry, if it has changed it.
+    compaction: Option<Arc<Compaction>>,
 }
 
 /// Decides the outcome of each entry at its append, and keeps outcome and undo record until the entry is applied or truncated.
@@ -53,7 +56,8 @@ impl Tracker {
             expected_end_offset: frame.expected_end_offset,
             leader_time_ms: frame.leader_time_ms,
         });
-        let decided = self.decide(frame.kind, append.as_ref(), &frame.payload)?;
+        let decided =
+            self.decide((frame.index, frame.kind), append.as_ref(), &frame.payload, frame.payload.len() as u64)?;
         if let Some((Outcome::Appended { base_offset }, _)) = decided {
             // Kafka's field is 32 bits wide; the frame header holds the whole term.
             let leader_epoch = i32::try_from(frame.term).unwrap_or(i32::MAX);
@@ -64,11 +68,13 @@ impl Tracker {
         Ok(())
     }
 
+    /// Decides an entry by its index and kind. A recovery knows only the size of a payload that has records.
     fn decide(
         &mut self,
-        kind: FrameKind,
+        (index, kind): (u64, FrameKind),
         append: Option<&Append<'_>>,
         payload: &Bytes,
+        payload_bytes: u64,
     ) -> Result<Option<(Outcome, Undo)>, String> {
         Ok(match (kind, append) {
             (_, Some(append)) => Some(self.state.advance(append)),
@@ -79,6 +85,10 @@ impl Tracker {
             (FrameKind::ProducerExpiry, None) => {
                 let idle = decode_expiry(payload.clone()).map_err(|error| error.to_string())?;
                 Some(self.state.expire(&idle))
+            }
+            (FrameKind::Survivors, None) => Some(self.state.add_survivors(index, payload_bytes)),
+            (FrameKind::Compaction, None) => {
+                Some(self.state.compact(index, &Step::decode(payload).map_err(|error| error.to_string())?))
             }
             #[cfg(feature = "planted-bugs")]
             (FrameKind::Blank, None) if PlantedBug::DedupLostOnFailover.is_planted() => {
@@ -99,7 +109,12 @@ impl Tracker {
             expected_end_offset: entry.header.expected_end_offset,
             leader_time_ms: entry.header.leader_time_ms,
         });
-        let decided = self.decide(entry.header.kind, append.as_ref(), &entry.payload)?;
+        let decided = self.decide(
+            (index, entry.header.kind),
+            append.as_ref(),
+            &entry.payload,
+            entry.header.payload_bytes.into(),
+        )?;
         if let Some(batch) = entry.batch {
             let stored = (!entry.header.rejected).then(|| batch.base_offset.cast_unsigned());
             let decides = match decided {
@@ -142,6 +157,11 @@ impl Tracker {
         }
     }
 
+    /// The state of compaction after the next entry to be applied, if that entry changes it.
+    pub(crate) fn next_compaction(&self) -> Option<Arc<Compaction>> {
+        self.unapplied.front()?.compaction.clone()
+    }
+
     /// The outcome of the next entry to be applied; `None` if that is one of Raft's own.
     pub(crate) fn apply(&mut self, index: u64) -> Option<Outcome> {
         let next = self.unapplied.pop_front();
@@ -157,7 +177,9 @@ impl Tracker {
 
     fn push(&mut self, index: u64, decided: Option<(Outcome, Undo)>) {
         assert!(self.unapplied.back().is_none_or(|last| last.index + 1 == index), "log indexes are consecutive");
-        self.unapplied.push_back(Unapplied { index, decided });
+        let compaction =
+            matches!(decided, Some((Outcome::Compacted { .. }, _))).then(|| self.state.compaction().clone());
+        self.unapplied.push_back(Unapplied { index, decided, compaction });
     }
 }
 

@@ -1,0 +1,26 @@
+//! Log compaction. The leader appends the live records again, with their original offsets, and a small entry switches
+//! readers to the copy. The old segments then leave by the purge that follows a trim.
+//!
+//! `docs/internals/compaction.md` explains the design. The node decides when a partition gets a cleaner.
+
+mod copy;
+mod key_map;
+mod lookups;
+mod mark;
+mod pass;
+mod plan;
+mod read;
+mod retain;
+mod scan;
+mod sizes;
+mod state;
+mod status;
+mod survivors;
+
+pub(super) use lookups::select;
+pub use pass::{CleanerLimits, PassError, PassSummary};
+pub use plan::PassReason;
+pub use read::{CompactedRange, Fetched};
+pub(crate) use state::{Compaction, Position, Step};
+pub(super) use status::CleanerState;
+pub use status::CompactionStatus;

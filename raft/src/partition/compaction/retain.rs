@@ -1,0 +1,64 @@
+//! Retention in the runs, which hold the oldest offsets of a partition wherever they are in its log.
+
+use quorate_log_engine::{FrameKind, LogStart, SegmentInfo};
+
+use super::state::{Replace, Step};
+use crate::{
+    clock::AgreedTime,
+    cold_reads::FetchError,
+    partition::{AppendError, PartitionReplica, machine::Committed},
+    retention::{Retention, is_due},
+};
+
+impl PartitionReplica {
+    /// Returns the first offset that `retention` keeps, as far as the runs decide it. By size, whole runs are deleted.
+    /// By age, single batches are, because a run may span any time.
+    pub(in crate::partition) async fn retained_in_runs(
+        &self,
+        committed: &Committed,
+        segments: &[SegmentInfo],
+        retention: &Retention,
+        time: Option<AgreedTime>,
+    ) -> Result<u64, FetchError> {
+        let (compaction, start) = (&committed.compaction, committed.log_start_offset);
+        let originals = segments.iter().filter(|segment| segment.base_offset >= compaction.copied_to());
+        let runs = compaction.runs_with_records(start).map(|run| run.bytes);
+        let mut bytes: u64 = runs.chain(originals.map(|segment| segment.bytes)).sum();
+        let mut keep_from = start;
+        for run in compaction.runs_with_records(start) {
+            bytes -= run.bytes;
+            if retention.bytes.is_none_or(|kept| bytes < kept) {
+                break;
+            }
+            keep_from = run.contents.end;
+        }
+        let Some((kept, time)) = retention.time.zip(time) else { return Ok(keep_from) };
+        let is_kept = |time_ms| !is_due(time_ms, kept, time);
+        if self.leader_time_from(keep_from).await?.is_none_or(is_kept) {
+            return Ok(keep_from);
+        }
+        Ok(self.leader_time_in_runs(committed, keep_from, is_kept).await?.end_of_earlier)
+    }
+
+    /// Makes the first missing range a gap, and returns true if there was one. A leader that has applied its whole log
+    /// lacks records only after an unsafe recovery from a replica that was catching up.
+    ///
+    /// `start` must have been read before `committed`: the log is purged after the entry that allows it is applied.
+    pub(in crate::partition) async fn give_up_missing(
+        &self,
+        start: LogStart,
+        committed: &Committed,
+    ) -> Result<bool, AppendError> {
+        let compaction = &committed.compaction;
+        let Some(offsets) = compaction.missing(committed.log_start_offset, start).into_iter().next() else {
+            return Ok(false);
+        };
+        tracing::error!(
+            replica = %self.raft.id(), from = offsets.start, to = offsets.end,
+            "the records in this range were lost in an unsafe recovery; readers skip it from now on"
+        );
+        let generation = compaction.generation;
+        let empty = Replace { generation, offsets, table: Vec::new(), bytes: 0, record_count: 0, dropped_to: 0 };
+        self.propose_own(FrameKind::Compaction, Step::Replace(empty).encode()).await.map(|_| true)
+    }
+}

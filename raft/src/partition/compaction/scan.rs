@@ -1,0 +1,58 @@
+//! The cleaner's paced, sequential reads.
+
+use std::ops::Range;
+
+use super::{pass::Pass, state::Run, survivors::StoredBatch};
+use crate::cold_reads::FetchError;
+
+/// The bytes per read.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A cursor over batches. It ends early, or skips ahead, where retention has deleted records meanwhile.
+pub(super) struct Scan<'a> {
+    /// The run to read from its first record on, trimmed or not. If `None`, whatever holds the offsets now is read.
+    run: Option<&'a Run>,
+    /// The offsets that remain. The last batch may extend beyond them.
+    pub(super) offsets: Range<u64>,
+}
+
+impl<'a> Scan<'a> {
+    pub(super) fn of_run(run: &'a Run) -> Self {
+        Self { run: Some(run), offsets: 0..run.contents.end }
+    }
+
+    pub(super) fn of_offsets(offsets: Range<u64>) -> Self {
+        Self { run: None, offsets }
+    }
+
+    /// Returns the next batches, or `None` at the end.
+    pub(super) async fn next(&mut self, pass: &Pass<'_>) -> Result<Option<Vec<StoredBatch>>, FetchError> {
+        let (replica, bytes_max) = (pass.replica, pass.limits.pace.step(CHUNK_BYTES).min(pass.run_bytes));
+        let mut attempts = replica.attempts();
+        let mut batches = loop {
+            let start = attempts.committed.log_start_offset;
+            if self.run.is_none() {
+                self.offsets.start = self.offsets.start.max(start);
+            }
+            if self.offsets.is_empty() || self.offsets.end <= start {
+                return Ok(None);
+            }
+            let read = match self.run {
+                Some(run) => replica.read_run(run, self.offsets.start, bytes_max).await,
+                None => replica
+                    .read(self.offsets.start, bytes_max)
+                    .await
+                    .and_then(|frames| frames.into_iter().map(StoredBatch::of_frame).collect()),
+            };
+            if !attempts.should_retry(&read) {
+                break read?;
+            }
+        };
+        batches.retain(|batch| batch.first_offset() < self.offsets.end);
+        self.offsets.start = batches.last().map_or(self.offsets.end, StoredBatch::next_offset);
+        let bytes = batches.iter().map(|batch| batch.size() as u64).sum();
+        replica.cleaner.lock().count_read(bytes);
+        pass.limits.pace.spend(bytes).await;
+        Ok(Some(batches))
+    }
+}

@@ -1,0 +1,311 @@
+//! The state of compaction in a partition, and the entries that change it. It is a pure function of the log prefix.
+//!
+//! The types here are stored in entries and checkpoints as bincode with fixed-width integers. Changing a field changes
+//! the disk format.
+
+use std::{ops::Range, sync::Arc};
+
+use bincode::Options;
+use bytes::Bytes;
+use quorate_log_engine::LogStart;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::codec::bytes::DecodeError;
+
+/// The maximum number of runs. The cleaner chooses their size so that a partition has a few thousand at most.
+const RUNS_MAX: usize = 16_384;
+/// The maximum number of marks. Omitting one only keeps some tombstones for longer.
+const MARKS_MAX: usize = 64;
+
+/// A summary of the records in a run or in one of its entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    /// The offset after the last record; 0 if there is none.
+    pub(super) end: u64,
+    /// The greatest leader time, milliseconds since 1970.
+    pub(super) leader_time_ms: i64,
+    /// The greatest record timestamp.
+    pub(super) timestamp_ms: i64,
+}
+
+impl Contents {
+    /// Adds later records.
+    pub(super) fn extend(&mut self, later: Self) {
+        let earlier = if self.end == 0 { later } else { *self };
+        *self = Self {
+            end: later.end,
+            leader_time_ms: earlier.leader_time_ms.max(later.leader_time_ms),
+            timestamp_ms: earlier.timestamp_ms.max(later.timestamp_ms),
+        };
+    }
+}
+
+/// A row in the table of a run: one `Survivors` entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Row {
+    /// Its log index.
+    pub(super) index: u64,
+    pub(super) contents: Contents,
+}
+
+/// The copy of the live records in a range of offsets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Run {
+    pub(super) offsets: Range<u64>,
+    /// The log index of its first `Survivors` entry.
+    pub(super) first_index: u64,
+    /// The log index of its [`Replace`], which has its table.
+    pub(super) table_index: u64,
+    pub(super) bytes: u64,
+    pub(super) record_count: u64,
+    pub(super) contents: Contents,
+}
+
+/// The payload of a `Compaction` entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// Every replica begins a new segment with this entry, so that all earlier entries can be purged.
+    Seal,
+    /// Like `Seal`, and asks this and any later leader for a pass over all earlier records.
+    Request,
+    /// Makes `Survivors` entries a run.
+    Replace(Replace),
+    /// Ends a pass.
+    Complete(Complete),
+}
+
+/// Replaces whole runs, or the first original batches, with a new run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Replace {
+    /// The generation of the state from which the copy was made.
+    pub(super) generation: u64,
+    pub(super) offsets: Range<u64>,
+    pub(super) table: Vec<Row>,
+    pub(super) bytes: u64,
+    pub(super) record_count: u64,
+    /// One past the last expired tombstone that was left out; 0 if none was.
+    pub(super) dropped_to: u64,
+}
+
+/// The result of a pass that has copied every run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Complete {
+    /// The generation after the last `Replace` of the pass.
+    pub(super) generation: u64,
+    /// The offset below which each key now occurs at most once.
+    pub(super) clean_to: u64,
+    /// The leader's clock, milliseconds since 1970.
+    pub(super) time_ms: i64,
+    /// The end offset when the pass began: its copies are behind the batches before this offset in the log.
+    pub(super) began_at: u64,
+    /// True if tombstones remain below `clean_to` that have not expired yet.
+    pub(super) has_tombstones: bool,
+    /// The offset of the first batch that cannot be decoded. It may hold any key, so all later tombstones stay.
+    pub(super) undecodable_at: Option<u64>,
+    /// The log index of the request that the pass has served.
+    pub(super) served: Option<u64>,
+}
+
+/// The time at which `clean_to` reached an offset. The tombstones below it expire from then on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub(super) offset: u64,
+    pub(super) time_ms: i64,
+}
+
+/// A committed [`Step::Request`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) index: u64,
+    pub(super) end_offset: u64,
+}
+
+/// The position of a partition before an entry.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Position {
+    pub(crate) index: u64,
+    pub(crate) log_start_offset: u64,
+    pub(crate) end_offset: u64,
+}
+
+/// The state of compaction after some prefix of the log.
+///
+/// Invariants: the runs tile the offsets from the log start to [`copied_to`](Self::copied_to), and
+/// `dropped_to <= clean_to`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Compaction {
+    /// The number of accepted `Replace` and `Complete` entries.
+    pub(super) generation: u64,
+    /// Ascending. The first ones may have been trimmed.
+    runs: Arc<Vec<Run>>,
+    /// The total size of all `Survivors` entries ever appended.
+    pub(super) survivor_bytes: u64,
+    /// One past the last expired tombstone that was removed.
+    pub(super) dropped_to: u64,
+    /// Ascending.
+    pub(super) marks: Vec<Mark>,
+    pub(super) last_pass: Option<Complete>,
+    /// The last request, unless it has been served.
+    pub(super) pending: Option<Request>,
+    /// The log index of the last request that has been served; 0 if none has.
+    pub(super) served: u64,
+}
+
+fn format() -> impl Options {
+    bincode::DefaultOptions::new().with_fixint_encoding()
+}
+
+fn encode(value: &impl Serialize) -> Bytes {
+    #[expect(clippy::expect_used, reason = "these types have no unsized sequence and no fallible field")]
+    format().serialize(value).expect("bincode can encode integers and vectors").into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
+    format().deserialize(bytes).map_err(|_| DecodeError::Malformed(what))
+}
+
+impl Step {
+    pub(super) fn encode(&self) -> Bytes {
+        encode(self)
+    }
+
+    pub(crate) fn decode(payload: &[u8]) -> Result<Self, DecodeError> {
+        decode(payload, "compaction entry")
+    }
+
+    /// Returns true if the entry with this payload begins a segment.
+    pub(crate) fn seals(payload: &[u8]) -> bool {
+        matches!(Self::decode(payload), Ok(Self::Seal | Self::Request))
+    }
+}
+
+impl Compaction {
+    pub(crate) fn encode(&self) -> Bytes {
+        encode(self)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        const WHAT: &str = "compaction state";
+        let state: Self = decode(bytes, WHAT)?;
+        let tiles = state.runs.windows(2).all(|pair| pair[0].offsets.end == pair[1].offsets.start);
+        if tiles && state.is_used() { Ok(state) } else { Err(DecodeError::Malformed(WHAT)) }
+    }
+
+    /// Returns true if an entry has changed this state. Builds without compaction can read all other partitions.
+    pub(crate) fn is_used(&self) -> bool {
+        self.generation > 0 || self.survivor_bytes > 0 || self.pending.is_some()
+    }
+
+    /// The offset below which each key occurs at most once.
+    pub(super) fn clean_to(&self) -> u64 {
+        self.last_pass.map_or(0, |pass| pass.clean_to)
+    }
+
+    /// The offset below which records are read from runs, and from which on they are read from their original batches.
+    pub(crate) fn copied_to(&self) -> u64 {
+        self.runs.last().map_or(0, |run| run.offsets.end)
+    }
+
+    /// The runs from the one that covers `offset` on.
+    pub(super) fn runs_from(&self, offset: u64) -> &[Run] {
+        &self.runs[self.runs.partition_point(|run| run.offsets.end <= offset)..]
+    }
+
+    /// The runs that have records at or after `offset`.
+    pub(super) fn runs_with_records(&self, offset: u64) -> impl Iterator<Item = &Run> {
+        self.runs_from(offset).iter().filter(move |run| run.contents.end > offset)
+    }
+
+    /// Returns true if a run has a record at or after `offset`.
+    pub(crate) fn has_records_from(&self, offset: u64) -> bool {
+        self.runs_with_records(offset).next().is_some()
+    }
+
+    /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from an
+    /// entry before it. This is the only rule for what may be purged.
+    pub(crate) fn may_start_at(&self, log_start_offset: u64) -> impl Fn(u64, u64) -> bool + use<> {
+        let first_index = self.runs_with_records(log_start_offset).map(|run| run.first_index).min();
+        #[cfg(feature = "planted-bugs")]
+        let first_index = first_index.filter(|_| !quorate_planted_bugs::PlantedBug::PurgePassesRun.is_planted());
+        let first_offset = log_start_offset.max(self.copied_to());
+        move |index, offset| offset <= first_offset && first_index.is_none_or(|first| index <= first)
+    }
+
+    /// The offsets whose records would be read from entries before `start`. A replica lacks them from the installation
+    /// of a snapshot until it has the entries that replace them.
+    pub(super) fn missing(&self, log_start_offset: u64, start: LogStart) -> Vec<Range<u64>> {
+        let runs = self.runs_with_records(log_start_offset).filter(|run| run.first_index < start.index);
+        let originals = log_start_offset.max(self.copied_to())..start.offset;
+        runs.map(|run| run.offsets.clone()).chain((!originals.is_empty()).then_some(originals)).collect()
+    }
+
+    /// The offset below which tombstones have expired, if they do so `retention_ms` after their mark.
+    pub(super) fn expired_to(&self, retention_ms: i64, now_ms: i64) -> u64 {
+        let expired = self.marks.iter().take_while(|mark| mark.time_ms.saturating_add(retention_ms) <= now_ms);
+        expired.last().map_or(0, |mark| mark.offset)
+    }
+
+    /// Returns the state after a `Survivors` entry with this many bytes.
+    pub(crate) fn with_survivors(&self, bytes: u64) -> Self {
+        Self { survivor_bytes: self.survivor_bytes + bytes, ..self.clone() }
+    }
+
+    /// Returns the state after a step, or `None` if the step is rejected.
+    pub(crate) fn after(&self, step: &Step, at: Position) -> Option<Self> {
+        let mut next = self.clone();
+        match step {
+            Step::Seal => {}
+            Step::Request => next.pending = Some(Request { index: at.index, end_offset: at.end_offset }),
+            Step::Replace(replace) => next.replace(replace, at)?,
+            Step::Complete(complete) => next.complete(*complete, at)?,
+        }
+        Some(next)
+    }
+
+    fn replace(&mut self, replace: &Replace, at: Position) -> Option<()> {
+        let Replace { generation, ref offsets, ref table, bytes, record_count, dropped_to } = *replace;
+        let splits_a_run = |offset| self.runs_from(offset).first().is_some_and(|run| run.offsets.start < offset);
+        let mut contents = Contents::default();
+        table.iter().for_each(|row| contents.extend(row.contents));
+        let is_valid = generation == self.generation
+            && offsets.start <= self.copied_to().max(at.log_start_offset)
+            && (offsets.start + 1..=at.end_offset).contains(&offsets.end)
+            && !splits_a_run(offsets.start)
+            && !splits_a_run(offsets.end)
+            && table.is_sorted_by(|row, next| row.index < next.index && row.contents.end < next.contents.end)
+            && table.last().is_none_or(|last| last.index < at.index && last.contents.end <= offsets.end)
+            && dropped_to <= self.clean_to();
+        let first_index = table.first().map_or(at.index, |row| row.index);
+        let run = Run { offsets: offsets.clone(), first_index, table_index: at.index, bytes, record_count, contents };
+        let before = self.runs.iter().take_while(|other| other.offsets.end <= offsets.start);
+        let mut runs: Vec<Run> = before.chain([&run]).chain(self.runs_from(offsets.end)).cloned().collect();
+        runs.retain(|run| run.offsets.end > at.log_start_offset);
+        (is_valid && runs.len() <= RUNS_MAX).then(|| {
+            (self.generation, self.runs) = (generation + 1, Arc::new(runs));
+            self.dropped_to = self.dropped_to.max(dropped_to);
+        })
+    }
+
+    fn complete(&mut self, complete: Complete, at: Position) -> Option<()> {
+        let Complete { generation, clean_to, time_ms, served, .. } = complete;
+        let copied_to = self.copied_to().max(at.log_start_offset);
+        if generation != self.generation || !(self.clean_to()..=copied_to).contains(&clean_to) {
+            return None;
+        }
+        if clean_to > self.clean_to() {
+            self.marks.push(Mark { offset: clean_to, time_ms });
+        }
+        if self.marks.len() > MARKS_MAX {
+            let delay = |at: &usize| self.marks[at + 1].time_ms.abs_diff(self.marks[*at].time_ms);
+            let closest = (0..MARKS_MAX).min_by_key(delay).unwrap_or(0);
+            self.marks.remove(closest);
+        }
+        self.served = self.served.max(served.unwrap_or(0));
+        self.pending = self.pending.filter(|request| request.index > self.served);
+        (self.generation, self.last_pass) = (generation + 1, Some(complete));
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests;
