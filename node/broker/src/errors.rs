@@ -7,7 +7,7 @@ use quorate_cluster_config::{
 use quorate_metadata::MetadataRefusal;
 use quorate_node_cluster::{ExecuteError, InviteError};
 use quorate_protocol::{ApiError, ErrorCode};
-use quorate_raft::{AppendError, LookupError, Outcome, ProposeError};
+use quorate_raft::{AppendError, FetchError, LookupError, Outcome, ProposeError};
 use quorate_record::BatchError;
 
 pub(crate) fn not_ready() -> ApiError {
@@ -45,8 +45,15 @@ pub(crate) fn of_proposal(partition: PartitionId, error: &ProposeError) -> ApiEr
 pub(crate) fn of_lookup(partition: PartitionId, error: &LookupError) -> ApiError {
     match error {
         LookupError::Propose(error) => of_proposal(partition, error),
+        LookupError::Fetch(FetchError::Missing(_)) => catching_up(partition),
         LookupError::Fetch(error) => ApiError::new(ErrorCode::Storage, format!("the log cannot be read: {error}")),
     }
+}
+
+/// The error for records that a replica does not have yet, or not any more. The client tries again, or elsewhere.
+pub(crate) fn catching_up(partition: PartitionId) -> ApiError {
+    let message = format!("this replica of partition {} is catching up; try again", partition.index);
+    ApiError::new(ErrorCode::Unavailable, message)
 }
 
 pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError {
@@ -88,7 +95,12 @@ pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError
             ErrorCode::EndOffsetMismatch,
             format!("partition {index}: the end offset is {end_offset}, not the expected one"),
         ),
-        Outcome::Appended { .. } | Outcome::Duplicate { .. } | Outcome::Trimmed { .. } | Outcome::Expired { .. } => {
+        Outcome::Appended { .. }
+        | Outcome::Duplicate { .. }
+        | Outcome::Trimmed { .. }
+        | Outcome::Expired { .. }
+        | Outcome::Compacted { .. }
+        | Outcome::StaleStep => {
             ApiError::new(ErrorCode::Unavailable, format!("partition {index}: the outcome was lost"))
         }
     }

@@ -4,23 +4,23 @@ use quorate_cluster_config::{PartitionId, limits};
 use quorate_metadata::TopicAccess;
 use quorate_node_broker::{
     access::Requirement,
-    partitions::read::{Batches, PartitionReader, attach_claim, claim_for_fetch, size},
+    partitions::read::{Batches, Gaps, PartitionReader, attach_claim, claim_for_fetch, size},
     session::ClientSession,
 };
 use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{ApiError, ErrorCode, FetchRequest, FetchResponse};
+use quorate_protocol::{ApiError, ErrorCode, FetchRequest, FetchResponse, SparseFetchResponse};
 use tokio::time::{Instant, timeout_at};
 
 /// Responds when enough records are visible or the wait time has elapsed.
 pub(super) async fn fetch(
     session: &ClientSession,
-    version: u16,
+    (version, gaps): (u16, Gaps),
     request: FetchRequest,
     deadline: Instant,
-) -> Result<FetchResponse, ApiError> {
+) -> Result<SparseFetchResponse, ApiError> {
     let (member, budget) = (session.member()?, session.fetch_budget());
     let bytes_max = session.account.fetch_bytes_max(request.max_bytes as usize);
     if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
@@ -30,7 +30,8 @@ pub(super) async fn fetch(
     let bytes_min = (request.min_bytes as usize).clamp(1, bytes_max);
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let reader = PartitionReader::open(member, id, request.offset, request.serve_from)?.for_version(version);
+    let reader =
+        PartitionReader::open(member, id, request.offset, request.serve_from)?.for_version(version).with_gaps(gaps);
     let mut wanted = request.offset;
     loop {
         reader.check()?;
@@ -39,18 +40,17 @@ pub(super) async fn fetch(
         let (batches, claim) = read(member, &reader, &budget, bytes_max, until).await?;
         let bytes = size(&batches.parts);
         // If the visible batches do not all fit, respond immediately: the next fetch reads the rest.
-        if bytes >= bytes_min || batches.is_cut && bytes > 0 || is_late {
+        let compacted = batches.compacted;
+        if bytes >= bytes_min || batches.is_cut && bytes > 0 || compacted.is_some() || is_late {
             reader.finish(bytes == 0)?;
             // The permission may have been revoked during the wait.
             let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
             session.access.check(&member.metadata.state(), requirement)?;
             session.count_fetched(bytes);
             let log_start_offset = reader.log_start_offset();
-            return Ok(FetchResponse {
-                batches: attach_claim(batches.parts, claim).into(),
-                high_watermark,
-                log_start_offset,
-            });
+            let batches = attach_claim(batches.parts, claim).into();
+            let response = FetchResponse { batches, high_watermark, log_start_offset };
+            return Ok(SparseFetchResponse { response, compacted });
         }
         wanted = high_watermark.max(request.offset);
     }

@@ -22,7 +22,7 @@ pub(crate) fn check<E>(
     let mut topic = |id, access| require(Requirement::Topic { id, named: None, access });
     match call {
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
-        Call::Fetch { request } => topic(request.topic, TopicAccess::Read),
+        Call::Fetch { request } | Call::FetchSparse { request } => topic(request.topic, TopicAccess::Read),
         Call::Offsets { request } => topic(request.topic, TopicAccess::See),
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
@@ -30,6 +30,9 @@ pub(crate) fn check<E>(
         Call::TopicOptions { request } => topic(request.topic, TopicAccess::See),
         Call::Outlook { topic: id } => topic(*id, TopicAccess::See),
         Call::ReleaseProducer { request } => topic(request.topic, TopicAccess::Write),
+        Call::CompactionInfo { request } => topic(request.topic, TopicAccess::See),
+        Call::Compact { request } => topic(request.topic, TopicAccess::Manage),
+        Call::Erasure { request } => topic(request.topic, TopicAccess::Manage),
         Call::Trim { request } => topic(request.topic, TopicAccess::Manage),
         Call::DeleteTopic { request } => {
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
@@ -124,7 +127,7 @@ macro_rules! with_all_calls {
             OffsetAtTimestamp ArrivalTime
             CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate TopicsPage Conditions PartitionCount
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
-            CreateTopicWithOptions AlterTopicWithOptions TopicOptions)
+            CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure)
     };
 }
 

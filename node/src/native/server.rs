@@ -12,7 +12,9 @@ use quorate_node_broker::{
     partitions::{
         append,
         append_order::{AppendQueue, QueuedAppend},
-        count, lookups, release_producer, trim,
+        count, lookups,
+        read::Gaps,
+        release_producer, trim,
     },
     quotas::Gate,
     session::ClientSession,
@@ -24,8 +26,9 @@ use quorate_protocol::{
     FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
     OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
     QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
-    SecurityResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
-    TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, WithOptions,
+    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
+    WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -272,8 +275,13 @@ impl QuorateApi for Server {
     }
 
     async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
-        let fetched = fetch::fetch(&self.session, self.version, request, work_until(context.deadline)).await;
-        fetched.map_err(|error| error.for_version(self.version))
+        let client = (self.version, Gaps::Unsupported);
+        let fetched = fetch::fetch(&self.session, client, request, work_until(context.deadline)).await;
+        fetched.map(|sparse| sparse.response).map_err(|error| error.for_version(self.version))
+    }
+
+    async fn fetch_sparse(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
+        fetch::fetch(&self.session, (self.version, Gaps::Reported), request, work_until(context.deadline)).await
     }
 
     async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {

@@ -7,6 +7,7 @@ pub mod admission;
 mod anonymous;
 mod authority;
 mod codec;
+mod compaction;
 mod condition;
 mod coordinator;
 mod dial;
@@ -35,6 +36,10 @@ mod trim;
 pub use anonymous::{AnonymousClient, AnonymousClients, ClientProtocol};
 pub use authority::{AuthorityChange, AuthorityInfo, CertificateInfo};
 pub use codec::{CodecError, decode, encode, encoded_size};
+pub use compaction::{
+    COMPACTION_SINCE, CompactedRange, CompactionInfo, CompactionRequest, CompactionTicket, ErasureInfo, ErasureRequest,
+    PassProgress, SparseFetchResponse,
+};
 pub use condition::Condition;
 pub use coordinator::{
     AssignedTopic, Assignment, CommittedOffset, Committer, CoordinatorRequest, GroupInfo, GroupRequest, GroupResponse,

@@ -118,6 +118,7 @@ impl Carrier for QuorateApiResponse {
     fn take(&mut self) -> Payload {
         match self {
             Self::Fetch(Ok(response)) => mem::take(&mut response.batches),
+            Self::FetchSparse(Ok(sparse)) => mem::take(&mut sparse.response.batches),
             Self::FetchAny(Ok(response)) => mem::take(&mut response.batches),
             _ => Payload::default(),
         }
@@ -126,6 +127,7 @@ impl Carrier for QuorateApiResponse {
     fn put(&mut self, payload: Bytes) -> bool {
         match self {
             Self::Fetch(Ok(response)) => response.batches = payload.into(),
+            Self::FetchSparse(Ok(sparse)) => sparse.response.batches = payload.into(),
             Self::FetchAny(Ok(response)) => response.batches = payload.into(),
             _ => return false,
         }
@@ -133,8 +135,8 @@ impl Carrier for QuorateApiResponse {
     }
 
     fn refuse(&mut self, why: &str) -> bool {
-        // The calls of version 7: its clients understand only the error inside a response. Newer clients also
-        // understand an error of the transport.
+        // The calls of version 7, whose clients understand only the error inside a response, and the newer form of a
+        // fetch. Newer clients also understand an error of the transport.
         macro_rules! refuse {
             ($($call:ident)*) => {
                 match self {
@@ -150,7 +152,7 @@ impl Carrier for QuorateApiResponse {
         }
         refuse!(
             ClusterInfo CreateTopic DeleteTopic AllocateProducerId Produce Fetch Offsets Trim Drain AddNode RemoveNode
-            Rebalance CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate
+            Rebalance CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate FetchSparse
         );
         true
     }

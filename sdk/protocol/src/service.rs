@@ -10,10 +10,11 @@ use tarpc::context::Context;
 
 use crate::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErrorCode,
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
-    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, SecurityRequest, SecurityResponse, TasksResponse, TimestampRequest, TopicInfo,
+    ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
+    CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode, FetchAnyRequest,
+    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
+    PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest,
+    SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo,
     TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest,
     TrimResponse, WithOptions,
 };
@@ -71,6 +72,10 @@ fn no_certificates() -> ApiError {
 
 fn no_options() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support topic options")
+}
+
+fn no_compaction() -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, "the node does not support compaction")
 }
 
 /// An implementation of [`QuorateApi`] as tarpc serves it.
@@ -196,6 +201,27 @@ service! {
         fn topic_options(_api, _context, request: TopicOptionsRequest) -> TopicOptions {
             let TopicOptionsRequest { .. } = request;
             Ok(TopicOptions::default())
+        }
+        /// Since version 12: like `fetch`, which fails at the first gap that compaction has left, but reads across gaps.
+        fn fetch_sparse(api, context, request: FetchRequest) -> SparseFetchResponse {
+            Ok(SparseFetchResponse { response: api.fetch(context, request).await?, compacted: None })
+        }
+        /// Since version 12: requests a compaction pass over all records of a partition. Responds once the request is
+        /// durable on a majority of replicas; the pass runs later.
+        fn compact(_api, _context, request: CompactionRequest) -> CompactionTicket {
+            let CompactionRequest { .. } = request;
+            Err(no_compaction())
+        }
+        /// Since version 12: the state of compaction in a partition, as its leader sees it.
+        fn compaction_info(_api, _context, request: CompactionRequest) -> CompactionInfo {
+            let CompactionRequest { .. } = request;
+            Err(no_compaction())
+        }
+        /// Since version 12: asks the leader whether a requested pass is complete, and which nodes still have files with
+        /// the records that it has removed.
+        fn erasure(_api, _context, request: ErasureRequest) -> ErasureInfo {
+            let ErasureRequest { .. } = request;
+            Err(no_compaction())
         }
     }
 }

@@ -333,6 +333,9 @@ impl AppendTime {
     /// Reads the log-append time of the committed batch at this offset.
     async fn stored_at(&self, base_offset: u64) -> Option<i64> {
         let _claim = self.memory.claim(limits::BATCH_BYTES_MAX).await;
-        log_append_time(&self.replica.read(base_offset, 1).await.ok()?.first()?.payload)
+        let frames = self.replica.read(base_offset, 1).await.ok()?;
+        // Compaction may have removed the first record.
+        let stored = frames.first().filter(|frame| frame.stamp.is_some_and(|stamp| stamp.base_offset == base_offset));
+        log_append_time(&stored?.payload)
     }
 }

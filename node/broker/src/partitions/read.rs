@@ -12,9 +12,9 @@ use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{APPEND_TIMES_SINCE, ApiError, ErrorCode, ServeFrom};
-use quorate_raft::{PartitionReplica, ProposeError};
-use quorate_record::{UNPROTECTED_SIZE, without_log_append_time};
+use quorate_protocol::{APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, ServeFrom};
+use quorate_raft::{FetchError, Fetched, PartitionReplica, ProposeError};
+use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, without_log_append_time};
 use tokio::time::Instant;
 
 use super::lookups;
@@ -37,6 +37,18 @@ pub struct PartitionReader {
     serve_from: ServeFrom,
     /// False if the client rejects batches with a log-append time.
     has_append_times: bool,
+    gaps: Gaps,
+}
+
+/// The way in which a client reads across the gaps that compaction leaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gaps {
+    /// It cannot. It gets the records before the first gap, and then an error.
+    Unsupported,
+    /// It is told which offsets a response covers: [`Batches::compacted`].
+    Reported,
+    /// It skips to the next batch, as Kafka clients do. If there is none, it gets a [`filler`].
+    Filled,
 }
 
 /// Record batches in their wire format, with offsets and leader epochs filled in.
@@ -46,6 +58,8 @@ pub struct Batches {
     pub parts: Vec<Bytes>,
     /// True if more visible records follow.
     pub is_cut: bool,
+    /// Present if gaps are [reported](Gaps::Reported), and the read began in the compacted part of the partition.
+    pub compacted: Option<CompactedRange>,
 }
 
 /// The batches of several partitions that share one response.
@@ -66,7 +80,13 @@ impl PartitionReader {
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
     pub fn open(member: &Member, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        Ok(Self { replica: find(member, id)?, id, offset, serve_from, has_append_times: true })
+        Ok(Self { replica: find(member, id)?, id, offset, serve_from, has_append_times: true, gaps: Gaps::Filled })
+    }
+
+    /// Adapts the batches to the client's handling of gaps. The default is that of Kafka clients.
+    #[must_use]
+    pub fn with_gaps(self, gaps: Gaps) -> Self {
+        Self { gaps, ..self }
     }
 
     /// Adapts the batches to a native client of this protocol version. Clients that do not support log-append times get
@@ -137,14 +157,60 @@ impl PartitionReader {
     /// Reads visible batches of at most `bytes_max` bytes. The first batch is returned regardless of its size.
     ///
     /// # Errors
-    /// If the log cannot be read.
+    /// If the log cannot be read, or the client cannot read across a gap at the offset.
     pub async fn read(&self, bytes_max: usize) -> Result<Batches, ApiError> {
         let (offset, visible_end) = (self.offset, self.visible_end());
-        let frames = self.replica.read(offset, bytes_max).await.map_err(|error| {
-            ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {offset}: {error}"))
-        })?;
+        let Fetched { mut frames, compacted } = match self.replica.read_sparse(offset, bytes_max).await {
+            Ok(fetched) => fetched,
+            Err(error) => return Err(self.check().err().unwrap_or_else(|| self.unreadable(&error))),
+        };
+        let mut reported = None;
+        match (compacted, self.gaps) {
+            (None, _) => {}
+            (Some(_), Gaps::Unsupported) => self.cut_at_gap(&mut frames)?,
+            (Some(range), Gaps::Reported) => {
+                reported =
+                    Some(CompactedRange { end: range.end, clean_to: range.clean_to, dropped_to: range.dropped_to });
+            }
+            #[cfg(feature = "planted-bugs")]
+            (Some(_), Gaps::Filled) if quorate_planted_bugs::PlantedBug::NoFiller.is_planted() => {}
+            (Some(range), Gaps::Filled) if frames.is_empty() => {
+                let parts = vec![filler(range.end.cast_signed() - 1)];
+                // A client that asks for more bytes than a filler has need not wait for them.
+                return Ok(Batches { parts, is_cut: true, compacted: None });
+            }
+            (Some(_), Gaps::Filled) => {}
+        }
         let end = frames.last().map_or(offset, |last| last.next_offset);
-        Ok(Batches { parts: parts(self.visible_batches(frames)), is_cut: end < visible_end })
+        Ok(Batches { parts: parts(self.visible_batches(frames)), is_cut: end < visible_end, compacted: reported })
+    }
+
+    fn unreadable(&self, error: &FetchError) -> ApiError {
+        match error {
+            FetchError::Missing(_) => errors::catching_up(self.id),
+            _ => {
+                ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {}: {error}", self.offset))
+            }
+        }
+    }
+
+    /// Keeps the batches before the first gap, and fails if there are none.
+    fn cut_at_gap(&self, frames: &mut Vec<Frame>) -> Result<(), ApiError> {
+        let mut next = self.offset;
+        let follows = |frame: &&Frame| {
+            let expected = std::mem::replace(&mut next, frame.next_offset);
+            let is_whole = BatchHeader::parse(&frame.payload).is_ok_and(|header| !header.has_gaps());
+            is_whole && frame.stamp.is_some_and(|stamp| stamp.base_offset <= expected)
+        };
+        frames.truncate(frames.iter().take_while(follows).count());
+        if !frames.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "partition {} is compacted and has a gap at or after offset {}, which this client cannot read across; upgrade the client",
+            self.id.index, self.offset
+        );
+        Err(ApiError::new(ErrorCode::InvalidRequest, message))
     }
 
     /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their

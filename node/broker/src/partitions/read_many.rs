@@ -109,7 +109,7 @@ mod tests {
         async fn read(&mut self, bytes_max: usize) -> Option<Batches> {
             self.reads += 1;
             let count = (bytes_max / self.batch).max(1);
-            Some(Batches { parts: vec![Bytes::from(vec![0; self.batch]); count], is_cut: true })
+            Some(Batches { parts: vec![Bytes::from(vec![0; self.batch]); count], is_cut: true, compacted: None })
         }
 
         fn keep(&mut self, batches: Vec<Bytes>) {
