@@ -95,7 +95,10 @@ fn split(bytes: &Bytes) {
 
 fn rebuild(batch: &Bytes, header: &BatchHeader, records: &[DecodedRecord]) {
     assert_eq!(records.len(), header.record_count as usize);
-    assert!(records.iter().map(|decoded| decoded.offset).eq(header.base_offset..header.next_offset()));
+    assert!(
+        records.is_sorted_by(|record, next| record.offset < next.offset) && records[0].offset >= header.base_offset
+    );
+    assert_eq!(records[records.len() - 1].offset, header.last_offset());
     let build = |records: &[DecodedRecord], compression| {
         let mut builder = BatchBuilder::new(compression);
         for decoded in records {

@@ -369,3 +369,10 @@ fn large_batches_pass_both_ways_in_every_codec() {
 fn the_crc_by_bits_is_the_known_one() {
     assert_eq!(crc32c_by_bits(b"123456789"), 0xe306_9283);
 }
+
+#[test]
+fn a_filler_is_a_commit_marker() {
+    let [marker] = RecordBatchDecoder::decode(&mut quorate_record::filler(41)).unwrap().records.try_into().unwrap();
+    assert_eq!((marker.offset, marker.control, marker.transactional), (41, true, true));
+    assert_eq!((marker.key.unwrap(), marker.value.unwrap()), (vec![0, 0, 0, 1].into(), vec![0; 6].into()));
+}

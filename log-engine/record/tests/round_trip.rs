@@ -8,8 +8,9 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::FileFailurePersistence;
 use quorate_record::{
-    BatchBuilder, BatchHeader, BatchLimits, Compression, DecodeLimits, DecodedRecord, HEADER_SIZE, Header,
-    ProducerStamp, Record, UNPROTECTED_SIZE, decode_batch, layout, split_batches, validate, verify_crc,
+    BatchBuilder, BatchError, BatchHeader, BatchLimits, Codec, Compression, DecodeLimits, DecodedRecord, HEADER_SIZE,
+    Header, ProducerStamp, ReadStep, Record, RecordReader, UNPROTECTED_SIZE, decode_batch, for_each_key, layout,
+    log_append_time, retain_records, split_batches, validate, verify_crc, with_log_append_time,
 };
 
 const LIMITS: BatchLimits = BatchLimits { batch_bytes_max: usize::MAX, record_count_max: i32::MAX };
@@ -183,4 +184,78 @@ fn values_that_are_not_text_pass_untouched_and_uncopied() {
     assert_eq!(decoded.key, Some(value));
     let decoded = decoded.value.unwrap();
     assert!(batch.as_ptr_range().contains(&decoded.as_ptr()), "the value is a slice of the batch");
+}
+
+fn retained(batch: &Bytes, keep: impl Fn(u32) -> bool) -> Vec<Bytes> {
+    retain_records(batch, |position, _| keep(position)).unwrap()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(100) })]
+
+    #[test]
+    fn compaction_keeps_exactly_the_chosen_records(
+        (compression, records, producer) in (compression(), vec(record(), 1..12), stamp()),
+        append_time in prop::option::of(any::<i64>()),
+        masks in any::<[u16; 2]>(),
+    ) {
+        let built = build(compression, &records, producer);
+        let built = append_time.map_or(built.clone(), |time_ms| with_log_append_time(&built, time_ms));
+        let mut batch: Bytes = [&quorate_record::stamp(&built, 1000, 7)[..], &built[UNPROTECTED_SIZE..]].concat().into();
+        // The second round compacts a batch that has gaps already.
+        for mask in masks {
+            let keep = |position: u32| mask & (1 << position) != 0;
+            let expected: Vec<_> = (0..).zip(decode(batch.clone())).filter(|(at, _)| keep(*at)).map(|(_, kept)| kept).collect();
+            let Some(thinned) = retained(&batch, keep).pop() else {
+                prop_assert!(expected.is_empty());
+                break;
+            };
+            batch = thinned;
+            prop_assert_eq!(&decode(batch.clone()), &expected);
+            let header = BatchHeader::parse(&batch).unwrap();
+            let ends = (expected[0].offset, expected[expected.len() - 1].offset + 1);
+            prop_assert_eq!((header.base_offset, header.next_offset()), ends);
+            prop_assert_eq!((header.leader_epoch, header.producer(), log_append_time(&batch)), (7, ProducerStamp::NONE, append_time));
+            prop_assert_eq!(Some(header.max_timestamp), expected.iter().map(|kept| kept.record.timestamp_ms).max());
+            let is_rejected = matches!(validate(&batch, &LIMITS), Err(BatchError::InvalidLastOffsetDelta { .. }));
+            prop_assert!(append_time.is_some() || is_rejected == header.has_gaps());
+
+            let mut keys = Vec::new();
+            for_each_key(&batch, |offset, key, is_tombstone| keys.push((offset, key.map(Bytes::copy_from_slice), is_tombstone))).unwrap();
+            prop_assert!(keys.into_iter().eq(expected.iter().map(|kept| (kept.offset, kept.record.key.clone(), kept.record.value.is_none()))));
+            let mut reader = RecordReader::new(batch.clone(), 1001, DecodeLimits::default());
+            for kept in expected.iter().filter(|kept| kept.offset >= 1001) {
+                let is_next = matches!(reader.read(|_| true), ReadStep::Record { offset, .. } if offset.cast_signed() == kept.offset);
+                prop_assert!(is_next);
+            }
+            prop_assert_eq!(reader.read(|_| true), ReadStep::End);
+        }
+    }
+}
+
+#[test]
+fn compaction_keeps_the_codec_of_every_client() {
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients")).unwrap();
+    let mut codecs = std::collections::HashSet::new();
+    for file in
+        files.map(|entry| entry.unwrap().path()).filter(|file| file.extension().is_some_and(|end| end == "batch"))
+    {
+        let batch = Bytes::from(std::fs::read(&file).unwrap());
+        let [thinned] = retained(&batch, |position| position != 1).try_into().unwrap();
+        let (all, codec) = (decode(batch.clone()), BatchHeader::parse(&thinned).unwrap().compression);
+        assert_eq!(decode(thinned), [all[0].clone(), all[2].clone()], "{file:?}");
+        assert_eq!(codec, BatchHeader::parse(&batch).unwrap().compression, "{file:?}");
+        codecs.insert(codec);
+    }
+    assert_eq!(codecs, [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd].into());
+}
+
+#[test]
+fn compaction_splits_a_batch_whose_records_are_large() {
+    let batch = build(Compression::Lz4, &vec![Record::new(vec![7; 3 << 20], 1); 4], ProducerStamp::NONE);
+    let offsets = |batch| decode(batch).iter().map(|kept| kept.offset).collect::<Vec<_>>();
+    assert_eq!(
+        retained(&batch, |position| position != 1).into_iter().map(offsets).collect::<Vec<_>>(),
+        [[0], [2], [3]]
+    );
 }

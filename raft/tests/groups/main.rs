@@ -3,6 +3,7 @@
 
 mod broken_sessions;
 mod checkpoints;
+mod compaction;
 mod elections;
 mod epochs;
 mod kafka_clients;

@@ -21,7 +21,8 @@ impl PartitionReplica {
         time: Option<AgreedTime>,
     ) -> Result<u64, FetchError> {
         let (compaction, start) = (&committed.compaction, committed.log_start_offset);
-        let originals = segments.iter().filter(|segment| segment.base_offset >= compaction.copied_to());
+        let uncopied = compaction.copied_to()..committed.high_watermark;
+        let originals = segments.iter().filter(|segment| uncopied.contains(&segment.base_offset));
         let runs = compaction.runs_with_records(start).map(|run| run.bytes);
         let mut bytes: u64 = runs.chain(originals.map(|segment| segment.bytes)).sum();
         let mut keep_from = start;
