@@ -1,6 +1,7 @@
 //! The settings of one node process.
 
 mod bootstrap;
+mod compaction;
 mod error;
 mod http;
 mod kafka;
@@ -28,6 +29,7 @@ use crate::text::{
 };
 use crate::{Address, Name, OutOfBounds};
 
+pub use compaction::CompactionConfig;
 pub use error::NodeConfigError;
 pub use http::HttpConfig;
 pub use kafka::KafkaConfig;
@@ -133,6 +135,9 @@ pub struct NodeConfig {
     /// The retention check interval and the producer expiry time.
     #[serde(default)]
     pub retention: RetentionConfig,
+    /// The resources for compaction.
+    #[serde(default)]
+    pub compaction: CompactionConfig,
     /// Settings for Kafka clients.
     #[serde(default)]
     pub kafka: KafkaConfig,
@@ -169,6 +174,7 @@ impl NodeConfig {
             log: LogConfig::default(),
             limits: LimitsConfig::default(),
             retention: RetentionConfig::default(),
+            compaction: CompactionConfig::default(),
             kafka: KafkaConfig::default(),
             tls: TlsConfig::default(),
             http: HttpConfig::default(),
@@ -219,6 +225,7 @@ impl NodeConfig {
         self.log.validate()?;
         self.limits.validate()?;
         self.retention.validate()?;
+        self.compaction.validate()?;
         self.tls.validate()?;
         Ok(())
     }
@@ -299,6 +306,7 @@ impl NodeConfig {
             log,
             limits,
             retention,
+            compaction,
             kafka,
             tls,
             http,
@@ -341,6 +349,10 @@ impl NodeConfig {
             ("limits.http_connections", limits.http_connections.to_string()),
             ("retention.check_interval", duration::format(retention.check_interval)),
             ("retention.producer_expiry", duration::format(retention.producer_expiry)),
+            ("compaction.check_interval", duration::format(compaction.check_interval)),
+            ("compaction.bytes_per_second", size::format(compaction.bytes_per_second)),
+            ("compaction.memory", size::format(compaction.memory)),
+            ("compaction.overdue_after", duration::format(compaction.overdue_after)),
             ("kafka.create_topics", kafka.create_topics.to_string()),
             ("tls.cert", path(&tls.cert)),
             ("tls.key", path(&tls.key)),

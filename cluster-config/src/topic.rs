@@ -30,7 +30,8 @@ pub struct TopicConfig {
     pub retention_time: Option<Duration>,
     /// The minimum number of bytes that each partition keeps; older records are deleted. Default 10 GiB, bounds
     /// [`limits::RETENTION_BYTES_BOUNDS`]: 1 MiB to 1 EiB; `None`, written `unlimited`, keeps everything. Only whole
-    /// sealed segments are deleted, so a partition may hold more. Every replica needs this much space.
+    /// sealed segments are deleted, so a partition may hold more. Every replica needs this much space. A compacted
+    /// topic does not get the default: see [`TopicOptions::apply`](crate::TopicOptions::apply).
     #[serde(with = "unlimited::size")]
     pub retention_bytes: Option<u64>,
 }

@@ -135,6 +135,7 @@ fn the_sections_are_validated_too() {
     assert_eq!(idle.unwrap_err().keys(), ["http_idle_timeout"]);
     let retention = after(|config| config.retention.check_interval = std::time::Duration::ZERO);
     assert_eq!(retention.unwrap_err().keys(), ["retention.check_interval"]);
+    assert_eq!(after(|config| config.compaction.memory = 0).unwrap_err().keys(), ["compaction.memory"]);
     let raft = after(|config| config.raft.election_timeout_max = config.raft.election_timeout_min);
     assert!(matches!(raft, Err(NodeConfigError::ElectionTimeoutsReversed { .. })));
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{TopicOption, TopicOptionError};
+use super::{MAX_COMPACTION_LAG_MS, MIN_COMPACTION_LAG_MS, TopicOption, TopicOptionError};
 
 /// Changes of the options of a topic, which are applied together or not at all.
 ///
@@ -71,7 +71,8 @@ impl TopicOptionChanges {
     /// Checks the changes against the table, and returns them with their values in canonical form.
     ///
     /// # Errors
-    /// For the first option that is unknown, repeated, or has a value that is invalid or not supported.
+    /// For the first option that is unknown, repeated, or has a value that is invalid or not supported, and if
+    /// the compaction lags contradict each other.
     pub fn checked(&self) -> Result<Self, TopicOptionError> {
         let mut checked = Self { resets_others: self.resets_others, values: Vec::new() };
         for (name, value) in self.iter() {
@@ -81,7 +82,16 @@ impl TopicOptionChanges {
             }
             checked.values.push((name.to_owned(), value.map(|value| option.parse(value)).transpose()?));
         }
+        check_lags(|wanted| checked.iter().find(|(name, _)| *name == wanted)?.1)?;
         Ok(checked)
+    }
+}
+
+/// Checks that the minimum compaction lag does not exceed the maximum. `value` looks an option up.
+pub(super) fn check_lags<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Result<(), TopicOptionError> {
+    match [MIN_COMPACTION_LAG_MS, MAX_COMPACTION_LAG_MS].map(|name| value(name)?.parse().ok()) {
+        [Some(min), Some(max)] if min > max => Err(TopicOptionError::LagsReversed { min, max }),
+        _ => Ok(()),
     }
 }
 

@@ -47,6 +47,17 @@ pub enum TopicOptionError {
         /// The replication factor.
         replicas: u32,
     },
+    /// `min.compaction.lag.ms` is above `max.compaction.lag.ms`.
+    #[error(
+        "min.compaction.lag.ms is {min}, but must not exceed max.compaction.lag.ms, which is {max}: lower the minimum, \
+         or raise the maximum"
+    )]
+    LagsReversed {
+        /// The value of `min.compaction.lag.ms`.
+        min: u64,
+        /// The value of `max.compaction.lag.ms`.
+        max: u64,
+    },
     /// One request changes a setting twice.
     #[error("{0} is given more than once; give it only once")]
     Repeated(String),

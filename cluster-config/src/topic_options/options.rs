@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS,
-    TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges, TopicOptionError, linked,
-    table::LOG_APPEND_TIME,
+    MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, RETENTION_BYTES, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS,
+    TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges, TopicOptionError,
+    changes::check_lags, linked, table::LOG_APPEND_TIME,
 };
-use crate::TopicConfig;
+use crate::{TopicConfig, limits};
 
 /// The options that were set explicitly on a topic, by name. It may contain options that only newer builds know.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,8 +125,11 @@ impl TopicOptions {
     /// Applies `changes` to these options and to the fields of `config` that they stand for. The result does not depend
     /// on the table: see [`TopicOptionChanges::checked`].
     ///
+    /// A compacted topic loses the default size limit, which would delete live keys. A limit of exactly that size must
+    /// be set as the option `retention.bytes`.
+    ///
     /// # Errors
-    /// If the options become too large, or do not suit `config`. Both must then be discarded.
+    /// If the options become too large, contradict each other, or do not suit `config`. Both must then be discarded.
     pub fn apply(&mut self, changes: &TopicOptionChanges, config: &mut TopicConfig) -> Result<(), TopicOptionError> {
         if changes.resets_others() {
             self.0.clear();
@@ -141,6 +144,12 @@ impl TopicOptions {
         }
         if self.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > OPTIONS_BYTES_MAX {
             return Err(TopicOptionError::TooLarge);
+        }
+        if self.is_compacted() {
+            check_lags(|name| self.get(name))?;
+            if self.get(RETENTION_BYTES).is_none() {
+                config.retention_bytes.take_if(|bytes| *bytes == limits::RETENTION_BYTES_DEFAULT);
+            }
         }
         let (majority, replicas) = (linked::majority(config), config.replication_factor);
         match self.get(MIN_INSYNC_REPLICAS).and_then(|value| value.parse::<i64>().ok()) {

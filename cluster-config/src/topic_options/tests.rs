@@ -58,8 +58,7 @@ fn values_are_read_as_kafka_reads_them() {
 fn a_rejection_names_the_option_and_the_reason_in_one_short_line() {
     let long = "9".repeat(100_000);
     for (name, value, expected) in [
-        ("cleanup.policy", "compact,delete", "cleanup.policy=compact,delete is not supported: compaction"),
-        ("cleanup.policy", "", "retention.ms=-1"),
+        ("cleanup.policy", "compact,archive", "must be a list of delete, compact"),
         ("unclean.leader.election.enable", "true", "never elected"),
         ("max.message.bytes", "8388609", "no batch can be larger than 8388608 bytes"),
         ("min.insync.replicas", "3", "which is 2 of 3"),
@@ -77,4 +76,24 @@ fn a_rejection_names_the_option_and_the_reason_in_one_short_line() {
     }
     let twice = TopicOptionChanges::new().set(SEGMENT_MS, 1).reset(SEGMENT_MS);
     assert_eq!(twice.checked(), Err(TopicOptionError::Repeated(SEGMENT_MS.to_owned())));
+}
+
+#[test]
+fn the_cleanup_policy_selects_compaction_and_retention() {
+    for (policy, expected) in
+        [("delete", (false, true)), ("compact", (true, false)), ("delete, compact", (true, true)), ("", (false, false))]
+    {
+        let (_, options) = with(CLEANUP_POLICY, policy).unwrap();
+        assert_eq!((options.compaction().is_some(), options.has_retention()), expected, "{policy}");
+    }
+    assert_eq!(with(CLEANUP_POLICY, "compact").unwrap().1.compaction(), Some(CompactionPolicy::default()));
+}
+
+#[test]
+fn the_minimum_compaction_lag_cannot_exceed_the_maximum() {
+    let lags = |min| TopicOptionChanges::new().set(MIN_COMPACTION_LAG_MS, min).set(MAX_COMPACTION_LAG_MS, 10);
+    let reversed = Err(TopicOptionError::LagsReversed { min: 11, max: 10 });
+    assert_eq!(applied(&lags(11)).map(drop), reversed);
+    let (mut config, mut options) = applied(&lags(10).set(CLEANUP_POLICY, "compact")).unwrap();
+    assert_eq!(options.apply(&TopicOptionChanges::new().set(MIN_COMPACTION_LAG_MS, 11), &mut config), reversed);
 }

@@ -96,3 +96,25 @@ fn below_their_level_options_work_only_if_they_need_no_row() {
     assert!(refusal.starts_with("cannot set segment.bytes yet"), "{refusal}");
     assert!(!state.rows().iter().any(|row| matches!(row, Row::TopicOptions { .. })));
 }
+
+#[test]
+fn a_compacted_topic_has_a_size_limit_only_if_one_was_chosen() {
+    let (compact, unchanged) = (set("cleanup.policy", "compact,delete"), TopicAlteration::default);
+    let (default, none) = (TopicConfig::default().retention_bytes, TopicOptionChanges::new());
+    let limit = |state: &MetadataState| state.topic(TOPIC).unwrap().config.retention_bytes;
+    for (at_creation, later, expected) in [
+        (&compact, &none, None),
+        (&none, &compact, None),
+        (&set("retention.bytes", "10737418240"), &compact, default),
+        (&compact, &set("cleanup.policy", "delete"), None),
+    ] {
+        let mut state = at_level(7);
+        create_with(&mut state, at_creation).unwrap();
+        alter(&mut state, unchanged(), later).unwrap();
+        assert_eq!(limit(&state), expected, "{at_creation:?}, then {later:?}");
+        alter(&mut state, TopicAlteration { retention_bytes: Some(default), ..unchanged() }, &compact).unwrap();
+        alter(&mut state, unchanged(), &set("segment.ms", "1000")).unwrap();
+        assert_eq!(limit(&state), default);
+    }
+    assert!(create_with(&mut at_level(6), &compact).unwrap_err().contains("need metadata level 7"));
+}
