@@ -28,7 +28,7 @@ use crate::{
     peers::{
         Dialer, Directory, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::KeyLookupLimiter,
     },
-    registry::Replicas,
+    registry::{Cleaner, Replicas},
     secrets::BootstrapSecrets,
 };
 
@@ -185,6 +185,7 @@ impl Cluster {
             transport,
             metadata: Arc::new(metadata),
             is_current: AtomicBool::new(false),
+            cleaner: Cleaner::default(),
             has_caught_up: AtomicBool::new(false),
             peer_statuses: PeerStatusTable::default(),
             peer_details: PeerDetails::new(),

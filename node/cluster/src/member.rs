@@ -23,7 +23,7 @@ use crate::{
     },
     identity::Identity,
     peers::{Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
-    registry::Replicas,
+    registry::{Cleaner, Replicas},
 };
 
 /// The time for which this node caches its status.
@@ -54,6 +54,8 @@ pub struct Member {
     pub is_current: AtomicBool,
     /// The partition replicas on this node.
     pub replicas: Replicas,
+    /// The queue and the totals of compaction passes.
+    pub cleaner: Cleaner,
     /// True once all replicas have caught up with their leaders since startup.
     pub has_caught_up: AtomicBool,
     /// The latest status and report of each other node.

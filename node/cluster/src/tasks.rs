@@ -13,6 +13,7 @@
 //! | `poll_peers` | every node | local health state; stops the node if it was removed or displaced |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
+//! | `compact_partitions` | partition leaders | the records of compacted topics (*passes*) |
 //! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
 //! | `repair_damage` | every node | repairs the files of its own replicas |
 //! | `forget_tombstones` | every node | the tombstones of its own deleted replicas |
@@ -40,7 +41,7 @@ use crate::{
     peer_search,
     planner::{mover, mutual_tls, plan, voters},
     registration,
-    replicas::{maintenance, orphan_learners, reconciler, restarts, tombstones},
+    replicas::{compaction, maintenance, orphan_learners, reconciler, restarts, tombstones},
 };
 
 /// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
@@ -57,6 +58,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(clock_check::compare_clocks(member.clone()));
     tasks.spawn(reconciler::reconcile(member.clone()));
     tasks.spawn(maintenance::delete_old_records(member.clone()));
+    tasks.spawn(compaction::compact_partitions(member.clone()));
     tasks.spawn(maintenance::watch_space(member.clone()));
     tasks.spawn(restarts::restart_after_shortages(member.clone()));
     tasks.spawn(maintenance::repair_damage(member.clone()));

@@ -68,7 +68,7 @@ impl Member {
         found.into_iter().flatten().chain(self.task_conditions.all()).collect()
     }
 
-    fn unhealthy(&self, kind: &str, message: String) -> Condition {
+    pub(crate) fn unhealthy(&self, kind: &str, message: String) -> Condition {
         let message = message.split(['\n', '\r']).map(str::trim).collect::<Vec<_>>().join(" ");
         Condition { node: self.identity.node, kind: kind.to_owned(), unhealthy: true, message }
     }

@@ -1,5 +1,6 @@
 //! The registry of the partition replicas on this node. The tasks in `replicas/` decide when to change it.
 
+mod cleaner;
 pub(crate) mod schedule;
 mod statuses;
 #[cfg(test)]
@@ -22,6 +23,8 @@ use quorate_raft::{
     ReplicaRecords, Role, go_on_alone,
 };
 
+pub(crate) use self::cleaner::PassEnd;
+pub use self::cleaner::{Cleaner, CleanerTotals};
 use self::{statuses::Statuses, ticks::Ticks};
 
 /// A running replica, of the metadata or of a partition.

@@ -60,7 +60,11 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) 
     let Some(topic) = state.topic(partition.topic) else { return };
     // A replica that was restarted has the segment size with which it was created.
     limit_segments(&state, replica);
-    let retention = Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes };
+    // Without limits, the call still stops sealing by age, and gives up ranges that an unsafe recovery has lost.
+    let retention = match state.topic_options(topic.id).has_retention() {
+        true => Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes },
+        false => Retention { time: None, bytes: None },
+    };
     match replica.retain(&retention, member.config.retention.check_interval).await {
         Ok(Some(log_start_offset)) => {
             tracing::info!(%partition, log_start_offset, "deleted records past their retention")

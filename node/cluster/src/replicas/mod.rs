@@ -1,6 +1,7 @@
 //! The tasks that create, start, maintain and delete this node's replicas according to the metadata. The replicas
 //! themselves are in `registry/`.
 
+pub(crate) mod compaction;
 pub(crate) mod maintenance;
 pub(crate) mod orphan_learners;
 pub(crate) mod reconciler;
