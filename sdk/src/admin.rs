@@ -314,7 +314,7 @@ impl Client {
         self.router().call_any(call, |api, context| async move { api.allocate_producer_id(context).await }).await
     }
 
-    async fn one_topic(&self, call: Call, selector: TopicSelector) -> Result<TopicInfo, Error> {
+    pub(crate) async fn one_topic(&self, call: Call, selector: TopicSelector) -> Result<TopicInfo, Error> {
         let (action, place) = (call.action.clone(), call.place.clone().unwrap_or_default());
         let response = self.ask_topics(call, selector).await?;
         response.topics.into_iter().next().ok_or_else(|| Error::Refused {

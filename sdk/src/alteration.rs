@@ -51,6 +51,11 @@ impl TopicAlteration {
         self.option(SEGMENT_BYTES, bytes)
     }
 
+    /// Sets `cleanup.policy` to `compact`: the topic keeps the latest record of each key, and retention does not apply.
+    pub fn compacted(self) -> Self {
+        Self { options: self.options.compacted(), ..self }
+    }
+
     /// Sets one of the [topic options](crate::topic_options::TOPIC_OPTIONS).
     pub fn option(self, name: impl Into<String>, value: impl ToString) -> Self {
         Self { options: self.options.set(name, value), ..self }

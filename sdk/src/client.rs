@@ -12,6 +12,7 @@ use crate::{
     group::GroupConsumerBuilder,
     producer::{Append, ProducerBuilder, SpareProducers},
     routing::{Call, Router},
+    table::TableBuilder,
 };
 
 /// A client for one cluster. Cloning is cheap, and clones share connections.
@@ -104,6 +105,15 @@ impl Client {
     /// Returns a builder for a consumer group member that subscribes to these topics.
     pub fn group_consumer(&self, group: &Name, topics: impl IntoIterator<Item = TopicName>) -> GroupConsumerBuilder {
         GroupConsumerBuilder::new(self.clone(), group.clone(), topics.into_iter().collect())
+    }
+
+    /// Returns a builder for a [`Table`](crate::Table) of the latest record of each key in `topic`. Awaiting the builder
+    /// loads the table.
+    ///
+    /// # Errors
+    /// The returned future fails with the errors of [`ConsumerBuilder::build`] and [`Table::sync`](crate::Table::sync).
+    pub fn table(&self, topic: &TopicName) -> TableBuilder {
+        TableBuilder::new(self.consumer(topic), topic.clone())
     }
 
     pub(crate) fn spare_producers(&self) -> &SpareProducers {

@@ -15,7 +15,10 @@ use quorate_cluster_config::{
     Address,
     limits::{CLIENT_FRAME_BYTES_MAX, REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX},
 };
-use quorate_protocol::{ApiError, ErrorCode, MessageTransport, ParkedFetch, QuorateApiClient};
+use quorate_protocol::{
+    ApiError, COMPACTION_SINCE, ErrorCode, FetchRequest, MessageTransport, ParkedFetch, QuorateApiClient,
+    SparseFetchResponse,
+};
 use tarpc::{
     client::{self, RpcError},
     context::Context,
@@ -77,6 +80,20 @@ pub(crate) struct NodeApi {
     calls: QuorateApiClient,
     /// The negotiated protocol version. Sending a request from a newer version would close the connection.
     pub(crate) version: u16,
+}
+
+impl NodeApi {
+    /// Fetches batches, also from the compacted part of a partition. Nodes that run older builds have no such part.
+    pub(crate) async fn fetch_across_gaps(
+        self,
+        context: Context,
+        request: FetchRequest,
+    ) -> Result<Result<SparseFetchResponse, ApiError>, RpcError> {
+        if self.version >= COMPACTION_SINCE {
+            return self.fetch_sparse(context, request).await;
+        }
+        Ok(self.fetch(context, request).await?.map(|response| SparseFetchResponse { response, compacted: None }))
+    }
 }
 
 impl Deref for NodeApi {

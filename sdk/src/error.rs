@@ -98,7 +98,8 @@ pub enum Error {
         reason: String,
     },
 
-    /// A node returned records out of order or with a gap in their offsets. This is a bug; please report it.
+    /// A node returned records out of order or with a gap that compaction did not leave. This is a bug; please
+    /// report it.
     #[error(
         "internal error: {place} returned offsets {first} to {last} where {expected} was expected; report \
          this as a bug with the logs of the partition's leader"

@@ -9,6 +9,7 @@ mod authority;
 mod backoff;
 mod builder;
 mod client;
+mod compaction;
 mod connection;
 mod connection_string;
 mod connector;
@@ -22,6 +23,7 @@ mod producer;
 mod quotas;
 mod routing;
 mod security;
+mod table;
 #[cfg(test)]
 mod test_node;
 mod time;
@@ -30,6 +32,7 @@ mod topology;
 pub use alteration::TopicAlteration;
 pub use builder::ClientBuilder;
 pub use client::Client;
+pub use compaction::{CompactionJob, tombstone};
 pub use consumer::{
     ConsumedRecord, Consumer, ConsumerBuilder, OnTruncated, Position, RawBatches, ReadBatches, ReadRecords, TimeKind,
     Unreadable,
@@ -42,6 +45,7 @@ pub use producer::{
     Append, Appended, Delivery, ProduceError, Producer, ProducerBuilder, ProducerRecord, RecordMetadata,
     partition_of_key, record_bytes_max,
 };
+pub use table::{Table, TableBuilder, TableChange, TableChanges};
 
 #[doc(hidden)]
 pub use connector::{ByteStream, Dialer};
@@ -55,11 +59,12 @@ pub use quorate_protocol::scram::{Secret, SecretError};
 pub use quorate_protocol::tls::{CertificateProblem, client_key};
 pub use quorate_protocol::{
     AnonymousClient, AnonymousClients, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo,
-    CommittedOffset, Condition, CredentialInfo, Departure, ErrorCode, Fingerprint, FingerprintError, GroupInfo,
-    GroupState, GroupSummary, LeavingInfo, MemberId, MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo,
-    MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery, OutlookInfo, OwnRights, PartitionInfo, PeersInfo,
-    PeersState, Problem, RecoveryInfo, ReplicaInfo, ReplicaRole, SecurityInfo, ServeFrom, SurvivorInfo,
-    TasksResponse as Tasks, Tls, TopicInfo, UserInfo, coordinator_of,
+    CommittedOffset, CompactionInfo, CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode,
+    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, LeavingInfo, MemberId, MemberInfo,
+    MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery,
+    OutlookInfo, OwnRights, PartitionInfo, PassProgress, PeersInfo, PeersState, Problem, RecoveryInfo, ReplicaInfo,
+    ReplicaRole, SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, UserInfo,
+    coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{

@@ -32,6 +32,12 @@ impl TopicOptionChanges {
         self
     }
 
+    /// Sets `cleanup.policy` to `compact`: the topic keeps the latest record of each key, and retention does not apply.
+    #[must_use]
+    pub fn compacted(self) -> Self {
+        self.set(super::CLEANUP_POLICY, "compact")
+    }
+
     /// Resets an option to its default.
     #[must_use]
     pub fn reset(mut self, name: impl Into<String>) -> Self {

@@ -41,6 +41,7 @@ pub(crate) struct FetchSettings {
     /// The only node whose replicas are read.
     pub(crate) node: Option<NodeId>,
     pub(crate) on_truncated: OnTruncated,
+    pub(crate) fail_on_missed_delete: bool,
     pub(crate) seek_by: TimeKind,
 }
 
@@ -116,6 +117,17 @@ impl ConsumerBuilder {
         self
     }
 
+    /// Makes a poll fail if compaction may have removed a tombstone that the consumer has not read yet, for a key that
+    /// it has read. This happens to a consumer that falls behind by more than `delete.retention.ms`. Default: false.
+    ///
+    /// The error has the code [`OffsetOutOfRange`](crate::ErrorCode::OffsetOutOfRange), and every poll of the partition
+    /// repeats it. Discard the state that was built from the partition, and seek to [`Position::First`]. A consumer
+    /// that starts at or seeks to a later position is assumed to have such state for all earlier records.
+    pub fn fail_on_missed_delete(mut self, fail: bool) -> Self {
+        self.fetch.fail_on_missed_delete = fail;
+        self
+    }
+
     /// Looks up the topic, resolves the start offsets, and starts fetching.
     ///
     /// # Errors
@@ -165,6 +177,7 @@ impl Default for FetchSettings {
             serve_from: ServeFrom::Leader,
             node: None,
             on_truncated: OnTruncated::Error,
+            fail_on_missed_delete: false,
             seek_by: TimeKind::Arrival,
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_cluster_config::{PartitionId, TopicName};
+use quorate_protocol::CompactedRange;
 use quorate_record::{BatchError, BatchHeader, DecodeLimits, ReadStep, RecordReader, split_batches, verify_crc};
 
 use super::{handle::ConsumedRecord, unreadable::Unreadable};
@@ -13,17 +14,19 @@ use crate::{error::Error, place::Place};
 /// expand a thousandfold.
 const DECODED_BYTES_MAX: usize = 128 << 20;
 
-/// Whole batches of one partition with consecutive offsets, beginning at or before `offset`.
+/// Whole batches of one partition, with all records that exist from `offset` to `next_offset`.
 #[derive(Debug)]
 pub(super) struct Chunk {
     place: Box<Place>,
     /// The first offset wanted. The first batch may begin before it.
     offset: u64,
     batches: Bytes,
-    /// The offset after the last batch.
+    /// The offset after the last batch, or after the gap if there is no batch.
     next_offset: u64,
     /// The leader epochs of the first and the last batch.
     epochs: Option<(i32, i32)>,
+    /// Present if compaction may have left gaps in these offsets.
+    compacted: Option<CompactedRange>,
 }
 
 /// The first records of a chunk.
@@ -48,8 +51,14 @@ pub(super) enum Stop {
 }
 
 impl Chunk {
-    /// Checks that the batches continue at `offset` without gaps. Their CRCs are checked when they are handed out.
-    pub(super) fn check(place: Box<Place>, offset: u64, batches: Bytes) -> Result<Self, Error> {
+    /// Checks that the batches continue at `offset`, and have gaps only in the range that the node reports as
+    /// `compacted`. Their CRCs are checked when they are handed out.
+    pub(super) fn check(
+        place: Box<Place>,
+        offset: u64,
+        batches: Bytes,
+        compacted: Option<CompactedRange>,
+    ) -> Result<Self, Error> {
         let mut next_offset = offset;
         let mut epochs: Option<(i32, i32)> = None;
         for batch in split_batches(batches.clone()) {
@@ -59,27 +68,43 @@ impl Chunk {
             // The header guarantees that the offsets of a batch do not overflow, but not that they are positive.
             let first = u64::try_from(header.base_offset).unwrap_or(u64::MAX);
             let last = u64::try_from(header.last_offset()).unwrap_or(0);
-            let follows = if epochs.is_none() { (first..=last).contains(&next_offset) } else { first == next_offset };
-            if !follows {
+            let ascends = first <= last && next_offset <= if epochs.is_none() { last } else { first };
+            let is_complete = compacted.map_or(first <= next_offset && !header.has_gaps(), |range| last < range.end);
+            if !ascends || !is_complete {
                 return Err(Error::OffsetsNotDense { place, expected: next_offset, first, last });
             }
             next_offset = last + 1;
             epochs = Some((epochs.map_or(header.leader_epoch, |(first, _)| first), header.leader_epoch));
         }
-        Ok(Self { place, offset, batches, next_offset, epochs })
+        if let Some(CompactedRange { end, .. }) = compacted.filter(|_| epochs.is_none()) {
+            if end <= offset {
+                return Err(Error::OffsetsNotDense { place, expected: offset, first: end, last: end });
+            }
+            next_offset = end;
+        }
+        Ok(Self { place, offset, batches, next_offset, epochs, compacted })
     }
 
     /// A chunk without batches: reading continues at another offset.
     pub(super) fn moved(place: Box<Place>, offset: u64) -> Self {
-        Self { place, offset, batches: Bytes::new(), next_offset: offset, epochs: None }
+        Self { place, offset, batches: Bytes::new(), next_offset: offset, epochs: None, compacted: None }
     }
 
     pub(super) fn epochs(&self) -> Option<(i32, i32)> {
         self.epochs
     }
 
+    pub(super) fn compacted(&self) -> Option<CompactedRange> {
+        self.compacted
+    }
+
+    /// Returns true if the chunk covers no offsets. A chunk that covers only a gap is not empty.
     pub(super) fn is_empty(&self) -> bool {
-        self.batches.is_empty()
+        self.next_offset == self.offset
+    }
+
+    pub(super) fn has_batches(&self) -> bool {
+        !self.batches.is_empty()
     }
 
     pub(super) fn next_offset(&self) -> u64 {
@@ -114,8 +139,14 @@ impl Chunk {
                 ReadStep::Undecodable(found) if matches!(found.cause, BatchError::CrcMismatch { .. }) => {
                     break Some(Stop::Corrupt(corrupt(&self.place, next_offset, &found.cause)));
                 }
-                ReadStep::Undecodable(found) => break Some(Stop::Unreadable(Unreadable::new(topic, id, found))),
-                ReadStep::Denied | ReadStep::End => break None,
+                ReadStep::Undecodable(found) => {
+                    next_offset = found.offsets.start;
+                    break Some(Stop::Unreadable(Unreadable::new(topic, id, found)));
+                }
+                ReadStep::Denied | ReadStep::End => {
+                    next_offset = self.next_offset;
+                    break None;
+                }
             }
         };
         Decoded { records, next_offset, stop }
@@ -144,6 +175,10 @@ mod tests {
         stamped
     }
 
+    fn dense(offset: u64, batches: Bytes) -> Result<Chunk, Error> {
+        Chunk::check(Box::default(), offset, batches, None)
+    }
+
     fn decode(chunk: Chunk) -> Decoded {
         let id = PartitionId { topic: quorate_cluster_config::TopicId(1), index: 0 };
         chunk.decode(id, &Arc::new(TopicName::parse("orders").unwrap()))
@@ -156,7 +191,7 @@ mod tests {
     #[test]
     fn a_batch_that_begins_before_the_wanted_offset_is_trimmed() {
         let batches = [batch(10, 3), batch(13, 2)].concat();
-        let decoded = decode(Chunk::check(Box::default(), 11, batches.into()).unwrap());
+        let decoded = decode(dense(11, batches.into()).unwrap());
         assert_eq!(offsets(&decoded), [11, 12, 13, 14]);
         assert_eq!(decoded.records[0].record.value.as_deref(), Some(b"11".as_slice()));
         assert_eq!((decoded.next_offset, decoded.stop), (15, None));
@@ -173,7 +208,7 @@ mod tests {
             batches.extend_from_slice(&batch[UNPROTECTED_SIZE..]);
             end += 3;
         }
-        let decoded = decode(Chunk::check(Box::default(), 0, batches.into()).unwrap());
+        let decoded = decode(dense(0, batches.into()).unwrap());
         assert_eq!((end, &decoded.stop), (3 * 39, &None));
         assert!(offsets(&decoded).into_iter().eq(0..end.cast_unsigned()));
         let is_whole = |record: &ConsumedRecord| {
@@ -190,7 +225,7 @@ mod tests {
     fn gaps_repetitions_and_steps_back_are_internal_errors() {
         for (wanted, first, second) in [(10, 11, 12), (10, 8, 10), (10, 10, 12), (10, 10, 10)] {
             let batches = [batch(first, 1), batch(second, 1)].concat();
-            let error = Chunk::check(Box::default(), wanted, batches.into()).unwrap_err();
+            let error = dense(wanted, batches.into()).unwrap_err();
             assert!(matches!(error, Error::OffsetsNotDense { .. }), "{error}");
         }
     }
@@ -199,7 +234,7 @@ mod tests {
     fn damage_is_found_and_the_records_before_it_are_kept() {
         let mut batches = [batch(0, 2), batch(2, 2)].concat();
         *batches.last_mut().unwrap() ^= 1;
-        let check = || Chunk::check(Box::default(), 0, batches.clone().into()).unwrap();
+        let check = || dense(0, batches.clone().into()).unwrap();
         let decoded = decode(check());
         assert_eq!((offsets(&decoded), decoded.next_offset), (vec![0, 1], 2));
         assert!(matches!(decoded.stop, Some(Stop::Corrupt(Error::Corrupt { offset: 2, .. }))));
@@ -212,7 +247,7 @@ mod tests {
         builder.push(&Record::new(vec![0; DECODED_BYTES_MAX / 16], 0));
         let batch = builder.build(ProducerStamp::NONE).unwrap();
         let batches = (0..100).flat_map(|offset| [&stamp(&batch, offset, 1)[..], &batch[UNPROTECTED_SIZE..]].concat());
-        let decoded = decode(Chunk::check(Box::default(), 0, batches.collect()).unwrap());
+        let decoded = decode(dense(0, batches.collect()).unwrap());
         assert_eq!((decoded.records.len(), decoded.next_offset, decoded.stop), (16, 16, Some(Stop::Full)));
     }
 
@@ -220,12 +255,12 @@ mod tests {
     fn a_batch_cut_short_is_found() {
         let batches = batch(0, 2);
         let cut = Bytes::copy_from_slice(&batches[..batches.len() - 1]);
-        assert!(matches!(Chunk::check(Box::default(), 0, cut), Err(Error::Corrupt { offset: 0, .. })));
+        assert!(matches!(dense(0, cut), Err(Error::Corrupt { offset: 0, .. })));
     }
 
     #[test]
     fn nothing_is_an_empty_chunk_that_moves_nowhere() {
-        let chunk = Chunk::check(Box::default(), 7, Bytes::new()).unwrap();
+        let chunk = dense(7, Bytes::new()).unwrap();
         assert!(chunk.is_empty());
         assert_eq!(chunk.next_offset(), 7);
     }

@@ -20,6 +20,7 @@ use tokio::{
 use super::{
     builder::FetchSettings,
     chunk::{Chunk, Stop},
+    compacted::{CompactedReads, missed_delete},
     fetch_task::{FetchTask, Fetched, divided_wait},
     handle::ConsumedRecord,
     partition_watcher::PartitionWatcher,
@@ -32,8 +33,7 @@ const FETCHES_IN_FLIGHT_MAX: usize = REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX / 2;
 /// Chunks that wait to be polled, over all partitions; each partition has two at most.
 const CHUNKS_READY_MAX: usize = 128;
 
-/// Reads partitions of any topics, each in order and without gaps. After an error a partition stops; the next call
-/// tries it again.
+/// Reads partitions of any topics, each in order. After an error a partition stops; the next call tries it again.
 #[derive(Debug)]
 pub(crate) struct Engine {
     client: Client,
@@ -77,6 +77,7 @@ struct Assigned {
     was_read: bool,
     /// The leader epoch of the batch before the position, if that is known.
     read_epoch: Option<i32>,
+    compacted: CompactedReads,
     end: Option<u64>,
     paused: bool,
     generation: u64,
@@ -98,7 +99,7 @@ impl Assigned {
 }
 
 #[derive(Debug)]
-pub(super) struct AbortOnDrop(pub(super) AbortHandle);
+pub(crate) struct AbortOnDrop(pub(crate) AbortHandle);
 
 impl Drop for AbortOnDrop {
     fn drop(&mut self) {
@@ -149,9 +150,18 @@ impl Engine {
 
     pub(crate) fn add(&mut self, partition: PartitionId, topic: Arc<TopicName>, start: Start) {
         let Start { offset, at_first, was_read, end } = start;
-        let (position, read_epoch) = (offset, None);
-        let added =
-            Assigned { topic, position, at_first, was_read, read_epoch, end, paused: false, generation: 0, task: None };
+        let added = Assigned {
+            topic,
+            position: offset,
+            at_first,
+            was_read,
+            read_epoch: None,
+            compacted: CompactedReads::starting_at(offset, at_first),
+            end,
+            paused: false,
+            generation: 0,
+            task: None,
+        };
         self.discard_ready(partition);
         self.partitions.insert(partition, added);
     }
@@ -168,6 +178,7 @@ impl Engine {
         let Some(assigned) = self.partitions.get_mut(&partition) else { return false };
         (assigned.position, assigned.at_first, assigned.task) = (offset, at_first, None);
         (assigned.was_read, assigned.read_epoch) = (false, None);
+        assigned.compacted = CompactedReads::starting_at(offset, at_first);
         true
     }
 
@@ -211,6 +222,11 @@ impl Engine {
         Some(first.map_or(assigned.position, |record| record.offset))
     }
 
+    /// See [`CompactedReads::consistent_from`].
+    pub(crate) fn consistent_from(&self, partition: PartitionId) -> u64 {
+        self.partitions.get(&partition).map_or(0, |assigned| assigned.compacted.consistent_from())
+    }
+
     /// Returns true if all partitions are read up to their ends.
     pub(crate) fn is_done(&self) -> bool {
         self.ready.as_slice().is_empty() && self.partitions.values().all(Assigned::is_done)
@@ -228,17 +244,23 @@ impl Engine {
 
     /// All decoded records, or else the next ones. Empty at the deadline or once all is read.
     pub(crate) async fn next_records(&mut self, deadline: Instant) -> Result<Vec<ConsumedRecord>, Error> {
-        self.make_some_ready(deadline).await?;
-        Ok(std::mem::take(&mut self.ready).collect())
+        while self.make_some_ready(deadline).await?.is_some() {}
+        Ok(self.take_all_ready())
     }
 
-    /// Returns once a record is ready, or at the deadline, or once all is read.
-    pub(crate) async fn make_some_ready(&mut self, deadline: Instant) -> Result<(), Error> {
-        while self.ready.as_slice().is_empty() {
-            let Some((partition, chunk)) = self.next_chunk(deadline).await? else { break };
-            self.make_ready(partition, chunk)?;
+    /// Returns once a record is ready, or at the deadline, or once all is read. Also returns if a partition has passed
+    /// a gap and no record has come; the result is then that partition with its new position.
+    pub(crate) async fn make_some_ready(&mut self, deadline: Instant) -> Result<Option<(PartitionId, u64)>, Error> {
+        if !self.ready.as_slice().is_empty() {
+            return Ok(None);
         }
-        Ok(())
+        let Some((partition, chunk)) = self.next_chunk(deadline).await? else { return Ok(None) };
+        self.make_ready(partition, chunk)?;
+        Ok(self.position(partition).filter(|_| self.ready.as_slice().is_empty()).map(|position| (partition, position)))
+    }
+
+    pub(crate) fn take_all_ready(&mut self) -> Vec<ConsumedRecord> {
+        std::mem::take(&mut self.ready).collect()
     }
 
     pub(crate) fn take_ready(&mut self) -> Option<ConsumedRecord> {
@@ -277,7 +299,7 @@ impl Engine {
             (assigned.task, assigned.read_epoch) = (None, None);
         }
         // Return the records before a failure first; the next call reports it.
-        match decoded.stop.filter(|_| decoded.records.is_empty()) {
+        match decoded.stop.filter(|_| decoded.records.is_empty() && !assigned.is_done()) {
             Some(Stop::Corrupt(error)) => return Err(error),
             Some(Stop::Unreadable(found)) => {
                 let remedy = format!("call skip_unreadable, or seek to offset {}", found.offsets.end);
@@ -358,6 +380,11 @@ impl Engine {
                 return None;
             }
             Ok(chunk) => {
+                if self.settings.fail_on_missed_delete && assigned.compacted.may_miss_delete(assigned.position, chunk) {
+                    assigned.task = None;
+                    return Some(Err(missed_delete(&assigned.topic, fetched.partition.index, assigned.position)));
+                }
+                assigned.compacted.note(chunk, fetched.high_watermark);
                 (assigned.at_first, assigned.was_read) = (false, true);
                 assigned.read_epoch = chunk.epochs().map(|(_, last)| last);
             }

@@ -5,10 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ParkedFetch, ServeFrom};
+use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ParkedFetch, ServeFrom, SparseFetchResponse};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc},
     time::timeout,
@@ -38,6 +36,8 @@ pub(super) struct Fetched {
     pub(super) generation: u64,
     /// After an error the task has ended. An empty chunk only says at which offset the task continues.
     pub(super) outcome: Result<Chunk, Error>,
+    /// The end offset of the partition in the response.
+    pub(super) high_watermark: u64,
     /// Allows the task to fetch again once the chunk is polled.
     pub(super) _ahead: Option<OwnedSemaphorePermit>,
 }
@@ -74,6 +74,7 @@ impl FetchTask {
         let ahead = Arc::new(Semaphore::new(FETCHES_AHEAD));
         let mut backoff = Backoff::default();
         while let Ok(permit) = Arc::clone(&ahead).acquire_owned().await {
+            let mut high_watermark = 0;
             let outcome = loop {
                 let asked_at = Instant::now();
                 match self.next_chunk().await {
@@ -85,8 +86,8 @@ impl FetchTask {
                             tokio::time::sleep(backoff.next()).await;
                         }
                     }
-                    Ok((chunk, _)) => {
-                        self.unknown_since = None;
+                    Ok((chunk, end)) => {
+                        (self.unknown_since, high_watermark) = (None, end);
                         break self.check_what_it_follows(&chunk).await.unwrap_or(Ok(chunk));
                     }
                     Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
@@ -106,8 +107,8 @@ impl FetchTask {
                 self.read_epoch = chunk.epochs().map(|(_, last)| last);
                 self.was_read = !chunk.is_empty();
             }
-            let fetched =
-                Fetched { partition: self.partition, generation: self.generation, outcome, _ahead: Some(permit) };
+            let Self { partition, generation, .. } = self;
+            let fetched = Fetched { partition, generation, outcome, high_watermark, _ahead: Some(permit) };
             if self.fetched.send(fetched).await.is_err() || ended {
                 return;
             }
@@ -117,11 +118,14 @@ impl FetchTask {
     /// The next chunk, and the end offset of the partition as far as the responding replica knows.
     async fn next_chunk(&mut self) -> Result<(Chunk, u64), Error> {
         let parked = if self.is_at_end { self.park().await } else { None };
-        let Found { batches, high_watermark: end } = match parked {
-            Some(found) => found,
-            None => self.fetch().await?,
+        let (batches, end, compacted) = match parked {
+            Some(Found { batches, high_watermark }) => (batches, high_watermark, None),
+            None => {
+                let SparseFetchResponse { response, compacted } = self.fetch().await?;
+                (response.batches.into_bytes(), response.high_watermark, compacted)
+            }
         };
-        let chunk = Chunk::check(self.place(), self.offset, batches)?;
+        let chunk = Chunk::check(self.place(), self.offset, batches, compacted)?;
         // A partition that ends before the offset may have lost records. Only a regular fetch checks for that.
         self.is_at_end = if chunk.is_empty() { end == self.offset } else { end <= chunk.next_offset() };
         if let Some(choice) = &mut self.choice
@@ -153,7 +157,7 @@ impl FetchTask {
     }
 
     /// Fetches from this partition alone. Waits for records, but not for long.
-    async fn fetch(&mut self) -> Result<Found, Error> {
+    async fn fetch(&mut self) -> Result<SparseFetchResponse, Error> {
         let Self { partition: PartitionId { topic, index: partition }, offset, settings, .. } = *self;
         let _permit = self.in_flight.acquire().await;
         let mut call = self.client.call(format!("read {} at offset {offset}", self.place()));
@@ -169,16 +173,11 @@ impl FetchTask {
             serve_from: if self.choice.is_some() { ServeFrom::AnyReplica } else { ServeFrom::Leader },
         };
         let router = self.client.router();
-        let fetch = |api: NodeApi, context| {
-            let request = request.clone();
-            async move { api.fetch(context, request).await }
-        };
-        let response = match &mut self.choice {
+        let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone());
+        match &mut self.choice {
             Some(choice) => router.call_replica(topic, partition, call, choice, fetch).await,
             None => router.call_leader(topic, partition, call, fetch).await,
-        };
-        let response = response?;
-        Ok(Found { batches: response.batches.into_bytes(), high_watermark: response.high_watermark })
+        }
     }
 
     /// Returns true if an unsafe recovery lost records that were already read, so that the partition now ends before
@@ -227,13 +226,11 @@ impl FetchTask {
                 None
             }
             (Ok(_), Ok(last)) if offset > last && self.was_read => Some(self.handle_lost_records().await),
-            (Ok(first), Ok(_)) if self.at_first && offset < first => {
-                Some(Chunk::check(self.place(), first, Bytes::new()))
-            }
+            (Ok(first), Ok(_)) if self.at_first && offset < first => Some(Ok(Chunk::moved(self.place(), first))),
             (Ok(first), Ok(last)) if offset < first && self.settings.on_truncated != OnTruncated::Error => {
                 let go_on = if self.settings.on_truncated == OnTruncated::First { first } else { last };
                 tracing::warn!(partition = %id, offset, go_on, "records were deleted before they were read");
-                Some(Chunk::check(self.place(), go_on, Bytes::new()))
+                Some(Ok(Chunk::moved(self.place(), go_on)))
             }
             (Ok(log_start_offset), Ok(end_offset)) => {
                 let place = self.place().at(error.node());

@@ -47,13 +47,15 @@ pub struct RawBatches {
     /// The partition.
     pub partition: PartitionIndex,
     /// The concatenated batches, in the format that [`split_batches`](crate::split_batches) accepts. The first batch
-    /// may start before the consumer's position, and the last may extend past its end position.
+    /// may start before the consumer's position, and the last may extend past its end position. Empty if
+    /// the position has only passed a gap that compaction left.
     pub batches: Bytes,
-    /// The offset after the last record.
+    /// The offset at which reading continues.
     pub next_offset: u64,
 }
 
-/// A consumer that reads partitions of a topic, each in order and without gaps.
+/// A consumer that reads partitions of a topic, each in order. Offsets are consecutive, except where compaction has
+/// removed records.
 ///
 /// Records are prefetched. Read them with [`poll`](Self::poll), or use the consumer as a [`Stream`] of records, which
 /// ends at the consumer's end position if it has one. An error affects a single partition; the next poll retries that
@@ -67,6 +69,10 @@ pub struct Consumer {
 impl Consumer {
     pub(super) fn new(engine: Engine, topic: TopicId) -> Self {
         Self { engine, topic }
+    }
+
+    pub(crate) fn into_parts(self) -> (Engine, TopicId) {
+        (self.engine, self.topic)
     }
 
     /// Returns the next records from one of the partitions, in order. The result is empty if no records arrive within
@@ -132,8 +138,9 @@ impl Consumer {
         self.engine.is_done()
     }
 
-    /// Returns the offset of the next record that will be polled from the partition, or `None` if the consumer does not
-    /// read it.
+    /// Returns the offset from which the next records of the partition will be polled, or `None` if the consumer does
+    /// not read it. Polls also move it across gaps, so it reaches the end offset even if compaction has removed the
+    /// last records.
     #[must_use]
     pub fn position(&self, partition: PartitionIndex) -> Option<u64> {
         self.engine.position(self.id(partition))

@@ -4,6 +4,7 @@
 
 mod builder;
 mod chunk;
+mod compacted;
 mod engine;
 mod fetch_task;
 mod handle;
@@ -16,7 +17,7 @@ mod unreadable;
 
 pub use builder::ConsumerBuilder;
 pub(crate) use builder::{FetchSettings, OFFSETS_IN_FLIGHT_MAX};
-pub(crate) use engine::{Engine, Start};
+pub(crate) use engine::{AbortOnDrop, Engine, Start};
 pub(crate) use handle::not_read;
 pub use handle::{ConsumedRecord, Consumer, RawBatches};
 pub use position::{OnTruncated, Position};

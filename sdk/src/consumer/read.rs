@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_cluster_config::{PartitionId, PartitionIndex};
-use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ServeFrom, TopicInfo};
+use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ServeFrom, SparseFetchResponse, TopicInfo};
 
 use super::{
     builder::FetchSettings,
@@ -20,9 +20,10 @@ use crate::{
 /// The result of [`Client::read`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadRecords {
-    /// The records starting at the requested offset, without gaps. Empty if the partition ends at that offset.
+    /// The first records at or after the requested offset. Their offsets are consecutive, except where compaction has
+    /// removed records. Empty only if no record follows; `next_offset` is then the end offset.
     pub records: Vec<ConsumedRecord>,
-    /// The offset after the last record, at which the next read starts.
+    /// The offset at which the next read starts.
     pub next_offset: u64,
     /// A lower bound on the partition's end offset. If `next_offset` has reached it, it is the actual end offset,
     /// greater than the offset of every record acknowledged before the call.
@@ -32,7 +33,7 @@ pub struct ReadRecords {
 /// The result of [`Client::read_raw`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadBatches {
-    /// The batches. Empty if the partition ends at the requested offset.
+    /// The batches. Empty only if no record follows the requested offset; `next_offset` is then the end offset.
     pub raw: RawBatches,
     /// Same as [`ReadRecords::end_offset`].
     pub end_offset: u64,
@@ -87,7 +88,7 @@ impl Client {
         &self,
         topic: &TopicInfo,
         partition: PartitionIndex,
-        offset: u64,
+        mut offset: u64,
         bytes: usize,
     ) -> Result<(Chunk, u64), Error> {
         FetchSettings { bytes, max_wait: Duration::ZERO, ..FetchSettings::default() }.check()?;
@@ -105,15 +106,12 @@ impl Client {
         };
         let (mut backoff, deadline) = (Backoff::default(), Instant::now() + self.timeout());
         loop {
-            let fetch = |api: NodeApi, context| {
-                let request = request.clone();
-                async move { api.fetch(context, request).await }
-            };
+            let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, FetchRequest { offset, ..request });
             let call = self.call(format!("read {place} at offset {offset}")).about(place.clone());
             let was_refused = match self.router().call_leader(id.topic, partition, call, fetch).await {
-                Ok(response) => {
-                    let chunk = Chunk::check(place.clone(), offset, response.batches.into_bytes())?;
-                    if !chunk.is_empty() {
+                Ok(SparseFetchResponse { response, compacted }) => {
+                    let chunk = Chunk::check(place.clone(), offset, response.batches.into_bytes(), compacted)?;
+                    if chunk.has_batches() {
                         let (next, high_watermark) = (chunk.next_offset(), response.high_watermark);
                         let end_offset = match high_watermark > next {
                             true => high_watermark,
@@ -121,6 +119,7 @@ impl Client {
                         };
                         return Ok((chunk, end_offset));
                     }
+                    offset = chunk.next_offset();
                     false
                 }
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => true,

@@ -23,13 +23,25 @@ impl FetchTask {
         if !is_recovered_between(before, next) {
             return None;
         }
-        // An epoch has one leader, which assigns each offset once: the same epoch means the same record.
-        match self.client.epoch_at(self.partition, self.offset.saturating_sub(1)).await {
-            Ok(Some(epoch)) if epoch == before => None,
-            Ok(_) => Some(self.handle_lost_records().await),
+        match self.has_last_record(before).await {
+            Ok(true) => None,
+            Ok(false) => Some(self.handle_lost_records().await),
             // The earlier record is deleted: nothing to compare with, and nothing that could be skipped.
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => None,
             Err(error) => Some(Err(error)),
+        }
+    }
+
+    /// Returns true unless a recovery has lost the last record that was read, whose leader epoch was `epoch`.
+    async fn has_last_record(&self, epoch: i32) -> Result<bool, Error> {
+        let batch = self.client.batch_at(self.partition, self.offset.saturating_sub(1)).await?;
+        match batch.filter(|batch| batch.base_offset < self.offset.cast_signed()) {
+            // An epoch has one leader, which assigns each offset once: the same epoch means the same record.
+            Some(batch) => Ok(batch.leader_epoch == epoch),
+            // Compaction has removed the record at that offset, so only the list of recoveries can tell.
+            None => {
+                Ok(self.recoveries().await?.last().is_none_or(|(log_end_offset, _)| *log_end_offset >= self.offset))
+            }
         }
     }
 
@@ -71,18 +83,21 @@ impl FetchTask {
             None => recoveries.last().map_or(end, |(log_end_offset, _)| end.min(*log_end_offset)),
         };
         // Records that the surviving replica did not know to be committed may differ from the committed ones.
-        let known = recoveries.iter().filter(|(log_end_offset, _)| *log_end_offset == recovered_at);
+        // Compaction may have left a gap between `recovered_at` and the end of that replica.
+        let ended_at =
+            recoveries.iter().map(|(log_end_offset, _)| *log_end_offset).filter(|end| *end >= recovered_at).min();
+        let known = recoveries.iter().filter(|(log_end_offset, _)| Some(*log_end_offset) == ended_at);
         let committed = known.map(|(_, high_watermark)| *high_watermark).min().unwrap_or(recovered_at);
         Ok(committed.min(recovered_at).max(first))
     }
 
-    /// The first offset in `low..high` that was assigned after a recovery, or `high`.
+    /// The first offset in `low..high` from which on all records were appended after a recovery, or `high`.
     async fn first_after_recovery(&self, before: i32, mut low: u64, mut high: u64) -> Result<u64, Error> {
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.client.epoch_at(self.partition, middle).await? {
-                Some(epoch) if is_recovered_between(before, epoch) && epoch > before => high = middle,
-                _ => low = middle + 1,
+            match self.client.batch_at(self.partition, middle).await?.map(|batch| batch.leader_epoch) {
+                Some(epoch) if epoch <= before || !is_recovered_between(before, epoch) => low = middle + 1,
+                _ => high = middle,
             }
         }
         Ok(high)

@@ -105,6 +105,13 @@ impl GroupConsumerBuilder {
         self
     }
 
+    /// Same as [`ConsumerBuilder::fail_on_missed_delete`](crate::ConsumerBuilder::fail_on_missed_delete). A member that
+    /// starts at a committed offset is assumed to have state for all earlier records.
+    pub fn fail_on_missed_delete(mut self, fail: bool) -> Self {
+        self.fetch.fail_on_missed_delete = fail;
+        self
+    }
+
     /// Sets when the offsets of processed records are committed. Default: during polls, once per second.
     pub fn commit_mode(mut self, mode: CommitMode) -> Self {
         self.settings.commit_mode = mode;

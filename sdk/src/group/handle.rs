@@ -117,10 +117,12 @@ impl GroupConsumer {
             }
             let shared = Arc::clone(self.shared());
             let until = self.next_work_due().map_or(deadline, |due| due.min(deadline));
-            let records = tokio::select! {
-                records = self.engine.next_records(until) => records?,
+            tokio::select! {
+                // A gap needs no processing.
+                gap = self.engine.make_some_ready(until) => self.processed.extend(gap?),
                 () = shared.news.notified() => continue,
-            };
+            }
+            let records = self.engine.take_all_ready();
             if let Some(last) = records.last() {
                 self.handed_out.insert(last.id, last.offset + 1);
                 return Ok(records);
@@ -157,7 +159,7 @@ impl GroupConsumer {
             }
             let until = self.next_work_due().unwrap_or_else(|| Instant::now() + STREAM_WAIT);
             tokio::select! {
-                made_ready = self.engine.make_some_ready(until) => made_ready?,
+                gap = self.engine.make_some_ready(until) => self.processed.extend(gap?),
                 () = shared.news.notified() => {}
             }
         };
@@ -259,8 +261,8 @@ impl GroupConsumer {
             .await
     }
 
-    /// Commits the offsets of all records returned so far. Returns once the commit is durable on a majority of
-    /// replicas.
+    /// Commits the offsets of all records returned so far, and of the gaps that polls have passed in compacted topics.
+    /// Returns once the commit is durable on a majority of replicas.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`UnknownMember`](crate::ErrorCode::UnknownMember) or

@@ -11,7 +11,7 @@ use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_m
 /// The distance between a consumer's position and the end of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// The number of unread records.
+    /// The number of unread records. In a compacted topic it is an upper bound, because it includes removed records.
     pub records: u64,
     /// The time since the leader received the first unread record, by the local clock; zero if there is none. Record
     /// timestamps do not matter, unless the leader runs a build that cannot report arrival times.
@@ -62,12 +62,8 @@ impl Client {
         }
     }
 
-    /// The leader epoch of the batch that holds an offset. `None` if there is no such batch.
-    pub(crate) async fn epoch_at(&self, partition: PartitionId, offset: u64) -> Result<Option<i32>, Error> {
-        Ok(self.batch_at(partition, offset).await?.map(|batch| batch.leader_epoch))
-    }
-
-    async fn batch_at(&self, partition: PartitionId, offset: u64) -> Result<Option<BatchHeader>, Error> {
+    /// Returns the header of the first batch with a record at or after an offset, if there is one.
+    pub(crate) async fn batch_at(&self, partition: PartitionId, offset: u64) -> Result<Option<BatchHeader>, Error> {
         let call = self.call(format!("read {} at offset {offset}", self.router().topology().place(partition)));
         let PartitionId { topic, index: partition } = partition;
         let request = FetchRequest {
@@ -79,12 +75,9 @@ impl Client {
             max_wait: Duration::ZERO,
             serve_from: ServeFrom::Leader,
         };
-        let fetch = |api: NodeApi, context| {
-            let request = request.clone();
-            async move { api.fetch(context, request).await }
-        };
+        let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone());
         let fetched = self.router().call_leader(topic, partition, call, fetch).await?;
-        let first = split_batches(fetched.batches.into_bytes()).next();
+        let first = split_batches(fetched.response.batches.into_bytes()).next();
         Ok(first.and_then(Result::ok).and_then(|batch| BatchHeader::parse(&batch).ok()))
     }
 }

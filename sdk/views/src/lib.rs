@@ -6,6 +6,7 @@
 //! The functions for resetting a consumer group are the only ones here that send requests.
 
 mod cluster;
+mod compaction;
 mod group;
 mod health;
 mod lag;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use quorate_cluster_config::is_control;
 
 pub use cluster::{ClusterView, MetadataRecoveryView};
+pub use compaction::{CompactionView, ErasureView, PassView};
 pub use group::{
     GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, ResetPartitionView, ResetView,
 };
