@@ -82,6 +82,11 @@ impl ReadersBudget {
         Self { whole: whole.clone(), part: ByteBudget::new(whole.all as usize / 2), decoders }
     }
 
+    /// Returns the size of the readers' share.
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.part.all as usize
+    }
+
     /// Returns the same budget with a short timeout, for a reader that already holds memory that others may be waiting
     /// for.
     pub(crate) fn with_short_timeout(&self) -> Self {

@@ -1,7 +1,7 @@
 //! Parsing of query parameters and path segments. Unknown parameters are rejected by name, so that a typo never changes
 //! the meaning of a request.
 
-use std::{fmt::Display, str::FromStr};
+use std::{fmt::Display, str::FromStr, time::Duration};
 
 use axum::{
     extract::{FromRequestParts, Path},
@@ -68,6 +68,17 @@ impl Query {
             .parse()
             .map_err(|_| Problem::malformed(format!("{name}={} is invalid: expected {wanted}", visible(text, ""))))?;
         Ok(Some(value))
+    }
+
+    /// Returns the parameter `wait`, which is zero by default.
+    pub(crate) fn wait(&self, wait_max: Duration) -> Result<Duration, Problem> {
+        match self.text("wait")?.map(humantime::parse_duration).transpose() {
+            Ok(wait) if wait.is_none_or(|wait| wait <= wait_max) => Ok(wait.unwrap_or_default()),
+            _ => Err(Problem::malformed(format!(
+                "wait must be a duration of at most {}s, such as 30s",
+                wait_max.as_secs()
+            ))),
+        }
     }
 
     /// Returns true if a flag such as `?follow` is set.

@@ -3,11 +3,13 @@
 //!
 //! * `start.rs`: the getting-started text at `/`. `session.rs`: browser sessions.
 //! * `topics.rs`, `settings.rs`: topics and their settings. `partitions.rs`: trimming and recovery.
+//! * `compaction.rs`: the state of compaction, and requested passes.
 //! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, their offsets and their lag.
 //! * `nodes.rs`, `cluster.rs`: nodes and the cluster.
 //! * `path_params.rs`: path parameters. `fields.rs`: request bodies. `page.rs`: pagination.
 
 mod cluster;
+mod compaction;
 mod fields;
 mod groups;
 mod lag;
@@ -41,6 +43,8 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(partitions::outlook))
         .routes(routes!(partitions::trim))
         .routes(routes!(partitions::recover))
+        .routes(routes!(compaction::compaction))
+        .routes(routes!(compaction::compact))
         .routes(routes!(groups::list))
         .routes(routes!(groups::get, groups::delete))
         .routes(routes!(offsets::put))

@@ -24,6 +24,11 @@ pub(super) fn count(of: u64, noun: &str) -> String {
     format!("{} {noun}{}", number(of), if of == 1 { "" } else { "s" })
 }
 
+/// `up to 2,000 records`: the contents of a range of offsets, which may have gaps.
+pub(super) fn records_in(offset_count: u64) -> String {
+    format!("{}{}", if offset_count > 0 { "up to " } else { "" }, count(offset_count, "record"))
+}
+
 /// `1.2 GiB`
 pub(super) fn size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];

@@ -50,6 +50,7 @@ function size(record) {
 
 /** Returns the preview of a value, which can be expanded if it is truncated or may be JSON, as in preview.rs. */
 function expandable(record, address) {
+  if (record.value === null && record.key !== null && 'compacted' in table.dataset) return [element('span', 'state off', 'tombstone')];
   const parts = preview(record.value, record.value_base64);
   if (!parts[1] && !/^\s*[[{]/.test(record.value ?? '')) return parts;
   const link = element('a', '', 'Show the value');

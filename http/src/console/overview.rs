@@ -128,7 +128,7 @@ fn figures(info: &ClusterInfo, topics: &[TopicInfo]) -> Markup {
             @for (name, figure) in [
                 ("topics", number(topics.len() as u64)),
                 (partitions_name.as_str(), number(partitions as u64)),
-                ("records", number(records)),
+                ("records before compaction", number(records)),
                 ("before replication", size(bytes)),
             ] { div { dt { (name) } dd { (figure) } } }
         }

@@ -54,7 +54,7 @@ pub(super) struct Answer {
 ///
 /// A body of type `application/x-ndjson` contains one record per line, as a JSON object. A body of any other type is
 /// stored unchanged as one record, or as one record per line with `?split=lines`. The records for each partition are
-/// appended atomically. The response is sent once they are on disk on a majority of the replicas.
+/// appended atomically. A compacted topic requires a key in each record. The response is sent once they are on disk on a majority of the replicas.
 #[utoipa::path(
     post,
     path = "/v1/topics/{topic}/records",
@@ -64,6 +64,7 @@ pub(super) struct Answer {
         ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by the murmur2 hash of each record's key, as in Kafka's Java client"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
+        ("tombstone" = Option<bool>, Query, description = "Append a record with a null value, which deletes `key` from a compacted topic. The body must be empty"),
         ("If-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is in this list, for example `\"42\"`"),
         ("If-None-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is not in this list"),
         ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
@@ -71,7 +72,7 @@ pub(super) struct Answer {
     request_body(content_type = "application/octet-stream", description = "One or more records"),
     responses(
         (status = 200, description = "The records were appended", body = Answer),
-        (status = 400, description = "The request is invalid", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid, or a record for a compacted topic has no key", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The append succeeded in only some of the partitions: see `partitions`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The partition has a different end offset, which is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
@@ -90,7 +91,7 @@ pub(super) async fn append(
     body: Body,
 ) -> Result<Response, Problem> {
     let topic = query::topic(&topic)?;
-    let query = Query::read(&uri, &["partition", "key", "split"])?;
+    let query = Query::read(&uri, &["partition", "key", "split", "tombstone"])?;
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
     let options = AppendOptions {
         partition,
@@ -100,6 +101,12 @@ pub(super) async fn append(
     reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
     let key = query.bytes("key").map(Bytes::copy_from_slice);
+    let is_tombstone = query.flag("tombstone")?;
+    if is_tombstone && (key.is_none() || form != Form::One) {
+        return Err(Problem::malformed(
+            "a tombstone deletes one key: use ?key=KEY&tombstone without split, or NDJSON records with \"value\":null",
+        ));
+    }
     let key_bytes = key.as_ref().map_or(0, Bytes::len);
     let upload = Upload { caller: &caller, uri: &uri, headers: &headers, is_json: form == Form::Json, key_bytes };
     // Reject unauthorized requests before the body uses any memory.
@@ -118,7 +125,11 @@ pub(super) async fn append(
     };
     let bytes = std::mem::take(&mut received.bytes);
     if form == Form::One {
-        let record = Record { key, value: Some(bytes), headers: Vec::new(), timestamp_ms: now_ms() };
+        if is_tombstone && !bytes.is_empty() {
+            return Err(Problem::malformed("a tombstone has no value: send an empty body, or omit ?tombstone"));
+        }
+        let value = (!is_tombstone).then_some(bytes);
+        let record = Record { key, value, headers: Vec::new(), timestamp_ms: now_ms() };
         let appended = append_to(&caller.client, &topic, &options, options.partition, vec![record]).await?;
         return json(&Answer { appended: vec![appended], warning: None });
     }

@@ -53,7 +53,7 @@ mod tests {
         full.headers.push(Header { key: "none".to_owned(), value: None });
         let bytes = Record::new(&b"\xff\0"[..], -1).with_key(&b"\xfe"[..]).with_header("\n", &b"\xfd"[..]);
         let written = [full, bytes, Record::default()];
-        let lines = Lines::of(3, 9, &written);
+        let lines = Lines::of(3, &[9, 10, 11], &written);
         let read = records(&lines.pieces().next().unwrap(), NOW).unwrap();
         assert!(read.iter().all(|read| read.partition == Some(3)));
         assert!(read.into_iter().map(|read| read.record).eq(written));

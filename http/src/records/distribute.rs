@@ -51,6 +51,7 @@ pub(super) async fn distribute(
     }
     // A retry must send the same records to the same partitions.
     let of_the_others = options.idempotency_key.as_ref().map_or(0, |key| partition_of_key(key, count));
+    let keyless = records.iter().position(|parsed| parsed.record.key.is_none());
     let mut parts = BTreeMap::<PartitionIndex, Vec<Record>>::new();
     for Parsed { record, partition } in records {
         let by_key = || record.key.as_ref().map(|key| partition_of_key(key, count));
@@ -78,9 +79,15 @@ pub(super) async fn distribute(
         .into_iter()
         .map(|(index, records)| (index, prepare(client, topic, options, Some(index), records)))
         .collect();
-    // An oversized record must fail the request before any partition is written. A single append validates itself.
+    // An invalid record must fail the request before any partition is written. A single append validates itself.
     if appends.len() > 1 {
         let topic_options = client.topic_options(found).await?;
+        if let Some(index) = keyless.filter(|_| topic_options.is_compacted()) {
+            return Err(Problem::malformed(format!(
+                "record {} of the request has no key, but topic {topic} is compacted: give each record a key",
+                index + 1
+            )));
+        }
         appends.iter().try_for_each(|(_, append)| append.check_for(&topic_options))?;
     }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));

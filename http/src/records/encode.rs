@@ -31,7 +31,7 @@ pub(super) struct Encoder {
     /// Encoding stops once the text has this size, or this many lines.
     text_bytes_max: usize,
     line_count_max: usize,
-    first: Option<u64>,
+    offsets: Vec<u64>,
     text: Vec<u8>,
     ends: Vec<usize>,
     /// A first record that is too large to encode in advance, and the size of its line.
@@ -40,14 +40,14 @@ pub(super) struct Encoder {
 
 impl Encoder {
     pub(super) fn new(topic: String, partition: PartitionIndex, text_bytes_max: usize, line_count_max: usize) -> Self {
-        let (text, ends) = (Vec::new(), Vec::new());
-        Self { topic, partition, text_bytes_max, line_count_max, first: None, text, ends, large: None }
+        let (offsets, text, ends) = (Vec::new(), Vec::new(), Vec::new());
+        Self { topic, partition, text_bytes_max, line_count_max, offsets, text, ends, large: None }
     }
 
     /// Returns the lines, if there are any. They hold `claim` for as long as any part of them is in use.
     pub(super) fn finish(self, claim: ReadersClaim) -> Option<Lines> {
-        let Self { topic, partition, first, mut text, ends, large, .. } = self;
-        let lines = Lines::missing(partition, first?);
+        let Self { topic, partition, offsets, mut text, ends, large, .. } = self;
+        let lines = Lines { partition, first: *offsets.first()?, offsets, ..Lines::default() };
         Some(match large {
             Some((record, size)) => {
                 Lines { large: Some(Arc::new(LargeLine { topic, record, size, _claim: claim })), ..lines }
@@ -68,11 +68,12 @@ impl Sink for Encoder {
         let view = RecordView { topic: &self.topic, partition: self.partition, offset, record: &record };
         let size_max = line_size_max(&view);
         if size_max > ENCODED_LINE_BYTES_MAX {
-            if self.first.is_some() || !memory.keep(PIECES_BYTES) {
+            if !self.offsets.is_empty() || !memory.keep(PIECES_BYTES) {
                 return Added::Rejected;
             }
             memory.keep_record();
-            (self.first, self.large) = (Some(offset), Some((record, size_max)));
+            self.offsets.push(offset);
+            self.large = Some((record, size_max));
             return Added::Last;
         }
         if !memory.keep(size_max) {
@@ -84,7 +85,7 @@ impl Sink for Encoder {
         debug_assert!(written.is_ok(), "{written:?}");
         self.text.push(b'\n');
         memory.release(size_max.saturating_sub(self.text.len() - start));
-        self.first.get_or_insert(offset);
+        self.offsets.push(offset);
         self.ends.push(self.text.len());
         let is_full = self.text.len() >= self.text_bytes_max || self.ends.len() >= self.line_count_max;
         if is_full { Added::Last } else { Added::More }
@@ -103,12 +104,14 @@ fn line_size_max(view: &RecordView<'_>) -> usize {
     LINE_SYNTAX_BYTES_MAX + view.topic.len() + HEADER_SYNTAX_BYTES_MAX * headers.len() + ESCAPED_BYTES_MAX * fields
 }
 
-/// Consecutive records of one partition, as one JSON object per line.
+/// Consecutive records of one partition, as one JSON object per line. Compaction may have left gaps between them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
     pub(super) partition: PartitionIndex,
-    /// The offset of the first record.
+    /// The start of the covered range: no record from here up to [`next_offset`](Self::next_offset) is left out.
     pub(super) first: u64,
+    /// The offset of each record.
+    offsets: Vec<u64>,
     text: Bytes,
     /// The end of each line in `text`, including its newline.
     ends: Vec<usize>,
@@ -148,16 +151,16 @@ impl Iterator for Line<'_> {
 impl Lines {
     /// Returns lines that hold no memory reservation.
     #[cfg(test)]
-    pub(super) fn of(partition: PartitionIndex, first: u64, records: &[Record]) -> Self {
+    pub(super) fn of(partition: PartitionIndex, offsets: &[u64], records: &[Record]) -> Self {
         let (mut text, mut ends) = (Vec::new(), Vec::new());
-        for (offset, record) in (first..).zip(records) {
+        for (offset, record) in offsets.iter().copied().zip(records) {
             let view = RecordView { topic: "orders", partition, offset, record };
             let line = serde_json::to_string(&view).unwrap_or_default() + "\n";
             assert!(line.len() <= line_size_max(&view));
             text.extend(line.into_bytes());
             ends.push(text.len());
         }
-        Self { partition, first, text: text.into(), ends, large: None }
+        Self { partition, first: offsets[0], offsets: offsets.to_vec(), text: text.into(), ends, large: None }
     }
 
     /// Returns an empty placeholder for records that are not available here.
@@ -167,11 +170,16 @@ impl Lines {
 
     /// The offset after the last record.
     pub(super) fn next_offset(&self) -> u64 {
-        self.first + self.len() as u64
+        self.offsets.last().map_or(self.first, |last| last + 1)
+    }
+
+    /// Returns the offset of the line with this index, which must be less than the length.
+    pub(super) fn offset(&self, index: usize) -> u64 {
+        self.offsets[index]
     }
 
     pub(super) fn len(&self) -> usize {
-        self.ends.len() + usize::from(self.is_large())
+        self.offsets.len()
     }
 
     /// Returns true if this is one line that is encoded while it is sent.
@@ -197,7 +205,7 @@ impl Lines {
 
     fn large_line(&self) -> Option<Line<'_>> {
         let LargeLine { topic, record, .. } = self.large.as_deref()?;
-        let view = RecordView { topic, partition: self.partition, offset: self.first, record };
+        let view = RecordView { topic, partition: self.partition, offset: self.offset(0), record };
         Some(Line::Large(view.json_pieces(PIECE_BYTES)))
     }
 
@@ -211,7 +219,7 @@ impl Lines {
         let (mut parts, mut index) = (Vec::new(), 0);
         while index < self.ends.len() {
             let count = self.ends[index..].partition_point(|end| *end < self.start(index) + part_bytes) + 1;
-            parts.push(self.part(self.first + index as u64, count));
+            parts.push(self.part(self.offset(index), count));
             index += count;
         }
         parts
@@ -219,17 +227,18 @@ impl Lines {
 
     /// Returns at most `count` records, starting at offset `from`.
     pub(super) fn part(&self, from: u64, count: usize) -> Self {
-        let skipped = (from.saturating_sub(self.first) as usize).min(self.len());
+        let skipped = self.offsets.partition_point(|offset| *offset < from);
         let kept = skipped.saturating_add(count).min(self.len());
-        let empty = Self::missing(self.partition, self.first + skipped as u64);
+        let first = skipped.checked_sub(1).map_or(self.first, |before| self.offset(before) + 1);
+        let part = Self { offsets: self.offsets[skipped..kept].to_vec(), ..Self::missing(self.partition, first) };
         if self.is_large() || kept == skipped {
-            return Self { large: self.large.clone().filter(|_| kept > skipped), ..empty };
+            return Self { large: self.large.clone().filter(|_| kept > skipped), ..part };
         }
         let start = self.start(skipped);
         Self {
             text: self.text.slice(start..self.start(kept)),
             ends: self.ends[skipped..kept].iter().map(|end| end - start).collect(),
-            ..empty
+            ..part
         }
     }
 }
@@ -247,7 +256,7 @@ mod tests {
         let mut full = Record::new("value", 1_700_000_000_000).with_key("key");
         full.headers = vec![header(Some(b"1")), header(None)];
         let odd = Record::new(&b"\xff\xfe\xfd"[..], 0).with_key("");
-        Lines::of(2, 42, &[full, odd, Record::default()])
+        Lines::of(2, &[42, 43, 50], &[full, odd, Record::default()])
     }
 
     #[test]
@@ -268,16 +277,17 @@ mod tests {
     #[test]
     fn a_part_has_the_records_from_an_offset_on() {
         let lines = lines();
-        let offsets = |lines: &Lines| (lines.first..lines.next_offset()).collect::<Vec<_>>();
-        assert_eq!((offsets(&lines), lines.next_offset()), (vec![42, 43, 44], 45));
+        let offsets = |lines: &Lines| lines.offsets.clone();
+        assert_eq!((offsets(&lines), lines.next_offset()), (vec![42, 43, 50], 51));
         let part = lines.part(43, 1);
         assert_eq!((offsets(&part), part.next_offset()), (vec![43], 44));
         assert!(part.line(0).eq(lines.line(1)));
-        assert_eq!(offsets(&lines.part(0, usize::MAX)), [42, 43, 44]);
-        for none in [lines.part(45, 9), lines.part(43, 0)] {
+        assert_eq!(offsets(&lines.part(0, usize::MAX)), [42, 43, 50]);
+        assert_eq!((offsets(&lines.part(47, 9)), lines.part(47, 9).first), (vec![50], 44));
+        for none in [lines.part(51, 9), lines.part(43, 0)] {
             assert!(none.size() == 0 && none.len() == 0);
         }
-        assert_eq!(lines.split(1).iter().map(offsets).collect::<Vec<_>>(), [[42], [43], [44]]);
-        assert_eq!(lines.split(usize::MAX / 2).iter().map(offsets).collect::<Vec<_>>(), [[42, 43, 44]]);
+        assert_eq!(lines.split(1).iter().map(offsets).collect::<Vec<_>>(), [[42], [43], [50]]);
+        assert_eq!(lines.split(usize::MAX / 2).iter().map(offsets).collect::<Vec<_>>(), [[42, 43, 50]]);
     }
 }

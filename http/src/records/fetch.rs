@@ -154,11 +154,11 @@ pub(crate) struct Fetch<'a> {
 /// The result of a [`Fetch`].
 #[derive(Debug)]
 pub(crate) struct Fetched<S> {
-    /// The records. There are none only at the end of the partition.
+    /// The records. There are none only at the end of the partition, or in a gap that compaction has left.
     pub(crate) decoded: Decoded<S>,
     /// The size of the fetched batches in bytes.
     pub(crate) bytes: usize,
-    /// The offset after the fetched batches.
+    /// The offset after the fetched batches or the gap.
     pub(crate) next_offset: u64,
     /// The end of the partition, or an offset before it.
     pub(crate) end_offset: u64,
@@ -199,32 +199,5 @@ impl Fetch<'_> {
                 decoded => return Ok(Fetched { decoded, bytes, next_offset, end_offset }),
             }
         }
-    }
-}
-
-/// A sink for one record.
-#[derive(Debug, Default)]
-pub(crate) struct OneRecord(pub(crate) Option<Record>);
-
-impl Sink for OneRecord {
-    const KEPT_RECORD_BYTES_MIN: usize = 0;
-
-    fn add(&mut self, _: u64, record: Record, memory: &mut Memory) -> Added {
-        memory.keep_record();
-        self.0 = Some(record);
-        Added::Last
-    }
-}
-
-impl<'a> Fetch<'a> {
-    /// Returns a fetch of the batch that contains the record at `offset`.
-    pub(crate) fn of_record(
-        budget: &'a ReadersBudget,
-        client: &'a Client,
-        topic: &'a TopicInfo,
-        partition: PartitionIndex,
-        offset: u64,
-    ) -> Self {
-        Self { budget, client, topic, partition, from: offset, bytes: 1, timeout: None }
     }
 }

@@ -61,17 +61,8 @@ impl ReadOptions {
         if limit.is_some_and(|limit| !(1..=page::RECORDS_MAX).contains(&limit)) {
             return Err(Problem::malformed(format!("limit must be between 1 and {}", page::RECORDS_MAX)));
         }
-        let wait = match query.text("wait")?.map(humantime::parse_duration).transpose() {
-            Ok(wait) if wait.is_none_or(|wait| wait <= WAIT_MAX) => wait.unwrap_or_default(),
-            _ => {
-                return Err(Problem::malformed(format!(
-                    "wait must be a duration of at most {}s, such as 30s",
-                    WAIT_MAX.as_secs()
-                )));
-            }
-        };
         let partition = query.parsed("partition", "a partition number, starting at 0")?;
-        Ok(Self { partition, from, limit, wait, follow: query.flag("follow")? })
+        Ok(Self { partition, from, limit, wait: query.wait(WAIT_MAX)?, follow: query.flag("follow")? })
     }
 }
 
@@ -79,7 +70,8 @@ impl ReadOptions {
 ///
 /// Returns one JSON object per line. The `Quorate-Next` header contains the cursor to pass as `?from=` next, and `Link`
 /// contains the URL of the next page. With `?follow`, the response streams new records indefinitely. Records are sent
-/// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket.
+/// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket. Offsets that compaction has
+/// removed are skipped.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",

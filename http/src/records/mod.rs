@@ -8,7 +8,8 @@
 //!   `fetch.rs` decodes records within the memory budget.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
-//! * `partition.rs`: the offsets of a partition, and single values.
+//! * `partition.rs`: the offsets of a partition, and single values, which `single.rs` looks up.
+//! * `table.rs`: the current value of each key.
 
 mod advice;
 mod append;
@@ -26,9 +27,11 @@ mod page;
 mod partition;
 mod position;
 mod read;
+mod single;
 mod socket;
 mod stream;
 mod subscriber;
+mod table;
 mod tail;
 
 use axum::{
@@ -41,9 +44,11 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 pub(crate) use {
     body::receive,
     cursor::PARTITIONS_MAX,
-    fetch::{Added, Fetch, FetchError, Memory, OneRecord, Sink},
+    fetch::{Added, Fetch, FetchError, Memory, Sink},
+    newest::last_before,
     position::{Position, resolve, unknown_partition},
-    read::unreadable,
+    read::{removed, unreadable},
+    single::{Lookup, lookup},
     tail::Tails,
 };
 
@@ -54,6 +59,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(append::append, get::get))
         .routes(routes!(partition::offsets))
         .routes(routes!(partition::value))
+        .routes(routes!(table::table))
 }
 
 /// Returns a JSON response that ends with a newline, for terminals.

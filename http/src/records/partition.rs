@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Offsets {
     partition: u32,
-    /// The offset of the first record.
+    /// The first offset that can be read. In a compacted topic, this offset and later ones may have no record.
     start: u64,
     /// The offset that the next record will get.
     end: u64,
@@ -68,8 +68,8 @@ pub(super) async fn offsets(
     ),
     responses(
         (status = 200, description = "The value", content_type = "application/octet-stream"),
-        (status = 204, description = "The value is null"),
-        (status = 404, description = "The topic, partition or record does not exist", body = Problem, content_type = "application/problem+json"),
+        (status = 204, description = "The value is null, as in a tombstone"),
+        (status = 404, description = "The topic, partition or record does not exist, or compaction has removed the record", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The record was deleted", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "The record cannot be decoded; the error gives the cause and the next offset", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),

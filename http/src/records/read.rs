@@ -2,15 +2,16 @@
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use quorate::{Client, Error, PartitionIndex, TopicInfo, Unreadable, limits::RECORD_BYTES_MAX};
+use quorate::{Client, Error, PartitionIndex, TopicInfo, Unreadable};
 use serde::Serialize;
 use tokio::time::timeout;
 
 use super::{
     cursor::Cursor,
     encode::{Encoder, Lines},
-    fetch::{Fetch, FetchError, Fetched, OneRecord},
+    fetch::{Fetch, FetchError, Fetched},
     outage,
+    single::{Lookup, lookup},
 };
 use crate::{
     Shared,
@@ -21,14 +22,14 @@ use crate::{
 /// The result of reading a partition from an offset.
 #[derive(Debug)]
 pub(super) enum Found {
-    /// The records, none at the end of the partition; and the end, or an offset before it.
+    /// The records, none at the end of the partition or if compaction has removed them; and the end, or an offset before it.
     Records(Lines, u64),
     /// The offset has no record that can be read.
     Gap(Gap),
 }
 
 /// Offsets whose records cannot be read: they were deleted, the partition was recovered without them, or they cannot be
-/// decoded.
+/// decoded. Offsets that compaction has removed are not reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(super) struct Gap {
     pub(super) partition: PartitionIndex,
@@ -102,9 +103,9 @@ pub(super) async fn read(
     let fetch = Fetch { budget, client, topic, partition, from, bytes: size.read_bytes, timeout: None };
     let encoder = Encoder::new(topic.name.to_string(), partition, size.text_bytes, size.records);
     let (to, unreadable) = match fetch.run(encoder, size.read_bytes.max(*expected) + size.text_bytes).await {
-        Ok(Fetched { decoded, bytes, end_offset, .. }) => {
+        Ok(Fetched { decoded, bytes, next_offset, end_offset }) => {
             *expected = bytes;
-            let lines = decoded.sink.finish(decoded.claim).unwrap_or_else(|| Lines::missing(partition, from));
+            let lines = decoded.sink.finish(decoded.claim).unwrap_or_else(|| Lines::missing(partition, next_offset));
             return Ok(Found::Records(lines, end_offset));
         }
         Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
@@ -138,12 +139,10 @@ pub(super) async fn value(
     partition: PartitionIndex,
     offset: u64,
 ) -> Result<Option<Bytes>, Problem> {
-    let fetch = Fetch::of_record(&shared.read_bytes, client, topic, partition, offset);
-    match fetch.run(OneRecord::default(), RECORD_BYTES_MAX).await {
-        Ok(Fetched { decoded, end_offset, .. }) => {
-            let record = decoded.sink.0.ok_or_else(|| not_yet(partition, offset, end_offset))?;
-            Ok(record.value.map(|value| decoded.claim.hold(value)))
-        }
+    match lookup(&shared.read_bytes, client, topic, partition, offset).await {
+        Ok(Lookup::Record(record, claim)) => Ok(record.value.map(|value| claim.hold(value))),
+        Ok(Lookup::Removed { next_offset }) => Err(removed(partition, offset, next_offset)),
+        Ok(Lookup::End) => Err(not_yet(partition, offset, offset)),
         Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
             Err(match offset < log_start_offset {
                 true => out_of_range(partition, offset, log_start_offset),
@@ -158,6 +157,13 @@ pub(super) async fn value(
         Err(FetchError::Client(error)) => Err(error.into()),
         Err(FetchError::Problem(problem)) => Err(problem),
     }
+}
+
+/// Returns the error for an offset in a gap that ends at `next_offset`.
+pub(crate) fn removed(partition: PartitionIndex, offset: u64, next_offset: u64) -> Problem {
+    let detail =
+        format!("record {offset} of partition {partition} was removed by compaction: continue at offset {next_offset}");
+    Problem::new(StatusCode::NOT_FOUND, "removed-record", detail)
 }
 
 fn not_yet(partition: PartitionIndex, offset: u64, end_offset: u64) -> Problem {

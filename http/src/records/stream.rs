@@ -72,16 +72,23 @@ pub(super) fn answer(subscriber: Subscriber, form: Form, limit: Option<usize>) -
 
 /// Returns a large body in parts. Its memory is released once the client has received it or has timed out.
 pub(super) fn whole(parts: Vec<Lines>) -> Body {
-    let (client, body) = channel();
-    let size: usize = parts.iter().map(Lines::size).sum();
-    let allowed = STALLED_MAX + Duration::from_secs(size as u64 / u64::from(CLIENT_BYTES_PER_SECOND_MIN));
-    tokio::spawn(timeout(allowed, async move {
+    limited(parts.iter().map(Lines::size).sum(), |client| async move {
         for lines in parts {
             if !send_all(&client, lines.pieces()).await {
                 return;
             }
         }
-    }));
+    })
+}
+
+/// Returns a body of `size` bytes that `write` sends. It is cancelled if the client is too slow.
+pub(super) fn limited<F>(size: usize, write: impl FnOnce(mpsc::Sender<Bytes>) -> F) -> Body
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let (client, body) = channel();
+    let allowed = STALLED_MAX + Duration::from_secs(size as u64 / u64::from(CLIENT_BYTES_PER_SECOND_MIN));
+    tokio::spawn(timeout(allowed, write(client)));
     body
 }
 
@@ -154,7 +161,7 @@ async fn write(mut subscriber: Subscriber, form: Form, mut left: usize, client: 
 }
 
 /// Returns true if the client accepted the piece in time.
-async fn send(client: &mpsc::Sender<Bytes>, piece: Bytes) -> bool {
+pub(super) async fn send(client: &mpsc::Sender<Bytes>, piece: Bytes) -> bool {
     matches!(timeout(STALLED_MAX, client.send(piece)).await, Ok(Ok(())))
 }
 
@@ -172,7 +179,7 @@ async fn send_all(client: &mpsc::Sender<Bytes>, pieces: impl Iterator<Item = Byt
 async fn send_events(client: &mpsc::Sender<Bytes>, mut cursor: Cursor, lines: &Lines) -> bool {
     let mut text = Vec::new();
     for index in 0..lines.len() {
-        cursor.set(lines.partition, lines.first + index as u64 + 1);
+        cursor.set(lines.partition, lines.offset(index) + 1);
         // Writing into memory does not fail.
         let written = write!(text, "id: {cursor}\ndata: ");
         debug_assert!(written.is_ok(), "{written:?}");
@@ -201,7 +208,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_event_says_where_to_go_on() {
-        let lines = Lines::of(1, 17, &[Record::new("a\nb", 0), Record::default()]);
+        let lines = Lines::of(1, &[17, 30], &[Record::new("a\nb", 0), Record::default()]);
         let (client, mut sent) = mpsc::channel(1);
         assert!(send_events(&client, [(0, 42), (1, 17)].into_iter().collect(), &lines).await);
         let text = sent.recv().await.unwrap_or_default();
@@ -212,6 +219,6 @@ mod tests {
             events[0].starts_with("id: 0.42-1.18\ndata: {\"topic\":\"orders\",\"partition\":1,\"offset\":17,"),
             "{text}"
         );
-        assert!(events[1].starts_with("id: 0.42-1.19\ndata: {") && events[1].ends_with("\"headers\":[]}"), "{text}");
+        assert!(events[1].starts_with("id: 0.42-1.31\ndata: {") && events[1].ends_with("\"headers\":[]}"), "{text}");
     }
 }

@@ -46,7 +46,7 @@ async fn confirm(api: &Api, path: &str, name: &str) -> Answer {
 }
 
 /// Reloads a page until it contains this text.
-async fn until(api: &Api, path: &str, part: &str) -> String {
+pub(crate) async fn until(api: &Api, path: &str, part: &str) -> String {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let page = api.get(path).await.text().to_owned();

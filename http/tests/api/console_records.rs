@@ -34,7 +34,7 @@ fn numbered(count: usize) -> impl Iterator<Item = Record> {
 }
 
 /// The records of a page, as partition and offset, in their order.
-fn shown(page: &Answer) -> Vec<(u32, u64)> {
+pub(crate) fn shown(page: &Answer) -> Vec<(u32, u64)> {
     assert_eq!(page.status, StatusCode::OK, "{}", page.text());
     let rows = page.text().split("<tr id=\"r").skip(1);
     let place = |row: &str| {
@@ -45,7 +45,7 @@ fn shown(page: &Answer) -> Vec<(u32, u64)> {
 }
 
 /// Returns the target of the link with this text.
-fn link(page: &Answer, words: &str) -> Option<String> {
+pub(crate) fn link(page: &Answer, words: &str) -> Option<String> {
     let (before, _) = page.text().split_once(&format!(">{words}</a>"))?;
     let (_, address) = before.rsplit_once("href=\"")?;
     Some(address.split('"').next()?.replace("&amp;", "&"))
@@ -57,7 +57,7 @@ async fn post(api: &Api, path: &str, fields: &str) -> Answer {
 }
 
 /// The value of a hidden field.
-fn hidden(page: &Answer, name: &str) -> String {
+pub(crate) fn hidden(page: &Answer, name: &str) -> String {
     let (_, value) = page.text().split_once(&format!("name=\"{name}\" value=\"")).expect(name);
     value.split('"').next().unwrap().to_owned()
 }

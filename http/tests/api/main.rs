@@ -4,6 +4,7 @@
 
 mod admin;
 mod bodies;
+mod compaction;
 mod conditions;
 mod console;
 mod console_records;

@@ -18,7 +18,7 @@ async fn topic_options_are_set_compared_and_reset() {
     assert_eq!(api.call("PUT", TOPIC, &[], r#"{"options": {"segment.ms": 1}}"#).await.status, 409);
 
     for (body, part) in [
-        (r#"{"options": {"cleanup.policy": "compact"}}"#, "compaction"),
+        (r#"{"options": {"cleanup.policy": "compress"}}"#, "a list of delete, compact"),
         (r#"{"options": {"min.insync.replicas": 2}}"#, "majority"),
         (r#"{"options": ["segment.ms"]}"#, "must be an object"),
         (r#"{"options": {"retention.ms": 1}, "retention_time": "1d"}"#, "the same setting"),

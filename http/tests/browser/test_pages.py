@@ -14,6 +14,7 @@ OF_HEALTH += ["/nodes", "/nodes/2/remove", "/moves", "/damage"]
 # No link leads to these, or only to one that looks different.
 BEHIND_FORMS = ["/topics/orders?q=key:order-17", "/topics/orders/partitions/0/trim", "/topics/orders/partitions/0/trim?before=0"]
 BEHIND_FORMS += ["/groups/shipping", "/groups/billing/reset", "/groups/billing/reset?topic=orders&to=first"]
+BEHIND_FORMS += ["/topics/prices", "/topics/prices/partitions", "/topics/prices/write", "/topics/prices/records/0/1"]
 
 
 class Pages(Case):
@@ -42,6 +43,9 @@ class Pages(Case):
         cluster.produce("orders", RECORDS)
         cluster.run("consume", "orders", "--group", "billing")
         cluster.produce("orders", RECORDS, "--header", "a-header-with-a-name-that-is-longer-than-a-phone-is-wide=1")
+        cluster.run("topic", "create", "prices", "--replication-factor", 3, "--compact")
+        cluster.ask("/v1/topics/prices/records?key=tea", b"2.50")
+        cluster.ask("/v1/topics/prices/records?key=tea&tombstone", b"")
         cluster.create("shop/payments", 8)
         self.overview_says("The cluster is healthy")
         with cluster.member("orders", "shipping"):

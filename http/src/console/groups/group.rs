@@ -17,7 +17,7 @@ use crate::{
     caller::Caller,
     console::{
         confirm::Danger,
-        display::{count, lasting, number, when},
+        display::{count, lasting, number, records_in, when},
         fields::Fields,
         layout::{self, Section},
         pager::Part,
@@ -69,7 +69,7 @@ async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name,
                 dt { "Lag" }
                 dd {
                     @if unknown > 0 && lags.is_empty() { strong { "unknown" } } @else {
-                        strong { (count(behind, "record")) }
+                        strong { (records_in(behind)) }
                         @if unknown > 0 { ", and unknown in " (count(unknown as u64, "partition")) }
                     }
                 }
@@ -156,7 +156,7 @@ fn partitions(rows: &[Row<'_>], names: &BTreeMap<TopicId, TopicName>) -> Markup 
                 thead {
                     tr {
                         th scope="col" { "Partition" }
-                        th.n scope="col" { "Lag (records)" }
+                        th.n scope="col" { "Lag (offsets)" }
                         th scope="col" { "Oldest unread" }
                         th.n scope="col" { "Next offset" }
                         th scope="col" { "Committed" }

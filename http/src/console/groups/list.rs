@@ -111,7 +111,7 @@ fn table(rows: &[Group]) -> Markup {
                 thead {
                     tr {
                         th scope="col" { "Group" }
-                        th.n scope="col" { "Lag (records)" }
+                        th.n scope="col" { "Lag (offsets)" }
                         th scope="col" { "Trend" }
                         th scope="col" { "State" }
                         th.n scope="col" { "Members" }

@@ -13,6 +13,9 @@ use super::row::Row;
 /// The cursor offset of a partition that has not reported its end offset. The next page queries it again.
 pub(super) const END_UNKNOWN: u64 = u64::MAX;
 
+/// The most by which a block is wider than the previous one because of gaps.
+const GROWTH_MAX: u64 = 16;
+
 /// The scan direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walk {
@@ -38,8 +41,14 @@ pub(super) struct Lane {
     pub(super) unreadable: Vec<Unreadable>,
     /// True if the end offset is known. Otherwise the partition may hold any number of records.
     has_end: bool,
-    /// The number of records to scan next.
-    pub(super) step: u64,
+    /// The number of records that a block should have.
+    pub(super) record_target: u64,
+    /// The number of offsets to scan next. It exceeds the target where compaction has left gaps.
+    step: u64,
+    /// The offset at which the last block with too many records was abandoned, if that block had been widened.
+    crowded_to: Option<u64>,
+    /// True if a scanned block had a gap.
+    pub(super) has_gaps: bool,
 }
 
 /// The next step of the merge.
@@ -57,7 +66,7 @@ pub(super) enum Next {
 impl Lane {
     pub(super) fn new(partition: u32, left: Range<u64>, step: u64) -> Self {
         let (rows, unreadable) = (VecDeque::new(), Vec::new());
-        Self { partition, left, rows, reached_ms: None, trouble: None, unreadable, has_end: true, step }
+        Self { partition, left, rows, reached_ms: None, trouble: None, unreadable, has_end: true, record_target: step, step, crowded_to: None, has_gaps: false }
     }
 
     /// Creates a lane for a partition whose end offset is unavailable.
@@ -72,6 +81,29 @@ impl Lane {
             Walk::Back => end.saturating_sub(self.step).max(start)..end,
             Walk::Forward => start..start.saturating_add(self.step).min(end),
         }
+    }
+
+    /// Returns true if the next block has more offsets than it should have records.
+    pub(super) fn is_widened(&self) -> bool {
+        self.step > self.record_target
+    }
+
+    /// Sizes the next block after one in which `missing` of `scanned` offsets had no record. Blocks grow exponentially
+    /// in a gap, so that its width hardly matters.
+    pub(super) fn adapt(&mut self, scanned: u64, missing: u64) {
+        self.has_gaps |= missing > 0;
+        let by_density = self.record_target.saturating_mul(scanned).checked_div(scanned - missing).unwrap_or(u64::MAX);
+        // A backward scan approaches crowded offsets by bisection, or it would abandon block after block.
+        let half = self.crowded_to.filter(|offset| *offset < self.left.end).map(|offset| (self.left.end - offset) / 2);
+        let step = by_density.min(scanned.saturating_mul(GROWTH_MAX)).min(half.unwrap_or(u64::MAX));
+        self.step = step.max(self.record_target);
+    }
+
+    /// Shrinks the next block of a backward scan after one was abandoned at `offset`.
+    pub(super) fn narrow(&mut self, offset: u64, record_target: u64) {
+        self.crowded_to = self.is_widened().then_some(offset);
+        self.record_target = record_target;
+        self.step = self.crowded_to.map_or(0, |offset| (self.left.end - offset) / 2).max(record_target);
     }
 
     /// Adds the matches of a scanned range, given in offset order. `edge_ms` is the timestamp of the range's last
@@ -102,8 +134,8 @@ impl Lane {
         self.left.is_empty()
     }
 
-    /// Returns the number of records left for later pages to scan.
-    pub(super) fn record_count(&self, walk: Walk) -> u64 {
+    /// Returns the number of offsets left for later pages to scan.
+    pub(super) fn offset_count(&self, walk: Walk) -> u64 {
         let (_, offset) = self.place(walk);
         if walk == Walk::Back { offset.saturating_sub(self.left.start) } else { self.left.end.saturating_sub(offset) }
     }
@@ -225,6 +257,35 @@ mod tests {
                 places = next;
             }
             assert_eq!((all, places), (walked(walk, step, 100, None).0, Vec::new()), "{walk:?} {step}");
+        }
+    }
+
+    /// Scans a billion offsets backward until 50 of these records are found. Returns them and the number of blocks.
+    fn last_page(records: &[u64]) -> (Vec<u64>, usize) {
+        let (mut lane, mut found, mut block_count) = (Lane::new(0, 0..1_000_000_000, 50), Vec::new(), 0);
+        while found.len() < 50 && !lane.is_looked_at() {
+            let block = lane.block(Walk::Back);
+            let inside: Vec<u64> = records.iter().copied().filter(|offset| block.contains(offset)).take(101).collect();
+            block_count += 1;
+            if let Some(offset) = inside.get(100) {
+                lane.narrow(offset + 1, 50);
+                continue;
+            }
+            lane.take(Walk::Back, block.clone(), None, []);
+            lane.adapt(block.end - block.start, block.end - block.start - inside.len() as u64);
+            found.extend(inside.into_iter().rev());
+        }
+        found.truncate(50);
+        (found, block_count)
+    }
+
+    #[test]
+    fn the_width_of_gaps_hardly_affects_the_number_of_blocks() {
+        let spread = |count: u64, distance: u64| (0..count).map(|index| 7 + index * distance).collect::<Vec<_>>();
+        for records in [spread(0, 1), spread(10, 99_999_999), spread(10_000, 1), spread(10_000, 50_000)] {
+            let (found, block_count) = last_page(&records);
+            assert!(found.iter().eq(records.iter().rev().take(50)), "{found:?}");
+            assert!(block_count < 50, "{block_count} blocks");
         }
     }
 

@@ -87,7 +87,8 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let Plan { walk, wanted, lanes, before } = plan;
     let budget = &shared.read_bytes;
     let scan = Scan { budget, client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
-    let found = scan.page(lanes, &before).await;
+    let is_compacted = caller.client.topic_options(topic).await?.is_compacted();
+    let found = scan.page(lanes, &Cursor { has_gaps: before.has_gaps || is_compacted, ..before }).await;
     let address = |name: &str, cursor: &Cursor| {
         let (all, by) = (if in_all { "&all" } else { "" }, if by == TimeKind::Arrival { "&by=arrival" } else { "" });
         paths::search(&topic.name, line, &format!("{all}{by}&{name}={cursor}"))
@@ -99,11 +100,16 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let goes_on = is_search && found.rows.len() < PAGE && found.troubles.is_empty();
     Ok(html! {
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
+        @if let Search::Offset { offset, .. } = search {
+            @if is_first_page && !is_one_place && is_removed(offset, &found) {
+                p.note { "The record at offset " (number(offset)) " was removed by compaction." }
+            }
+        }
         (troubles(&found.troubles))
         (unreadable(&topic.name, &found.unreadable))
         section #found {
             p #progress role="status" { (said(&search, by, walk, &found, is_first_page)) }
-            (row::table(&topic.name, &found.rows, "Records"))
+            (row::table(&topic.name, &found.rows, "Records", is_compacted))
             nav.row aria-label="More records" {
                 @if walk == Walk::Back {
                     @if let Some(next) = next {
@@ -118,6 +124,15 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
             }
         }
     })
+}
+
+/// Returns true if a forward scan from `offset` has found no record there.
+fn is_removed(offset: u64, found: &Found) -> bool {
+    let is_unreadable = found.unreadable.iter().any(|found| found.offsets.contains(&offset));
+    found.until.has_gaps
+        && found.troubles.is_empty()
+        && !is_unreadable
+        && found.rows.first().is_none_or(|first| first.offset > offset)
 }
 
 fn begin(fields: &Fields) -> Result<Begin, Problem> {
@@ -136,22 +151,28 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
 
 /// Describes the results and the progress of the search.
 fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
-    let Cursor { looked, found: found_until_now, .. } = found.until;
+    let Cursor { looked, found: found_until_now, has_gaps, .. } = found.until;
+    let unit = if has_gaps { "offset" } else { "record" };
     html! {
         @match (search, walk) {
             (Search::Key(_) | Search::Text(_), Walk::Back) if found.left == 0 && found.troubles.is_empty() => {
-                (count(looked, "record")) " scanned (complete), " strong { (number(found_until_now)) " found" } "."
+                (count(looked, unit)) " scanned (complete), " strong { (number(found_until_now)) " found" } "."
             },
             (Search::Key(_) | Search::Text(_), Walk::Back) if !found.troubles.is_empty() => {
-                (count(looked, "record")) " scanned, " strong { (number(found_until_now)) " found" } " so far. "
+                (count(looked, unit)) " scanned, " strong { (number(found_until_now)) " found" } " so far. "
                 (count(found.troubles.len() as u64, "partition")) " could not be searched."
             },
             (Search::Key(_) | Search::Text(_), Walk::Back) => {
-                (number(looked)) " of " (count(looked + found.left, "record")) " scanned, "
+                (number(looked)) " of " (count(looked + found.left, unit)) " scanned, "
                 strong { (number(found_until_now)) " found" } " so far."
             },
             _ if found.rows.is_empty() && !(found.troubles.is_empty() && found.unreadable.is_empty()) => {},
-            (Search::Newest, _) if found.rows.is_empty() => "No records yet.",
+            (Search::Newest, _) if found.rows.is_empty() => {
+                @if found.left > 0 { "So far, no records." }
+                @else if !is_first_page { "No more records." }
+                @else if has_gaps { "No records." }
+                @else { "No records yet." }
+            },
             (Search::Time { ms }, Walk::Forward) => {
                 @if !found.rows.is_empty() { "Records" } @else if found.left > 0 { "So far, no records" } @else { "No records" }
                 @if by == TimeKind::Arrival { " that arrived" } @else { " with a timestamp" }

@@ -7,7 +7,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{Header, PartitionIndex, Record, TopicName, limits::RECORD_BYTES_MAX};
+use quorate::{Header, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName, limits::RECORD_BYTES_MAX};
 
 use super::{
     paths,
@@ -26,7 +26,7 @@ use crate::{
     },
     problem::Problem,
     proxy,
-    records::{Fetch, FetchError, OneRecord, unreadable},
+    records::{FetchError, Lookup, last_before, lookup, removed, unreadable},
 };
 
 /// The maximum number of headers that are shown.
@@ -39,6 +39,7 @@ struct Found {
     partition: PartitionIndex,
     offset: u64,
     record: Record,
+    is_tombstone: bool,
 }
 
 pub(super) async fn show(
@@ -49,7 +50,28 @@ pub(super) async fn show(
     fields: Fields,
 ) -> Response {
     let page = async {
-        let (found, claim) = find(&shared, &caller, &topic, partition, offset).await?;
+        let topic = caller.client.topic(&named(&topic)?).await?;
+        let (record, claim) = match find(&shared, &caller, &topic, partition, offset).await? {
+            Lookup::Record(record, claim) => (record, claim),
+            // The links to adjacent records lead across a gap.
+            Lookup::Removed { next_offset } => {
+                let nearest = match fields.get("seek") {
+                    "next" => next_offset,
+                    "previous" => previous(&shared, &caller, &topic, partition, offset).await?,
+                    _ => return Err(removed(partition, offset, next_offset)),
+                };
+                return Ok(layout::go_to(&paths::record(&topic.name, partition, nearest)));
+            }
+            Lookup::End => {
+                return Err(unknown_record(format!(
+                    "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of topic {}",
+                    topic.name
+                )));
+            }
+        };
+        let is_tombstone =
+            record.value.is_none() && record.key.is_some() && caller.client.topic_options(&topic).await?.is_compacted();
+        let found = Found { topic: topic.name, partition, offset, record, is_tombstone };
         let page = topics::page(&caller, &found.topic, Tab::Records, content(&found, &caller, &headers, &fields));
         drop(found);
         within_budget(page, claim).await
@@ -72,44 +94,47 @@ async fn within_budget(page: Response, mut claim: ReadersClaim) -> Result<Respon
 async fn find(
     shared: &Shared,
     caller: &Caller,
-    topic: &str,
+    topic: &TopicInfo,
     partition: PartitionIndex,
     offset: u64,
-) -> Result<(Found, ReadersClaim), Problem> {
-    let topic = caller.client.topic(&named(topic)?).await?;
-    let fetch = Fetch::of_record(&shared.read_bytes, &caller.client, &topic, partition, offset);
-    let decoded = match fetch.run(OneRecord::default(), RECORD_BYTES_MAX).await {
-        Ok(fetched) => fetched.decoded,
-        Err(FetchError::Unreadable(found)) => {
+) -> Result<Lookup, Problem> {
+    lookup(&shared.read_bytes, &caller.client, topic, partition, offset).await.map_err(|error| match error {
+        FetchError::Unreadable(found) => {
             let next = found.offsets.end;
-            let link = paths::record(&topic.name, partition, next);
-            return Err(unreadable(&found, &format!("continue at offset {next}"), link, None));
+            unreadable(&found, &format!("continue at offset {next}"), paths::record(&topic.name, partition, next), None)
         }
-        Err(FetchError::Client(error)) => return Err(error.into()),
-        Err(FetchError::Problem(problem)) => return Err(problem),
-    };
-    let topic = topic.name;
-    match decoded.sink.0 {
-        Some(record) => Ok((Found { topic, partition, offset, record }, decoded.claim)),
-        None => Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            "unknown-record",
-            format!(
-                "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of topic {topic}"
-            ),
-        )),
-    }
+        FetchError::Client(error) => error.into(),
+        FetchError::Problem(problem) => problem,
+    })
+}
+
+/// Returns the offset of the last record before `offset`.
+async fn previous(
+    shared: &Shared,
+    caller: &Caller,
+    topic: &TopicInfo,
+    partition: PartitionIndex,
+    offset: u64,
+) -> Result<u64, Problem> {
+    let start = caller.client.offset(&topic.name, partition, OffsetQuery::First).await?;
+    let found = last_before(&shared.read_bytes, &caller.client, topic, partition, start..offset).await?;
+    found.ok_or_else(|| unknown_record(format!("partition {partition} has no earlier record: compaction has removed them")))
+}
+
+fn unknown_record(detail: String) -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail)
 }
 
 fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields) -> Markup {
-    let Found { topic, partition, offset, record } = found;
+    let Found { topic, partition, offset, record, .. } = found;
+    let adjacent = |offset, seek: &str| format!("{}?seek={seek}", paths::record(topic, *partition, offset));
     html! {
         section {
             div.title {
                 h2 { "Record " (partition) "@" (offset) }
                 nav.row aria-label="Adjacent records" {
-                    @if let Some(before) = offset.checked_sub(1) { a href=(paths::record(topic, *partition, before)) rel="prev" { "Previous" } }
-                    a href=(paths::record(topic, *partition, offset + 1)) rel="next" { "Next" }
+                    @if let Some(before) = offset.checked_sub(1) { a href=(adjacent(before, "previous")) rel="prev" { "Previous" } }
+                    a href=(adjacent(offset + 1, "next")) rel="next" { "Next" }
                     a href=(paths::search(topic, &format!("{partition}@{offset}"), "")) { "Show in list" }
                 }
             }
@@ -145,7 +170,8 @@ fn part(bytes: Option<&[u8]>) -> Markup {
 fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
     let (topic, partition, offset) = (&found.topic, found.partition, found.offset);
     let Some(value) = record.value.as_deref() else {
-        return html! { section { h2 { "Value" } p.note { "null: this record has no value." } } };
+        let meaning = if found.is_tombstone { "is a tombstone, which deletes its key" } else { "has no value" };
+        return html! { section { h2 { "Value" } p.note { "null: this record " (meaning) "." } } };
     };
     let asked = FORMS.iter().find(|(_, name, _)| *name == fields.get("as")).map(|(form, ..)| *form);
     let is_whole = fields.raw("all").is_some();

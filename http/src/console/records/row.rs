@@ -44,7 +44,7 @@ impl Row {
     }
 
     /// A line of the table of [`table`].
-    fn html(&self, topic: &TopicName) -> Markup {
+    fn html(&self, topic: &TopicName, is_compacted: bool) -> Markup {
         let Self { partition, offset, .. } = *self;
         html! {
             tr id=(format!("r{partition}-{offset}")) {
@@ -53,6 +53,7 @@ impl Row {
                 td.key { (or_nothing(self.key.as_ref())) }
                 td.value {
                     @if let Some(value) = &self.value { (value.expandable(&paths::record(topic, partition, offset))) }
+                    @else if is_compacted && self.key.is_some() { span.state.off { "tombstone" } }
                     @else { (or_nothing(None)) }
                     @if let Some((name, value)) = &self.header {
                         div.muted { "header " (name.html()) ": " (or_nothing(value.as_ref())) }
@@ -75,8 +76,8 @@ fn or_nothing(preview: Option<&Preview>) -> Markup {
     }
 }
 
-/// Records in a table.
-pub(super) fn table(topic: &TopicName, rows: &[Row], caption: &str) -> Markup {
+/// Records in a table. In a compacted topic, a record with a key and without a value is marked as a tombstone.
+pub(super) fn table(topic: &TopicName, rows: &[Row], caption: &str, is_compacted: bool) -> Markup {
     html! {
         div.scroll tabindex="0" role="region" aria-label=(caption) {
             table.records {
@@ -90,7 +91,7 @@ pub(super) fn table(topic: &TopicName, rows: &[Row], caption: &str) -> Markup {
                         th.n scope="col" { "Size" }
                     }
                 }
-                tbody #records { @for row in rows { (row.html(topic)) } }
+                tbody #records data-compacted[is_compacted] { @for row in rows { (row.html(topic, is_compacted)) } }
             }
         }
     }

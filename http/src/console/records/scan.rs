@@ -51,7 +51,7 @@ pub(super) struct Found {
     pub(super) rows: Vec<Row>,
     /// The progress of the search after this page. It has no positions if nothing is left.
     pub(super) until: Cursor,
-    /// The number of records left to scan.
+    /// The number of offsets left to scan.
     pub(super) left: u64,
     /// Partitions that cannot be read now, and why.
     pub(super) troubles: Vec<(u32, String)>,
@@ -74,7 +74,7 @@ impl Scan<'_> {
     /// Returns the next page. `before` is the progress of earlier pages.
     pub(super) async fn page(&self, mut lanes: Vec<Lane>, before: &Cursor) -> Found {
         let until = Instant::now() + TIME;
-        let left = |lanes: &[Lane]| lanes.iter().map(|lane| lane.record_count(self.walk)).sum::<u64>();
+        let left = |lanes: &[Lane]| lanes.iter().map(|lane| lane.offset_count(self.walk)).sum::<u64>();
         let left_before = left(&lanes);
         // Any partition could have the nearest record.
         let open = lanes.iter_mut().filter(|lane| lane.trouble.is_none() && !lane.is_looked_at());
@@ -105,6 +105,7 @@ impl Scan<'_> {
             places: lane::places(&lanes, self.walk),
             looked: counts * (before.looked + left_before.saturating_sub(left)),
             found: counts * (before.found + rows.len() as u64),
+            has_gaps: before.has_gaps || lanes.iter().any(|lane| lane.has_gaps),
         };
         let unreadable = lanes.iter_mut().flat_map(|lane| std::mem::take(&mut lane.unreadable)).collect();
         let troubles = lanes.into_iter().filter_map(|lane| Some((lane.partition, lane.trouble?))).collect();
@@ -114,23 +115,29 @@ impl Scan<'_> {
     /// Scans the next block of a lane.
     async fn look(&self, lane: &mut Lane) {
         let block = lane.block(self.walk);
-        match self.read(lane.partition, block.clone()).await {
-            Ok(looked) if looked.is_too_much => lane.step = (looked.record_count / 4).max(PAGE as u64),
+        // A block that was widened across a gap may reach far into a dense part of the log.
+        let record_count_max = if lane.is_widened() { 2 * lane.record_target } else { u64::MAX };
+        match self.read(lane.partition, block.clone(), record_count_max).await {
+            Ok(looked) if looked.is_too_much => {
+                lane.narrow(looked.at.end, (looked.record_count / 4).min(lane.record_target).max(PAGE as u64));
+            }
             Ok(looked) => {
                 if *self.wanted != Filter::All {
                     // With compression, one read returns more records than their decompressed size suggests.
                     let records = (looked.record_count * READ_BYTES as u64 / looked.bytes.max(1)).max(looked.at_once);
-                    lane.step = (records / 10 * 9).clamp(PAGE as u64, STEP_MAX);
+                    lane.record_target = (records / 10 * 9).clamp(PAGE as u64, STEP_MAX);
                 }
                 lane.unreadable
                     .extend(looked.unreadable.into_iter().filter(|found| found.offsets.end > looked.at.start));
+                let scanned = looked.at.end - block.start;
                 lane.take(self.walk, looked.at, looked.edge_ms, looked.rows);
+                lane.adapt(scanned, looked.missing);
             }
             Err(why) => lane.trouble = Some(why),
         }
     }
 
-    async fn read(&self, partition: u32, block: Range<u64>) -> Result<ScannedBlock, String> {
+    async fn read(&self, partition: u32, block: Range<u64>, record_count_max: u64) -> Result<ScannedBlock, String> {
         let mut looked = ScannedBlock { at: block.start..block.start, ..ScannedBlock::default() };
         // Without a filter, a page needs few bytes, and reading more would be wasted.
         let bytes = if *self.wanted == Filter::All { FEW_BYTES } else { READ_BYTES };
@@ -141,11 +148,14 @@ impl Scan<'_> {
             let wanted = self.wanted.clone();
             let sink = BlockSink { looked: looked.clone(), partition, end: block.end, wanted, walk, bytes_before };
             match fetch.run(sink, bytes).await {
-                Ok(fetched) if fetched.decoded.count == 0 => looked.at.end = block.end,
+                // The partition ends here.
+                Ok(fetched) if fetched.next_offset <= from => looked.at.end = block.end,
+                Ok(fetched) if fetched.decoded.count == 0 => looked.skip_to(fetched.next_offset.min(block.end)),
                 Ok(fetched) => {
                     looked = fetched.decoded.sink.looked;
                     if looked.at.end == fetched.next_offset.min(block.end) {
-                        looked.at_once = looked.at_once.max(fetched.next_offset - from);
+                        let count = if looked.missing == 0 { fetched.next_offset - from } else { fetched.decoded.count };
+                        looked.at_once = looked.at_once.max(count);
                     }
                 }
                 // Retention deleted these records during the scan.
@@ -154,7 +164,9 @@ impl Scan<'_> {
                 {
                     looked.at.end = log_start_offset.min(block.end);
                 }
+                Err(FetchError::Unreadable(found)) if found.offsets.start >= block.end => looked.skip_to(block.end),
                 Err(FetchError::Unreadable(found)) => {
+                    looked.skip_to(found.offsets.start);
                     looked.at.end = found.offsets.end.min(block.end);
                     looked.record_count += 1;
                     looked.bytes += UNREADABLE_BYTES;
@@ -168,7 +180,8 @@ impl Scan<'_> {
                 return Ok(looked);
             }
             // Record sizes are known only from earlier reads. At least one page of records is always scanned.
-            if looked.bytes > BLOCK_BYTES_MAX && looked.record_count > PAGE as u64 && looked.at.end < block.end {
+            let is_large = looked.bytes > BLOCK_BYTES_MAX && looked.record_count > PAGE as u64;
+            if (is_large || looked.record_count > record_count_max) && looked.at.end < block.end {
                 // In a backward scan, the scanned part is the far end of the block.
                 looked.is_too_much = self.walk == Walk::Back;
                 return Ok(looked);
@@ -193,6 +206,10 @@ struct BlockSink {
 impl Sink for BlockSink {
     fn add(&mut self, offset: u64, record: Record, _: &mut Memory) -> Added {
         let looked = &mut self.looked;
+        looked.skip_to(offset.min(self.end));
+        if offset >= self.end {
+            return Added::Last;
+        }
         looked.add(self.partition, offset, &record, &self.wanted, self.walk);
         let is_cut = looked.is_full(self.walk) || looked.bytes - self.bytes_before > DECOMPRESSED_BYTES;
         if is_cut || looked.at.end >= self.end { Added::Last } else { Added::More }
@@ -210,6 +227,8 @@ struct ScannedBlock {
     /// The timestamp of the last record in scan order.
     edge_ms: Option<i64>,
     record_count: u64,
+    /// The number of offsets whose records compaction has removed.
+    missing: u64,
     bytes: u64,
     /// The most records that one read has returned.
     at_once: u64,
@@ -222,6 +241,12 @@ impl ScannedBlock {
     /// early.
     fn is_full(&self, walk: Walk) -> bool {
         walk == Walk::Forward && self.rows.len() == PAGE
+    }
+
+    /// Continues at `offset`, after a gap if that is not the next offset.
+    fn skip_to(&mut self, offset: u64) {
+        self.missing += offset.saturating_sub(self.at.end);
+        self.at.end = self.at.end.max(offset);
     }
 
     fn add(&mut self, partition: u32, offset: u64, record: &Record, wanted: &Filter, walk: Walk) {

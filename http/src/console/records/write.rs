@@ -34,7 +34,8 @@ async fn page(caller: &Caller, topic: &str, fields: &Fields) -> Result<Response,
         },
         false => None,
     };
-    Ok(topics::page(caller, &topic.name, Tab::Records, form(&topic, fields, problem.as_deref())))
+    let is_compacted = caller.client.topic_options(&topic).await?.is_compacted();
+    Ok(topics::page(caller, &topic.name, Tab::Records, form(&topic, is_compacted, fields, problem.as_deref())))
 }
 
 /// Appends the record and returns the address of its page.
@@ -57,6 +58,9 @@ fn record(fields: &Fields) -> Result<Record, String> {
     if let Some(key) = fields.raw("key").filter(|key| !key.is_empty()) {
         record = record.with_key(key.to_owned());
     }
+    if fields.raw("tombstone").is_some() && record.value.take().is_some_and(|value| !value.is_empty()) {
+        return Err("Value: a tombstone has none, so leave it empty".to_owned());
+    }
     for line in fields.raw("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
         let (name, value) = line.split_once(':').ok_or("Headers: enter one per line, such as trace: ab12")?;
         record.headers.push(Header { key: name.trim().to_owned(), value: Some(value.trim().to_owned().into()) });
@@ -64,7 +68,7 @@ fn record(fields: &Fields) -> Result<Record, String> {
     Ok(record)
 }
 
-fn form(topic: &TopicInfo, fields: &Fields, problem: Option<&str>) -> Markup {
+fn form(topic: &TopicInfo, is_compacted: bool, fields: &Fields, problem: Option<&str>) -> Markup {
     html! {
         section {
             h2 { "Write a record" }
@@ -77,8 +81,15 @@ fn form(topic: &TopicInfo, fields: &Fields, problem: Option<&str>) -> Markup {
                 }
                 label {
                     span { "Key" }
-                    input name="key" value=(fields.raw("key").unwrap_or_default()) autocomplete="off" autocapitalize="off" spellcheck="false";
-                    small { "Optional. Records with the same key keep their order." }
+                    input name="key" value=(fields.raw("key").unwrap_or_default()) required[is_compacted] autocomplete="off" autocapitalize="off" spellcheck="false";
+                    @if is_compacted { small { "Required. Compaction keeps the last record of each key." } }
+                    @else { small { "Optional. Records with the same key keep their order." } }
+                }
+                @if is_compacted {
+                    label {
+                        span { input type="checkbox" name="tombstone" checked[fields.raw("tombstone").is_some()]; " Tombstone" }
+                        small { "A record without a value, which deletes the key." }
+                    }
                 }
                 label {
                     span { "Headers" }

@@ -1,11 +1,12 @@
 //! The topic list: unhealthy topics first, then by write rate.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
 use axum::{extract::State, response::Response};
+use futures::{StreamExt, stream};
 use maud::{Markup, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate::TopicInfo;
+use quorate::{TopicInfo, TopicOptions};
 
 use super::{Trouble, address};
 use crate::{
@@ -27,6 +28,9 @@ use crate::{
 
 /// The number of history values per sparkline point.
 const VALUES_PER_POINT: usize = 3;
+/// The number of topics whose options are queried concurrently, and the time for all of them.
+const ASKED_AT_ONCE: usize = 16;
+const OPTIONS_TIME: Duration = Duration::from_secs(2);
 
 /// The sort keys and their column headings.
 const ORDERS: [(&str, &str); 5] =
@@ -60,6 +64,7 @@ async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Ma
     });
     sort(&mut rows, order);
     let part = Part::of(fields, rows.len());
+    let options = options(caller, part.rows(&rows)).await;
     let link = |sort: &str, from: usize| {
         let query = utf8_percent_encode(fields.get("q"), NON_ALPHANUMERIC);
         format!("/console/topics?q={query}&sort={sort}&from={from}{}", if shows_own { "&own" } else { "" })
@@ -78,12 +83,21 @@ async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Ma
                     @else { "No topic name matches this filter." }
                 }
             } @else {
-                (table(shared, part.rows(&rows), order, |sort| link(sort, 0)))
+                (table(shared, part.rows(&rows), &options, order, |sort| link(sort, 0)))
                 (part.links(|from| link(order, from)))
             }
         }
         @if !shows_own { p.muted { a href="/console/topics?own" { "Show internal topics" } } }
     })
+}
+
+/// Returns the options of the topics, as far as they arrive in time.
+async fn options(caller: &Caller, rows: &[Row<'_>]) -> Vec<Option<TopicOptions>> {
+    let asked: Vec<_> = rows.iter().map(|row| caller.client.topic_options(row.topic)).collect();
+    let answers = stream::iter(asked).buffered(ASKED_AT_ONCE).take_until(tokio::time::sleep(OPTIONS_TIME));
+    let mut options: Vec<_> = answers.map(Result::ok).collect().await;
+    options.resize(rows.len(), None);
+    options
 }
 
 fn sort(rows: &mut [Row<'_>], order: &str) {
@@ -105,7 +119,7 @@ fn sort(rows: &mut [Row<'_>], order: &str) {
     }
 }
 
-fn table(shared: &Shared, rows: &[Row<'_>], order: &str, link: impl Fn(&str) -> String) -> Markup {
+fn table(shared: &Shared, rows: &[Row<'_>], options: &[Option<TopicOptions>], order: &str, link: impl Fn(&str) -> String) -> Markup {
     let lines: Vec<Markup> = shared.watch.history(|history| rows.iter().map(|row| row.line(&history.rates)).collect());
     let head = |column: usize| {
         let (sort, name) = ORDERS[column];
@@ -130,13 +144,13 @@ fn table(shared: &Shared, rows: &[Row<'_>], order: &str, link: impl Fn(&str) -> 
                         th scope="col" { "Retention" }
                     }
                 }
-                tbody { @for (row, line) in rows.iter().zip(lines) { (row.show(line)) } }
+                tbody { @for ((row, line), options) in rows.iter().zip(lines).zip(options) { (row.show(line, options.as_ref())) } }
             }
         }
     }
 }
 
-/// The records of a topic, and their bytes on one node.
+/// The number of retained offsets of a topic, and the bytes of its records on one node.
 pub(in crate::console) fn held(topic: &TopicInfo) -> (u64, u64) {
     topic.partitions.iter().fold((0, 0), |(records, bytes), partition| {
         let largest = partition.replicas.iter().max_by_key(|replica| replica.log_bytes);
@@ -159,7 +173,7 @@ impl<'a> Row<'a> {
         spark(&points)
     }
 
-    fn show(&self, line: Markup) -> Markup {
+    fn show(&self, line: Markup, options: Option<&TopicOptions>) -> Markup {
         let config = &self.topic.config;
         html! {
             tr #(format!("topic-{}", self.topic.id)) {
@@ -167,12 +181,12 @@ impl<'a> Row<'a> {
                 td { (self.trouble.show()) }
                 td.n { (rate(self.rate.records)) }
                 td { (line) }
-                td.n { (number(self.records)) }
+                td.n { @if self.records > 0 && options.is_none_or(TopicOptions::is_compacted) { "≤\u{a0}" } (number(self.records)) }
                 td.n { (size(self.bytes)) }
                 td.n { (self.lag.map_or_else(|| "–".to_owned(), number)) }
                 td.n { (config.partitions) }
                 td.n { (config.replication_factor) }
-                td { (super::config::kept(config)) }
+                td { (options.map_or_else(|| "–".to_owned(), |options| super::policy::summary(config, options))) }
             }
         }
     }

@@ -1,14 +1,16 @@
 //! Console pages for topics: the list, and the tabs of each topic.
 
+mod compaction;
 mod config;
 mod create;
 mod list;
 mod options;
 mod partitions;
+mod policy;
 mod settings;
 mod state;
 
-use axum::{Router, response::Response, routing::get};
+use axum::{Router, response::Response, routing::{get, post}};
 use maud::{Markup, html};
 use quorate::TopicName;
 
@@ -26,6 +28,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/console/new-topic", get(create::show).post(create::show))
         .route("/console/topics/{topic}/partitions", get(partitions::show))
         .route("/console/topics/{topic}/partitions/{partition}/trim", get(partitions::trim).post(partitions::trim))
+        .route("/console/topics/{topic}/compact", post(compaction::request))
         .route("/console/topics/{topic}/settings", get(settings::show).post(settings::show))
         .route("/console/topics/{topic}/delete", get(settings::delete).post(settings::delete))
 }

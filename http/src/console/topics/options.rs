@@ -5,21 +5,30 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quorate::{
     TopicConfig, TopicInfo, TopicOptionChanges, TopicOptions,
-    topic_options::{RETENTION_BYTES, RETENTION_MS},
+    topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS},
 };
 use quorate_views::{OptionView, size_limit_warning};
 
+use super::policy;
 use crate::console::{fields::Fields, text::text};
 
 const FIELD: &str = "options";
 /// The hidden field with the options that the form showed at first.
 const ORIGINAL: &str = "was_options";
 
-/// Returns the changes that the user made to the field: a removed line resets its option. Untouched lines must not
-/// revert a concurrent change.
+/// Returns the changes that the user made to the field and to the cleanup policy. A removed line resets its option.
+/// Untouched lines must not revert a concurrent change.
 pub(super) fn read(fields: &Fields) -> Result<TopicOptionChanges, String> {
-    let Some(submitted) = fields.raw(FIELD) else { return Ok(TopicOptionChanges::new()) };
-    let (submitted, original) = (lines(submitted)?, lines(fields.get(ORIGINAL))?);
+    let (mut submitted, original) = match fields.raw(FIELD) {
+        Some(submitted) => (lines(submitted)?, lines(fields.get(ORIGINAL))?),
+        None => Default::default(),
+    };
+    if let Some(policy) = policy::read(fields) {
+        if submitted.iter().any(|(name, _)| *name == CLEANUP_POLICY) {
+            return Err(format!("Cleanup policy and {CLEANUP_POLICY} are the same setting: change only one of them"));
+        }
+        submitted.insert((CLEANUP_POLICY, policy));
+    }
     let owned = |(name, value): (&str, Option<&str>)| (name.to_owned(), value.map(str::to_owned));
     let all: TopicOptionChanges = submitted.iter().map(|(name, value)| owned((name, Some(value)))).collect();
     all.checked().map_err(|error| format!("Options: {error}"))?;
@@ -35,12 +44,12 @@ fn lines(field: &str) -> Result<BTreeSet<(&str, &str)>, String> {
     pairs.collect::<Option<_>>().ok_or_else(|| "Options: enter one NAME=VALUE per line".to_owned())
 }
 
-/// Returns the configuration that results from the other fields, `wanted`, and from the changes of options.
+/// Returns the configuration and the options that result from the other fields, `wanted`, and from the changes of options.
 pub(super) fn result(
-    before: &TopicConfig,
+    (before, options): (&TopicConfig, &TopicOptions),
     wanted: &TopicConfig,
     changes: &TopicOptionChanges,
-) -> Result<TopicConfig, String> {
+) -> Result<(TopicConfig, TopicOptions), String> {
     for (option, label, is_changed) in [
         (RETENTION_MS, "Retention time", wanted.retention_time != before.retention_time),
         (RETENTION_BYTES, "Retention size", wanted.retention_bytes != before.retention_bytes),
@@ -49,16 +58,18 @@ pub(super) fn result(
             return Err(format!("{label} and {option} are the same setting: change only one of them"));
         }
     }
-    let mut config = wanted.clone();
-    TopicOptions::default().apply(changes, &mut config).map_err(|error| format!("Options: {error}"))?;
-    Ok(config)
+    let (mut config, mut options) = (wanted.clone(), options.clone());
+    options.apply(changes, &mut config).map_err(|error| format!("Options: {error}"))?;
+    Ok((config, options))
 }
 
-/// Renders the field with the submitted text, or else the options that are set. Retention has fields of its own.
+/// Renders the field with the submitted text, or else the options that are set. Retention and the cleanup policy have
+/// fields of their own.
 pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
-    let shown = options.iter().filter(|(name, _)| ![RETENTION_MS, RETENTION_BYTES].contains(name));
+    let shown = options.iter().filter(|(name, _)| ![CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].contains(name));
     let current: String = shown.flat_map(|(name, value)| [name, "=", value, "\n"]).collect();
     html! {
+        (policy::input(fields, options))
         input type="hidden" name=(ORIGINAL) value=(fields.raw(ORIGINAL).unwrap_or(&current));
         label {
             span { "Options" }

@@ -7,14 +7,14 @@ use axum::{
 use maud::{Markup, html};
 use quorate::{OffsetQuery, PartitionIndex, PartitionInfo, ReplicaInfo, TopicInfo, TopicRight};
 
-use super::{ReplicaHealth, Tab, address, named, state::reason};
+use super::{ReplicaHealth, Tab, address, compaction, named, state::reason};
 use crate::{
     Shared,
     caller::Caller,
     console::{
         chart::{Series, Unit, chart},
         confirm::Danger,
-        display::{self, count, number, size, when},
+        display::{self, number, records_in, size, when},
         fields::Fields,
         layout::{self, Section},
         pager::Part,
@@ -36,17 +36,19 @@ pub(in crate::console) async fn show(
 
 async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
     let topic = caller.client.topic(&named(topic)?).await?;
-    let may_trim = Rights::of(caller).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
+    let may_manage = Rights::of(caller).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
     let rates = shared.watch.history(|history| history.rates.of_one(topic.id));
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
+    let compaction = compaction::section(caller, &topic, part, may_manage).await?;
     let content = html! {
         div #partitions data-live {
             (chart("Records written per second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
-            (table(&topic, part.rows(&topic.partitions), may_trim))
+            (table(&topic, part.rows(&topic.partitions), may_manage))
             (part.links(|from| format!("{}/partitions?from={from}", address(&topic.name))))
             (recoveries(&topic))
         }
+        (compaction)
     };
     Ok(super::page(caller, &topic.name, Tab::Partitions, content))
 }
@@ -172,7 +174,7 @@ async fn trim_partition(
     let danger = Danger {
         action: title,
         consequences: html! {
-            p { (count(before - first, "record")) " before offset " (number(before)) " will be permanently deleted." }
+            p { "This permanently deletes " (records_in(before - first)) " before offset " (number(before)) "." }
         },
         name: topic.to_string(),
         loses_records: false,

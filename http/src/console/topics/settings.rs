@@ -6,12 +6,12 @@ use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
 use quorate::{OffsetQuery, PartitionIndex, TopicAlteration, TopicConfig, TopicInfo, TopicOptions, TopicRight};
 
-use super::{Tab, address, config, named, options};
+use super::{Tab, address, config, named, options, policy};
 use crate::{
     caller::Caller,
     console::{
         confirm::Danger,
-        display::{count, now_ms, size},
+        display::{count, now_ms, records_in, size},
         fields::Fields,
         layout::{self, Section},
         permissions::Rights,
@@ -40,13 +40,13 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
     }
     let read = config::read(fields, &topic.config).and_then(|wanted| {
         let changes = options::read(fields)?;
-        Ok((options::result(&topic.config, &wanted, &changes)?, alteration(&topic.config, &wanted).options(&changes)))
+        Ok((options::result((&topic.config, &options), &wanted, &changes)?, alteration(&topic.config, &wanted).options(&changes)))
     });
     let (wanted, alteration) = match read {
         Ok(read) => read,
         Err(why) => return show(Some(&why)),
     };
-    if let Some(danger) = danger(caller, &topic, &wanted, fields).await? {
+    if let Some(danger) = danger(caller, (&topic, &options), &wanted, fields).await? {
         // Submitting the settings form is not yet a confirmation.
         let mut confirmed = fields.clone();
         confirmed.is_posted = fields.raw("confirm_name").is_some();
@@ -80,17 +80,23 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     alteration
 }
 
-/// Returns a confirmation with the amount of data affected if the change reduces retention.
+/// Returns a confirmation with the amount of data affected if the change reduces retention or enables compaction.
 async fn danger(
     caller: &Caller,
-    topic: &TopicInfo,
-    wanted: &TopicConfig,
+    (topic, options): (&TopicInfo, &TopicOptions),
+    (wanted, wanted_options): &(TopicConfig, TopicOptions),
     fields: &Fields,
 ) -> Result<Option<Danger>, Problem> {
-    let shorter = wanted.retention_time.filter(|time| topic.config.retention_time.is_none_or(|before| *time < before));
-    let smaller =
-        wanted.retention_bytes.filter(|bytes| topic.config.retention_bytes.is_none_or(|before| *bytes < before));
-    if shorter.is_none() && smaller.is_none() {
+    let limits = |config: &TopicConfig, options: &TopicOptions| match options.has_retention() {
+        true => (config.retention_time, config.retention_bytes),
+        false => (None, None),
+    };
+    let ((time_before, bytes_before), (time, bytes)) = (limits(&topic.config, options), limits(wanted, wanted_options));
+    let shorter = time.filter(|time| time_before.is_none_or(|before| *time < before));
+    let smaller = bytes.filter(|bytes| bytes_before.is_none_or(|before| *bytes < before));
+    let (reduces, compacts) =
+        (shorter.is_some() || smaller.is_some(), wanted_options.is_compacted() && !options.is_compacted());
+    if !reduces && !compacts {
         return Ok(None);
     }
     let (too_old, silent) = match shorter {
@@ -104,24 +110,29 @@ async fn danger(
     });
     let keep = fields.iter().filter(|(name, _)| !name.starts_with("confirm_"));
     Ok(Some(Danger {
-        action: format!("Reduce retention of {}", topic.name),
+        action: format!("{} of {}", if compacts { "Enable compaction" } else { "Reduce retention" }, topic.name),
         consequences: html! {
-            p { "Old records will be permanently deleted within minutes." }
-            ul {
-                @if shorter.is_some() { li { "Older than the new retention time: " (count(too_old, "record")) "." } }
-                @if silent > 0 { li { (count(silent, "partition")) " did not respond and may contain more such records." } }
-                @if smaller.is_some() { li { "In excess of the new retention size: " (size(too_much)) " before replication." } }
+            @if compacts {
+                p { "Compaction permanently deletes all but the last record of each key. New records without a key will be rejected." }
+            }
+            @if reduces {
+                p { "Old records will be permanently deleted within minutes." }
+                ul {
+                    @if shorter.is_some() { li { "Older than the new retention time: " (records_in(too_old)) "." } }
+                    @if silent > 0 { li { (count(silent, "partition")) " did not respond and may contain more such records." } }
+                    @if smaller.is_some() { li { "In excess of the new retention size: " (size(too_much)) " before replication." } }
+                }
             }
         },
         name: topic.name.to_string(),
         loses_records: false,
-        seen: format!("{} {:?}", topic.id, topic.config),
+        seen: format!("{} {:?} {}", topic.id, topic.config, policy::label(options)),
         keep: keep.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         back: format!("{}/settings", address(&topic.name)),
     }))
 }
 
-/// Counts the records older than `time`, and the partitions that did not respond. Those must not prevent freeing space.
+/// Counts the offsets older than `time`, and the partitions that did not respond. Those must not prevent freeing space.
 async fn older_than(caller: &Caller, topic: &TopicInfo, time: Duration) -> (u64, u64) {
     let ms = now_ms().saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).max(0);
     let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
@@ -167,8 +178,11 @@ fn content(
             dl.facts {
                 dt { "Partitions" } dd { (config.partitions) }
                 dt { "Replication factor" } dd { (config.replication_factor) }
-                dt { "Retention time" } dd { (config::kept(config)) }
-                dt { "Retention size per partition" } dd { (config.retention_bytes.map_or_else(|| "unlimited".to_owned(), size)) }
+                dt { "Cleanup policy" } dd { (policy::label(options)) }
+                @if options.has_retention() {
+                    dt { "Retention time" } dd { (config::kept(config)) }
+                    dt { "Retention size per partition" } dd { (config.retention_bytes.map_or_else(|| "unlimited".to_owned(), size)) }
+                }
             }
             (options::table(config, options))
         }
@@ -186,7 +200,7 @@ async fn delete_topic(caller: &Caller, topic: &str, fields: &Fields) -> Result<R
     let danger = Danger {
         action: format!("Delete topic {}", topic.name),
         consequences: html! {
-            p { "All of its records will be permanently deleted: " (count(records, "record")) ", " (size(bytes)) ". Applications that use it will get errors." }
+            p { "All of its records will be permanently deleted: " (records_in(records)) ", " (size(bytes)) ". Applications that use it will get errors." }
         },
         name: topic.name.to_string(),
         loses_records: false,

@@ -1,0 +1,64 @@
+//! The cleanup policy of a topic, as a form field and as text.
+
+use maud::{Markup, html};
+use quorate::{TopicConfig, TopicOptions};
+
+use super::config;
+use crate::console::fields::Fields;
+
+const FIELD: &str = "cleanup_policy";
+/// The hidden field with the policy that the form showed at first.
+const ORIGINAL: &str = "was_cleanup_policy";
+
+/// The values of `cleanup.policy`, and their labels.
+const DELETE: (&str, &str) = ("delete", "Delete");
+const COMPACT: (&str, &str) = ("compact", "Compact");
+const BOTH: (&str, &str) = ("compact,delete", "Compact and delete");
+const NEITHER: (&str, &str) = ("", "Keep all records");
+
+fn of(options: &TopicOptions) -> (&'static str, &'static str) {
+    match (options.is_compacted(), options.has_retention()) {
+        (false, true) => DELETE,
+        (true, false) => COMPACT,
+        (true, true) => BOTH,
+        (false, false) => NEITHER,
+    }
+}
+
+/// Returns the name of a topic's policy.
+pub(super) fn label(options: &TopicOptions) -> &'static str {
+    of(options).1
+}
+
+/// Describes briefly which records a topic keeps.
+pub(super) fn summary(config: &TopicConfig, options: &TopicOptions) -> String {
+    match of(options) {
+        DELETE => config::kept(config),
+        COMPACT => "compacted".to_owned(),
+        BOTH => format!("compacted, {}", config::kept(config)),
+        _ => "unlimited".to_owned(),
+    }
+}
+
+/// Returns the selected policy if the user has changed it. An untouched field must not revert a concurrent change.
+pub(super) fn read(fields: &Fields) -> Option<&str> {
+    fields.raw(FIELD).filter(|policy| Some(*policy) != fields.raw(ORIGINAL))
+}
+
+/// Renders the field with the submitted policy, or else the current one.
+pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
+    let current = of(options);
+    let selected = fields.raw(FIELD).unwrap_or(current.0);
+    html! {
+        input type="hidden" name=(ORIGINAL) value=(fields.raw(ORIGINAL).unwrap_or(current.0));
+        label {
+            span { "Cleanup policy" }
+            select name=(FIELD) {
+                @for (value, label) in [DELETE, COMPACT, BOTH].into_iter().chain((current == NEITHER).then_some(NEITHER)) {
+                    option value=(value) selected[value == selected] { (label) }
+                }
+            }
+            small { "Delete applies the retention time and size. Compact keeps the last record of each key, and requires keys." }
+        }
+    }
+}

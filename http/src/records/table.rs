@@ -1,0 +1,131 @@
+//! The endpoint that returns the current value of each key. The SDK's table reads the topic, and reloads a partition
+//! whose deletes it may have missed.
+
+use std::mem::take;
+
+use axum::{
+    body::{Body, Bytes},
+    extract::State,
+    http::{StatusCode, Uri, header},
+    response::{IntoResponse, Response},
+};
+use quorate::{Client, ConsumedRecord, ErrorCode, PartitionIndex, Table, TopicName};
+use quorate_views::RecordView;
+
+use super::{encode::PIECE_BYTES, position, stream};
+use crate::{
+    Shared,
+    budget::{ReadersBudget, ReadersClaim},
+    caller::Caller,
+    problem::Problem,
+    query::{self, InPath, Query},
+};
+
+/// The size of each fetch.
+const FETCH_BYTES: usize = 64 << 10;
+/// The number of small tables that fit into the readers' share of the budget.
+const SMALL_TABLES_MAX: usize = 8;
+
+/// Get the current value of each key
+///
+/// Returns the last record of each key as one JSON object per line, sorted by key. Keys whose last record is a tombstone
+/// are omitted. The result reflects all appends that were acknowledged before the request. Each request reads the whole
+/// topic, and the table must fit into half of `limits.http_bytes_in_flight`, even if only one key is requested.
+#[utoipa::path(
+    get,
+    path = "/v1/topics/{topic}/table",
+    tag = "records",
+    params(
+        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a stream"),
+        ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
+        ("key" = Option<String>, Query, description = "Return only the record of this key"),
+    ),
+    responses(
+        (status = 200, description = "The records", content_type = "application/x-ndjson"),
+        (status = 404, description = "The topic, partition or key does not exist", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "The table is too large", body = Problem, content_type = "application/problem+json"),
+        (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
+    )
+)]
+pub(super) async fn table(
+    State(shared): State<Shared>,
+    caller: Caller,
+    InPath(topic): InPath<String>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    let (topic, query) = (query::topic(&topic)?, Query::read(&uri, &["partition", "key"])?);
+    let only = query.parsed("partition", "a partition number, starting at 0")?;
+    position::partitions(&caller.client.topic(&topic).await?, only)?;
+    let (table, mut claim) = load(&shared.read_bytes, &caller.client, &topic, only).await?;
+    let no_key =
+        || Problem::new(StatusCode::NOT_FOUND, "unknown-record", format!("topic {topic} has no value for this key"));
+    let records = match query.bytes("key") {
+        Some(key) => vec![table.get(key).ok_or_else(no_key)?],
+        None => table.snapshot(),
+    };
+    claim.shrink(table.bytes() + 4 * PIECE_BYTES);
+    drop(table);
+    let name = topic.to_string();
+    let measure = move || (records.iter().map(|record| view(&name, record).json_size() + 1).sum::<usize>(), records);
+    let (size, records) = shared.read_bytes.decode(measure).await?;
+    let headers = [
+        (header::CONTENT_TYPE, "application/x-ndjson".to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+        (header::CONTENT_LENGTH, size.to_string()),
+    ];
+    Ok((headers, body(topic.to_string(), records, size, claim)).into_response())
+}
+
+/// Loads a table whose size is not known in advance. A small one loads within a part of the readers' share. Larger ones
+/// load again with the overdraft, and so one at a time, without blocking ordinary reads.
+async fn load(
+    budget: &ReadersBudget,
+    client: &Client,
+    topic: &TopicName,
+    only: Option<PartitionIndex>,
+) -> Result<(Table, ReadersClaim), Problem> {
+    let attempt = async |bytes_max: usize| {
+        // A reload needs as much again.
+        let claim = budget.claim(2 * bytes_max).await?;
+        let mut builder = client.table(topic).bytes_max(bytes_max).fetch_bytes(FETCH_BYTES);
+        if let Some(partition) = only {
+            builder = builder.partitions(vec![partition]);
+        }
+        match builder.await {
+            Ok(table) => Ok(Ok((table, claim))),
+            Err(error) if error.code() == Some(ErrorCode::LimitReached) => Ok(Err(error)),
+            Err(error) => Err(Problem::from(error)),
+        }
+    };
+    if let Ok(loaded) = attempt(budget.bytes_max() / SMALL_TABLES_MAX / 2).await? {
+        return Ok(loaded);
+    }
+    attempt(budget.bytes_max()).await?.map_err(|error| {
+        let detail = format!(
+            "{error}; over HTTP, a table may use half of limits.http_bytes_in_flight: raise that setting, request one \
+             partition with ?partition=, or use quorate table"
+        );
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "table-too-large", detail)
+    })
+}
+
+fn view<'a>(topic: &'a str, consumed: &'a ConsumedRecord) -> RecordView<'a> {
+    RecordView { topic, partition: consumed.partition, offset: consumed.offset, record: &consumed.record }
+}
+
+/// Returns a body of `size` bytes that encodes the records while it is sent.
+fn body(topic: String, records: Vec<ConsumedRecord>, size: usize, claim: ReadersClaim) -> Body {
+    stream::limited(size, move |client| async move {
+        let (_claim, mut text) = (claim, String::new());
+        for record in records {
+            for piece in view(&topic, &record).json_pieces(PIECE_BYTES) {
+                text.push_str(&piece);
+                if text.len() >= PIECE_BYTES && !stream::send(&client, Bytes::from(take(&mut text))).await {
+                    return;
+                }
+            }
+            text.push('\n');
+        }
+        stream::send(&client, text.into()).await;
+    })
+}
