@@ -34,7 +34,9 @@ async fn compact(api: &Api) {
 /// Fills a partition up to `end`, and compacts it until only the records at the offsets `kept` remain.
 async fn leave(api: &Api, partition: u32, kept: &[u64], end: u64) {
     let record = |offset: u64| match offset {
-        _ if kept.contains(&offset) => Record::new(format!("kept {offset}"), offset as i64).with_key(format!("{partition}-{offset}")),
+        _ if kept.contains(&offset) => {
+            Record::new(format!("kept {offset}"), offset as i64).with_key(format!("{partition}-{offset}"))
+        }
         _ if offset + 1 == end => quorate::tombstone("removed"),
         _ => Record::new("removed", offset as i64).with_key("removed"),
     };
@@ -161,7 +163,11 @@ async fn the_console_browses_and_searches_across_gaps() {
     assert_eq!(browse(&api, PAGE, "Older").await, kept);
     assert_eq!(browse(&api, &format!("{PAGE}?q=kept"), "Continue").await, kept);
     let by_key = api.get(&format!("{PAGE}?q=key:0-5")).await;
-    assert!(shown(&by_key) == [(0, 5)] && by_key.text().contains("30,000 offsets scanned (complete)"), "{}", by_key.text());
+    assert!(
+        shown(&by_key) == [(0, 5)] && by_key.text().contains("30,000 offsets scanned (complete)"),
+        "{}",
+        by_key.text()
+    );
     assert!(api.get(&format!("{PAGE}?q=6")).await.text().contains("offset 6 was removed by compaction"));
     assert!(!api.get(&format!("{PAGE}?q=5")).await.text().contains("was removed"));
 
@@ -262,7 +268,8 @@ async fn the_console_sets_the_policy_writes_tombstones_and_requests_a_pass() {
         let asked = post(&api, &settings, &fields).await;
         assert!(asked.text().contains(action), "{}", asked.text());
         assert_eq!(api.get(TOPIC).await.json()["options"]["cleanup.policy"], from);
-        post(&api, &settings, &format!("{fields}&confirm_name=orders&confirm_seen={}", hidden(&asked, "confirm_seen"))).await;
+        post(&api, &settings, &format!("{fields}&confirm_name=orders&confirm_seen={}", hidden(&asked, "confirm_seen")))
+            .await;
         assert_eq!(api.get(TOPIC).await.json()["options"]["cleanup.policy"], to);
     }
 }

@@ -66,7 +66,19 @@ pub(super) enum Next {
 impl Lane {
     pub(super) fn new(partition: u32, left: Range<u64>, step: u64) -> Self {
         let (rows, unreadable) = (VecDeque::new(), Vec::new());
-        Self { partition, left, rows, reached_ms: None, trouble: None, unreadable, has_end: true, record_target: step, step, crowded_to: None, has_gaps: false }
+        Self {
+            partition,
+            left,
+            rows,
+            reached_ms: None,
+            trouble: None,
+            unreadable,
+            has_end: true,
+            record_target: step,
+            step,
+            crowded_to: None,
+            has_gaps: false,
+        }
     }
 
     /// Creates a lane for a partition whose end offset is unavailable.

@@ -118,7 +118,9 @@ async fn previous(
 ) -> Result<u64, Problem> {
     let start = caller.client.offset(&topic.name, partition, OffsetQuery::First).await?;
     let found = last_before(&shared.read_bytes, &caller.client, topic, partition, start..offset).await?;
-    found.ok_or_else(|| unknown_record(format!("partition {partition} has no earlier record: compaction has removed them")))
+    found.ok_or_else(|| {
+        unknown_record(format!("partition {partition} has no earlier record: compaction has removed them"))
+    })
 }
 
 fn unknown_record(detail: String) -> Problem {

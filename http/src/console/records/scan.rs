@@ -154,7 +154,8 @@ impl Scan<'_> {
                 Ok(fetched) => {
                     looked = fetched.decoded.sink.looked;
                     if looked.at.end == fetched.next_offset.min(block.end) {
-                        let count = if looked.missing == 0 { fetched.next_offset - from } else { fetched.decoded.count };
+                        let count =
+                            if looked.missing == 0 { fetched.next_offset - from } else { fetched.decoded.count };
                         looked.at_once = looked.at_once.max(count);
                     }
                 }

@@ -23,7 +23,12 @@ use crate::{
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
 /// Renders the section about compaction, which is empty unless the topic is compacted.
-pub(super) async fn section(caller: &Caller, topic: &TopicInfo, part: Part, may_manage: bool) -> Result<Markup, Problem> {
+pub(super) async fn section(
+    caller: &Caller,
+    topic: &TopicInfo,
+    part: Part,
+    may_manage: bool,
+) -> Result<Markup, Problem> {
     let options = caller.client.topic_options(topic).await?;
     let Some(compaction) = options.compaction() else { return Ok(html! {}) };
     let states = timeout(ANSWER_TIME, caller.client.compaction(&topic.name)).await;

@@ -43,7 +43,8 @@ async fn defaults(caller: &Caller) -> Result<TopicConfig, Problem> {
 async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Result<String, String> {
     let name = TopicName::parse(fields.get("name")).map_err(|error| error.to_string())?;
     let changes = options::read(fields)?;
-    let (config, options) = options::result((defaults, TopicOptions::EMPTY), &config::read(fields, defaults)?, &changes)?;
+    let (config, options) =
+        options::result((defaults, TopicOptions::EMPTY), &config::read(fields, defaults)?, &changes)?;
     // The settings show the warning.
     let tab = if size_limit_warning(&name, &config, &options).is_some() { "/settings" } else { "" };
     caller.client.create_topic_with_options(&name, config, changes).await.map_err(|error| error.to_string())?;

@@ -119,7 +119,13 @@ fn sort(rows: &mut [Row<'_>], order: &str) {
     }
 }
 
-fn table(shared: &Shared, rows: &[Row<'_>], options: &[Option<TopicOptions>], order: &str, link: impl Fn(&str) -> String) -> Markup {
+fn table(
+    shared: &Shared,
+    rows: &[Row<'_>],
+    options: &[Option<TopicOptions>],
+    order: &str,
+    link: impl Fn(&str) -> String,
+) -> Markup {
     let lines: Vec<Markup> = shared.watch.history(|history| rows.iter().map(|row| row.line(&history.rates)).collect());
     let head = |column: usize| {
         let (sort, name) = ORDERS[column];

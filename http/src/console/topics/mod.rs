@@ -10,7 +10,11 @@ mod policy;
 mod settings;
 mod state;
 
-use axum::{Router, response::Response, routing::{get, post}};
+use axum::{
+    Router,
+    response::Response,
+    routing::{get, post},
+};
 use maud::{Markup, html};
 use quorate::TopicName;
 

@@ -40,7 +40,10 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
     }
     let read = config::read(fields, &topic.config).and_then(|wanted| {
         let changes = options::read(fields)?;
-        Ok((options::result((&topic.config, &options), &wanted, &changes)?, alteration(&topic.config, &wanted).options(&changes)))
+        Ok((
+            options::result((&topic.config, &options), &wanted, &changes)?,
+            alteration(&topic.config, &wanted).options(&changes),
+        ))
     });
     let (wanted, alteration) = match read {
         Ok(read) => read,
