@@ -106,6 +106,11 @@ impl Context {
         Self { timeout: Some(self.timeout.unwrap_or(default)), ..self.clone() }
     }
 
+    /// Returns a copy whose timeout is at most `max`.
+    pub(crate) fn with_timeout_max(&self, max: Duration) -> Self {
+        Self { timeout: Some(self.timeout().min(max)), ..self.clone() }
+    }
+
     /// Returns a copy with a restarted timeout, for steps that follow a long operation or a prompt.
     pub(crate) fn renewed(&self) -> Self {
         Self { began: Instant::now(), asked: Arc::default(), ..self.clone() }

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quorate::{Client, ClusterInfo, PartitionIndex, Tasks, TopicId};
-use serde_json::json;
+use quorate_cluster_config::visible;
+use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::error::{Failure, note};
 use crate::interrupt::interrupted;
-use crate::output::{Format, count};
+use crate::output::{Format, count, readable_json};
 
 /// The interval for polling the cluster's tasks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -86,13 +87,14 @@ fn waits_for(tasks: &Tasks) -> Option<String> {
     })
 }
 
-enum Display {
+/// A progress indicator on stderr.
+pub(crate) enum Display {
     Bar(ProgressBar),
     Lines { format: Format, last: Option<(Instant, String)> },
 }
 
 impl Display {
-    fn new(format: Format) -> Self {
+    pub(crate) fn new(format: Format) -> Self {
         if format == Format::Table && io::stderr().is_terminal() {
             let bar = ProgressBar::with_draw_target(Some(0), ProgressDrawTarget::stderr());
             // The template is a constant and valid.
@@ -107,34 +109,34 @@ impl Display {
         let (done, total) = progress.bytes();
         let waits = waits_for(tasks);
         let replicas = format!("{} moving, {} done", count(progress.left as u64, "replica"), progress.moved);
+        let json = json!({
+            "replicas_left": progress.left,
+            "replicas_done": progress.moved,
+            "bytes_done": done,
+            "bytes_total": total,
+            "seconds_left": left.map(|left| left.as_secs()),
+            "waiting": waits,
+        });
+        let has_line = progress.left > 0 || waits.is_some();
+        let left = left.filter(|_| progress.left > 0);
+        let left = left.map(|left| format!(", {} left", HumanDuration(left))).unwrap_or_default();
+        let line =
+            waits.clone().unwrap_or_else(|| format!("{replicas}, {} of {}{left}", ByteSize(done), ByteSize(total)));
+        let message = waits.unwrap_or_else(|| format!("{replicas}{left}"));
+        self.update(&message, (done, total), has_line.then_some((line, json)));
+    }
+
+    /// Shows `message` and the bytes on the bar. Without a terminal, prints `line` as text or as JSON, if it is due.
+    pub(crate) fn update(&mut self, message: &str, (done, total): (u64, u64), line: Option<(String, Value)>) {
         match self {
             Self::Bar(bar) => {
-                let left = left.filter(|_| progress.left > 0);
-                let left = left.map(|left| format!(", {} left", HumanDuration(left))).unwrap_or_default();
-                bar.set_message(waits.unwrap_or_else(|| format!("{replicas}{left}")));
+                bar.set_message(visible(message, "").into_owned());
                 bar.set_length(total);
                 bar.set_position(done);
             }
             Self::Lines { format, last } => {
-                if progress.left == 0 && waits.is_none() {
-                    return;
-                }
-                let line = match (*format, waits) {
-                    (Format::Json, waits) => json!({
-                        "replicas_left": progress.left,
-                        "replicas_done": progress.moved,
-                        "bytes_done": done,
-                        "bytes_total": total,
-                        "seconds_left": left.map(|left| left.as_secs()),
-                        "waiting": waits,
-                    })
-                    .to_string(),
-                    (Format::Table, Some(waits)) => waits,
-                    (Format::Table, None) => {
-                        let left = left.map(|left| format!(", {} left", HumanDuration(left))).unwrap_or_default();
-                        format!("{replicas}, {} of {}{left}", ByteSize(done), ByteSize(total))
-                    }
-                };
+                let Some((text, json)) = line else { return };
+                let line = if *format == Format::Json { readable_json(&json.to_string()) } else { text };
                 let due = last.as_ref().is_none_or(|(at, before)| at.elapsed() >= LINE_INTERVAL && *before != line);
                 if due {
                     note(&line);

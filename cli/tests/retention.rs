@@ -1,7 +1,8 @@
-//! Tests retention, trims, reads by time and lagging replicas with the built program and the fake node.
+//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction with real nodes.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
+mod compaction;
 mod support;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -44,7 +45,7 @@ fn what_a_topic_keeps_is_set_and_shown() {
 fn bad_topic_options_are_usage_errors() {
     let local = Local::start();
     for (arguments, part) in [
-        (["--config", "cleanup.policy=compact"].as_slice(), "compaction is not implemented"),
+        (["--config", "cleanup.policy=merge"].as_slice(), "a list of delete, compact"),
         (&["--config", "segment.ms"], "expected NAME=VALUE"),
         (&["--config", "retention.ms=1", "--retention-time", "1d"], "are the same setting"),
     ] {

@@ -15,6 +15,7 @@ mod node;
 mod produce;
 mod quota;
 mod security;
+mod table;
 mod tls;
 mod token;
 mod topic;
@@ -44,7 +45,7 @@ pub(crate) enum Command {
     /// Show node certificates and manage the certificate authority (CA)
     #[command(subcommand)]
     Tls(tls::TlsCommand),
-    /// Create, list, describe, alter, trim, recover and delete topics
+    /// Create, list, describe, alter, compact, trim, recover and delete topics
     #[command(subcommand)]
     Topic(topic::TopicCommand),
     /// List, describe, reset and delete consumer groups
@@ -68,6 +69,8 @@ pub(crate) enum Command {
     Produce(produce::ProduceArgs),
     /// Print the records of a topic
     Consume(consume::ConsumeArgs),
+    /// Print the current value of each key of a topic
+    Table(table::TableArgs),
     /// Measure throughput and latency of a cluster or a disk
     #[command(subcommand)]
     Bench(bench::BenchCommand),
@@ -109,6 +112,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Security(command) => security::run(&context, command).await,
             Command::Produce(args) => produce::run(&context, args).await,
             Command::Consume(args) => consume::run(&context, args).await,
+            Command::Table(args) => table::run(&context, args).await,
             Command::Bench(command) => bench::run(&context, command).await,
             Command::Log(command) => log::run(&context, command),
             Command::Context(command) => context::run(&context, command).await,

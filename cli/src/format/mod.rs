@@ -1,4 +1,4 @@
-//! The output formats of `consume`. A format is parsed once and then applied to each record.
+//! The output formats of `consume` and `table`. A format is parsed once and then applied to each record.
 //!
 //! The format specifiers, such as `%v`, are those of kcat and rpk.
 
@@ -12,7 +12,8 @@ use quorate_cluster_config::visible_bytes;
 use quorate_views::RecordView;
 
 pub(crate) use self::escape::{EscapeError, separator};
-use crate::output::readable_json;
+use crate::error::Failure;
+use crate::output::{Format, readable_json};
 
 /// A parsed format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +58,31 @@ impl RecordFormat {
     /// The default format: one value per line.
     pub(crate) fn values() -> Self {
         Self::Text(vec![Piece::Value, Piece::Literal(b"\n".to_vec())])
+    }
+
+    /// The default format of a table: a key, a tab and a value per line.
+    pub(crate) fn keys_and_values() -> Self {
+        Self::Text(vec![Piece::Key, Piece::Literal(b"\t".to_vec()), Piece::Value, Piece::Literal(b"\n".to_vec())])
+    }
+
+    /// Returns the format that `--output` and `--format` select together.
+    pub(crate) fn select(output: Format, asked: Option<Self>, default: Self) -> Result<Self, Failure> {
+        match (output, asked) {
+            (Format::Table, asked) => Ok(asked.unwrap_or(default)),
+            (Format::Json, None | Some(Self::Json)) => Ok(Self::Json),
+            (Format::Json, Some(Self::Text(_) | Self::Csv)) => Err(Failure::Usage(
+                "--output json prints records as JSON and cannot be combined with another --format, omit one of them"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// Returns the format for records without a value: a template has `null` in place of the value. The other formats
+    /// have their own notation.
+    pub(crate) fn with_null(&self, null: &str) -> Self {
+        let Self::Text(pieces) = self else { return self.clone() };
+        let replaced = |piece: &Piece| if *piece == Piece::Value { Piece::Literal(null.into()) } else { piece.clone() };
+        Self::Text(pieces.iter().map(replaced).collect())
     }
 
     /// Returns the output that precedes the first record.
@@ -204,6 +230,16 @@ mod tests {
     fn each_letter_writes_its_part_and_nothing_is_added() {
         let out = written("%t %p %o %k %v %d [%h]", &record());
         assert_eq!(out, b"orders 2 42 key value 1700000000000 [a=1,a=]");
+    }
+
+    #[test]
+    fn json_output_is_json_records_and_nothing_else() {
+        let select = |output, asked| RecordFormat::select(output, asked, RecordFormat::values());
+        let text = || Some(RecordFormat::values());
+        assert_eq!(select(Format::Json, None).ok(), Some(RecordFormat::Json));
+        assert_eq!(select(Format::Table, None).ok(), text());
+        assert_eq!(select(Format::Table, Some(RecordFormat::Json)).ok(), Some(RecordFormat::Json));
+        assert!(matches!(select(Format::Json, text()), Err(Failure::Usage(_))));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Test support: a cluster of one fake node, run by `quorate local`, and helpers that run the CLI against it.
+//! Test support: a cluster of one fake node or of real nodes, run by `quorate local`, and helpers that run the CLI against it.
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
@@ -9,10 +9,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// A local cluster of one fake node, stopped when dropped.
+/// A local cluster, stopped when dropped.
 pub(crate) struct Local {
     dir: tempfile::TempDir,
     pub(crate) port: u16,
+    node: PathBuf,
     variables: Vec<(&'static str, &'static str)>,
 }
 
@@ -42,9 +43,23 @@ impl Local {
 
     /// Starts the fake node with these environment variables.
     pub(crate) fn start_with(variables: &[(&'static str, &'static str)]) -> Self {
-        let local = Self { dir: tempfile::tempdir().unwrap(), port: free_port(), variables: variables.to_vec() };
+        Self::start_nodes(fake_node(), "1", variables)
+    }
+
+    /// Starts real nodes.
+    pub(crate) fn start_real(nodes: &str) -> Self {
+        Self::start_nodes(program().with_file_name("quorate-node"), nodes, &[])
+    }
+
+    /// The directory that contains the files of all nodes.
+    pub(crate) fn dir(&self) -> PathBuf {
+        self.dir.path().join("cluster")
+    }
+
+    fn start_nodes(node: PathBuf, nodes: &str, variables: &[(&'static str, &'static str)]) -> Self {
+        let local = Self { dir: tempfile::tempdir().unwrap(), port: free_port(), node, variables: variables.to_vec() };
         let port = local.port.to_string();
-        let started = local.run(&["local", "start", "--nodes", "1", "--base-port", &port, "--detach", "--dir"], b"");
+        let started = local.run(&["local", "start", "--nodes", nodes, "--base-port", &port, "--detach", "--dir"], b"");
         assert!(started.status.success(), "{started:?}");
         local
     }
@@ -54,7 +69,7 @@ impl Local {
         let mut command = Command::new(program());
         command.args(arguments);
         if arguments.last() == Some(&"--dir") {
-            command.arg(self.dir.path().join("cluster"));
+            command.arg(self.dir());
         }
         self.output(command, input)
     }
@@ -85,7 +100,7 @@ impl Local {
         let mut line = vec![quoted(program().to_str().unwrap())];
         line.extend(arguments.iter().map(|word| quoted(word)));
         if arguments.last() == Some(&"--dir") {
-            line.push(quoted(self.dir.path().join("cluster").to_str().unwrap()));
+            line.push(quoted(self.dir().to_str().unwrap()));
         }
         let mut command = Command::new("script");
         command.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]).env("SHELL", "/bin/sh");
@@ -102,7 +117,7 @@ impl Local {
     fn prepare(&self, command: &mut Command) {
         command
             .env("QUORATE_SERVER", format!("127.0.0.1:{}", self.port))
-            .env("QUORATE_NODE_BIN", fake_node())
+            .env("QUORATE_NODE_BIN", &self.node)
             .envs(self.variables.iter().copied())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

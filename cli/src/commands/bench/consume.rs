@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
-use quorate::{Client, Consumer, Position, TopicInfo};
+use quorate::{BatchHeader, Client, Consumer, Position, TopicInfo, split_batches};
 use quorate_cluster_config::TopicName;
 
 use super::load::{self, Load, Until};
@@ -69,32 +69,35 @@ async fn measure(
     wanted: Option<u64>,
     raw: bool,
 ) -> Result<Report, Failure> {
-    let building = client.consumer(&info.name).from(Position::First).build();
+    let building = client.consumer(&info.name).from(Position::First).until(Position::Last).build();
     let mut consumer = context.within("setting up the consumer", building).await?;
-    let available = available(context, &consumer).await?;
-    let wanted = wanted.unwrap_or(available);
-    if available == 0 || wanted > available {
-        return Err(Failure::message(format!(
-            "topic {} has {available} records, too few for this benchmark, fill it with `quorate bench produce --topic \
-             {}`",
+    let is_enough = |records: u64| {
+        if records >= wanted.unwrap_or(1) {
+            return Ok(());
+        }
+        Err(Failure::message(format!(
+            "topic {} has {records} records, too few for this benchmark, fill it with `quorate bench produce --topic {}`",
             info.name, info.name
-        )));
-    }
+        )))
+    };
+    is_enough(available(context, &consumer).await?)?;
     let partitions = 0..info.config.partitions;
     let mut positions = partitions.filter_map(|partition| Some((partition, consumer.position(partition)?))).collect();
     let began = Instant::now();
     let mut progress = began;
     let mut read = Read::default();
-    while read.messages < wanted {
+    while read.messages < wanted.unwrap_or(u64::MAX) && !consumer.is_done() {
         let more = if raw { poll_raw(&mut consumer, &mut positions).await? } else { poll(&mut consumer).await? };
         if more.messages > 0 {
             progress = Instant::now();
-        } else if progress.elapsed() >= context.timeout() {
+        } else if progress.elapsed() >= context.timeout() && !consumer.is_done() {
             let timeout = humantime::format_duration(context.timeout());
             return Err(Failure::message(format!("no records received for {timeout}, check `quorate cluster health`")));
         }
         read = Read { messages: read.messages + more.messages, bytes: read.bytes + more.bytes };
     }
+    // A compacted topic has fewer records than offsets.
+    is_enough(read.messages)?;
     let workload = Workload {
         name: "consume",
         messages: read.messages,
@@ -102,10 +105,10 @@ async fn measure(
         partitions: info.config.partitions,
         replicas: info.config.replication_factor,
     };
-    Ok(Report::new(workload, began.elapsed(), None))
+    Ok(Report::new(workload, progress - began, None))
 }
 
-/// The number of records between the consumer's positions and the ends of the partitions.
+/// The number of offsets between the consumer's positions and the ends of the partitions.
 async fn available(context: &Context, consumer: &Consumer) -> Result<u64, Failure> {
     let ends = context.within("fetching the offsets", consumer.end_offsets()).await?;
     let unread = |(partition, end): (u32, u64)| end.saturating_sub(consumer.position(partition).unwrap_or(end));
@@ -122,9 +125,11 @@ async fn poll(consumer: &mut Consumer) -> Result<Read, Failure> {
 async fn poll_raw(consumer: &mut Consumer, positions: &mut BTreeMap<u32, u64>) -> Result<Read, Failure> {
     let mut read = Read::default();
     for polled in consumer.poll_raw(POLL_WAIT).await? {
-        // Offsets are dense, so their distance is the number of records.
+        let headers = split_batches(polled.batches.clone()).filter_map(|batch| BatchHeader::parse(&batch.ok()?).ok());
+        let records: u64 = headers.map(|header| u64::from(header.record_count.unsigned_abs())).sum();
+        // The first batch may start before the position.
         let position = positions.entry(polled.partition).or_insert(polled.next_offset);
-        read.messages += polled.next_offset.saturating_sub(*position);
+        read.messages += polled.next_offset.saturating_sub(*position).min(records);
         read.bytes += polled.batches.len() as u64;
         *position = polled.next_offset;
     }

@@ -65,6 +65,7 @@ impl GroupRead<'_> {
         let is_endless = self.is_endless;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
+            let mut before = positions(member);
             let records = match member.poll(POLL_INTERVAL).await {
                 Ok(records) => records,
                 Err(error) => {
@@ -74,13 +75,26 @@ impl GroupRead<'_> {
                 }
             };
             self.ends.update(context, &records).await?;
-            let mut written = None;
+            let end = |id: PartitionId| if is_endless { u64::MAX } else { self.ends.of(id.index) };
+            let mut unwritten = None;
             for record in &records {
-                if !writer.is_full() && (is_endless || record.offset < self.ends.of(record.partition)) {
-                    writer.write(record)?;
-                    written = Some((record.id(), record.offset + 1));
+                if writer.is_full() || record.offset >= end(record.id()) {
+                    unwritten = Some(record);
+                    break;
                 }
+                writer.write(record)?;
             }
+            // Positions also advance across gaps. Unless that is committed, the group never reaches the end.
+            if let Some(first) = records.first() {
+                let start = before.entry(first.id()).or_insert(first.offset);
+                *start = first.offset.min(*start);
+            }
+            let advanced = before.into_iter().filter_map(|(id, before)| {
+                let stop = unwritten.filter(|record| record.id() == id).map(|record| record.offset);
+                let offset = stop.or(member.position(id)).filter(|offset| *offset > before)?.min(end(id));
+                (offset > before).then_some((id, offset))
+            });
+            let reached: Vec<_> = advanced.collect();
             // Later records are left to the next member. Otherwise the command would never exit while producers write.
             if let Some(last) =
                 records.last().filter(|last| !is_endless && last.offset + 1 >= self.ends.of(last.partition))
@@ -89,8 +103,8 @@ impl GroupRead<'_> {
             }
             // Print, then commit, and only then poll again: a poll may hand the partition over to another member.
             writer.flush()?;
-            if let Some(written) = written {
-                commit(member, written).await?;
+            if !reached.is_empty() {
+                commit(member, &reached).await?;
                 idle = Duration::ZERO;
                 continue;
             }
@@ -133,7 +147,7 @@ impl GroupRead<'_> {
         if found.offsets.start < end {
             writer.report_skip(&found)?;
             member.skip_unreadable();
-            commit(member, (found.partition, found.offsets.end)).await?;
+            commit(member, &[(found.partition, found.offsets.end)]).await?;
         }
         if found.offsets.end >= end {
             member.pause(found.partition)?;
@@ -154,10 +168,15 @@ impl GroupRead<'_> {
     }
 }
 
+/// Returns the position in each assigned partition.
+fn positions(member: &GroupConsumer) -> BTreeMap<PartitionId, u64> {
+    member.assignment().into_iter().filter_map(|id| Some((id, member.position(id)?))).collect()
+}
+
 /// Commits the printed records. If the group has evicted this member, for example after a long suspension, the member
 /// rejoins.
-async fn commit(member: &mut GroupConsumer, printed: (PartitionId, u64)) -> Result<(), Failure> {
-    match member.commit_offsets(&[printed]).await {
+async fn commit(member: &mut GroupConsumer, printed: &[(PartitionId, u64)]) -> Result<(), Failure> {
+    match member.commit_offsets(printed).await {
         Err(error) if matches!(error.code(), Some(ErrorCode::UnknownMember | ErrorCode::MemberFenced)) => {
             warn(
                 "this member was removed from the group because its session timed out; it is rejoining, and the most \

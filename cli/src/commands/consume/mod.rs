@@ -2,6 +2,7 @@
 
 mod ends;
 mod group;
+mod newest;
 mod range;
 mod writer;
 
@@ -13,14 +14,13 @@ use quorate::{ConsumedRecord, Consumer, Name, ServeFrom, TimeKind};
 use self::ends::Ends;
 use self::group::GroupRead;
 pub(crate) use self::range::{From, partitions};
-use self::writer::RecordWriter;
+pub(crate) use self::writer::{NULL, RecordWriter};
 use crate::args::TopicArg;
 use crate::closed_pipe;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
 use crate::moment::{self, ByArg};
-use crate::output::Format;
 
 /// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
@@ -47,6 +47,9 @@ or --follow, consume stops once the group has read all records that existed at s
 in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
 format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
 value_base64. Without --format, only values are printed, one per line.
+
+In a compacted topic, offsets have gaps, and a read from an offset in a gap starts at the next record. A tombstone is a \
+record without a value: `json` prints null, `csv` an empty cell without quotes, and %v the text of --null.
 
 `csv` prints a header row and one row per record, for spreadsheets; import it as UTF-8, with the comma as the only \
 separator. Text that would start a formula gets a leading ', and control characters and invalid UTF-8 are escaped. For \
@@ -92,12 +95,15 @@ pub(crate) struct ConsumeArgs {
     /// Output format of each record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
+    /// The text that %v prints for a tombstone [default: <null> on a terminal, otherwise nothing]
+    #[arg(long, value_name = "TEXT")]
+    null: Option<String>,
 }
 
 pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Failure> {
     let by = args.by.kind(args.from.is_time() || args.until.is_some_and(From::is_time))?;
     check_positions(&args)?;
-    let format = record_format(context.format, args.format)?;
+    let format = RecordFormat::select(context.format, args.format, RecordFormat::values())?;
     let client = context.connect().await?;
     let topic = &args.topic.topic;
     let info = context.within("fetching the topic", client.topic(topic)).await?;
@@ -116,7 +122,7 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     }
     let waits = args.until.is_none() && (args.follow || args.count.is_some());
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
-    let mut writer = RecordWriter::new(topic.to_string(), format, args.count)?;
+    let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
     writer.skips_unreadable = args.skip_unreadable;
     if let Some(group) = &args.group {
         let read = GroupRead {
@@ -182,18 +188,6 @@ fn check_positions(args: &ConsumeArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn record_format(output: Format, asked: Option<RecordFormat>) -> Result<RecordFormat, Failure> {
-    match (output, asked) {
-        (Format::Table, None) => Ok(RecordFormat::values()),
-        (Format::Table, Some(format)) => Ok(format),
-        (Format::Json, None | Some(RecordFormat::Json)) => Ok(RecordFormat::Json),
-        (Format::Json, Some(RecordFormat::Text(_) | RecordFormat::Csv)) => Err(Failure::Usage(
-            "--output json prints records as JSON and cannot be combined with another --format, omit one of them"
-                .to_owned(),
-        )),
-    }
-}
-
 /// Prints records until `--count` is reached, or indefinitely. Unless `patient` is set, fails if no record arrives
 /// within `--timeout`.
 async fn follow(
@@ -237,7 +231,12 @@ async fn read_until_end(
             consumer.pause(range.partition)?;
         }
         let Some(&waiting_for) = ends.ranges.first() else { break };
+        let position = consumer.position(waiting_for.partition);
         let records = poll(consumer, writer, &mut idle).await?;
+        // Crossing a gap is progress without records.
+        if consumer.position(waiting_for.partition) != position {
+            idle = Duration::ZERO;
+        }
         if !patient && idle >= context.timeout() {
             return Err(Failure::message(format!(
                 "no records received from partition {} for {} although it has records up to offset {}, check `quorate \
@@ -280,18 +279,4 @@ async fn poll(
         writer.report_skip(&consumer.skip_unreadable().ok_or(error)?)?;
         Ok(Vec::new())
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn json_output_is_json_records_and_nothing_else() {
-        let text = || Some(RecordFormat::values());
-        assert_eq!(record_format(Format::Json, None).ok(), Some(RecordFormat::Json));
-        assert_eq!(record_format(Format::Table, None).ok(), text());
-        assert_eq!(record_format(Format::Table, Some(RecordFormat::Json)).ok(), Some(RecordFormat::Json));
-        assert!(matches!(record_format(Format::Json, text()), Err(Failure::Usage(_))));
-    }
 }

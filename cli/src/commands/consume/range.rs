@@ -4,21 +4,16 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, DecodeLimits, OffsetQuery, Position, ReadStep, RecordReader, TopicInfo};
+use quorate::{Client, OffsetQuery, Position, TopicInfo};
 use quorate_cluster_config::TopicName;
-use quorate_views::{NewestError, ResetOffsets, newest_offsets};
 
+use super::newest;
 use crate::error::Failure;
 use crate::moment;
 use crate::output::count;
 
 /// The maximum number of concurrent offset requests.
 pub(super) const PARTITIONS_ASKED_MAX: usize = 64;
-
-/// The maximum N in `-N` if records of several partitions must be compared. It bounds the memory for their timestamps.
-const COMPARED_MAX: u64 = 1_000_000;
-/// The size of each read for that comparison.
-const READ_BYTES: usize = 1 << 20;
 
 /// A position in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +61,7 @@ impl From {
         let Self::Newest(count) = self else {
             return Ok(partitions.iter().map(|&partition| (partition, self.into())).collect());
         };
-        let offsets = newest(client, topic, partitions, count).await?;
+        let offsets = newest::find(client, topic, partitions, count).await?;
         Ok(offsets.into_iter().map(|(partition, offset)| (partition, Position::Offset(offset))).collect())
     }
 }
@@ -81,40 +76,6 @@ impl std::convert::From<From> for Position {
             From::AtTime(ms) => Self::AtTime { ms },
         }
     }
-}
-
-/// Returns the offsets at which the last `count` records of the partitions start.
-async fn newest(client: &Client, topic: &TopicInfo, partitions: &[u32], count: u64) -> Result<ResetOffsets, Failure> {
-    let ranges = ranges(client, &topic.name, partitions).await?;
-    let retained = ranges.iter().map(|range| (range.partition, range.start..range.end)).collect();
-    let read_times = async |partition, mut left: std::ops::Range<u64>| {
-        let mut times = Vec::new();
-        while !left.is_empty() {
-            let batches = client.read_raw(topic, partition, left.start, READ_BYTES).await?.raw.batches;
-            if batches.is_empty() {
-                break;
-            }
-            let mut reader = RecordReader::new(batches, left.start, DecodeLimits::of_readers());
-            while !left.is_empty() {
-                let (end, time) = match reader.read(|_| true) {
-                    ReadStep::Record { offset, record, .. } => (offset + 1, record.timestamp_ms),
-                    // They count as new, so that the read reports them.
-                    ReadStep::Undecodable(found) => (found.offsets.end.min(left.end), i64::MAX),
-                    ReadStep::Denied | ReadStep::End => break,
-                };
-                times.extend((left.start..end).map(|_| time));
-                left.start = end;
-            }
-        }
-        Ok::<_, Failure>(times)
-    };
-    newest_offsets(retained, count, COMPARED_MAX, read_times).await.map_err(|error| match error {
-        NewestError::Read(failure) => failure,
-        NewestError::TooMany => Failure::message(format!(
-            "cannot select the last {count} records across several partitions, request at most {COMPARED_MAX} or \
-             select one with --partition"
-        )),
-    })
 }
 
 /// The offsets that a partition held when the command began.

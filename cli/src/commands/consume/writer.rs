@@ -9,12 +9,16 @@ use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
 
 const BUFFER_BYTES: usize = 256 * 1024;
+/// The text for the value of a tombstone on a terminal, and among the changes of a table.
+pub(crate) const NULL: &str = "<null>";
 
 /// Writes records and counts how many are still wanted.
 #[derive(Debug)]
-pub(super) struct RecordWriter {
+pub(crate) struct RecordWriter {
     topic: String,
     format: RecordFormat,
+    /// The format of records without a value.
+    tombstone_format: RecordFormat,
     /// Records still to be written, if `--count` limits them.
     wanted: Option<u64>,
     /// True if stdout is a terminal. Files and pipes receive the records byte for byte, except as CSV.
@@ -25,13 +29,19 @@ pub(super) struct RecordWriter {
 }
 
 impl RecordWriter {
-    /// Creates a writer and writes the header of the format, if it has one.
-    pub(super) fn new(topic: String, format: RecordFormat, wanted: Option<u64>) -> Result<Self, Failure> {
+    /// Creates a writer and writes the header of the format, if it has one. `null` is the text for a missing value.
+    pub(crate) fn new(
+        topic: String,
+        format: RecordFormat,
+        null: Option<&str>,
+        wanted: Option<u64>,
+    ) -> Result<Self, Failure> {
         let out = io::stdout().lock();
         let is_terminal = out.is_terminal();
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         out.write_all(format.header()).map_err(Failure::Output)?;
-        Ok(Self { topic, format, wanted, is_terminal, skips_unreadable: false, out })
+        let tombstone_format = format.with_null(null.unwrap_or(if is_terminal { NULL } else { "" }));
+        Ok(Self { topic, format, tombstone_format, wanted, is_terminal, skips_unreadable: false, out })
     }
 
     /// Whether all wanted records are written.
@@ -39,12 +49,13 @@ impl RecordWriter {
         self.wanted == Some(0)
     }
 
-    pub(super) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
+    pub(crate) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
         let ConsumedRecord { partition, offset, ref record, .. } = *consumed;
         let view = RecordView { topic: &self.topic, partition, offset, record };
+        let format = if record.value.is_some() { &self.format } else { &self.tombstone_format };
         let written = match self.is_terminal {
-            true => self.format.write_readable(&view, &mut self.out),
-            false => self.format.write(&view, &mut self.out),
+            true => format.write_readable(&view, &mut self.out),
+            false => format.write(&view, &mut self.out),
         };
         written.map_err(Failure::Output)?;
         self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));
@@ -61,7 +72,7 @@ impl RecordWriter {
         Ok(())
     }
 
-    pub(super) fn flush(&mut self) -> Result<(), Failure> {
+    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
         self.out.flush().map_err(Failure::Output)
     }
 }

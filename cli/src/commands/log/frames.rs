@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Stdout, Write};
 
-use quorate_log_engine::InspectedFrame;
+use quorate_log_engine::{FrameKind, InspectedFrame};
 use serde::Serialize;
 
 use super::view::LogView;
@@ -76,6 +76,7 @@ impl FrameView {
             0 => "-".to_owned(),
             _ => format!("{}..{}", self.offset, self.end_offset),
         };
+        let is_copy = self.kind == kind_name(FrameKind::Survivors);
         let cells = [
             self.segment.to_string(),
             self.position.to_string(),
@@ -88,7 +89,7 @@ impl FrameView {
             or_dash(self.producer_id),
             or_dash(self.producer_epoch),
             or_dash(self.sequence),
-            [(self.rejected, "rejected"), (!self.on_chain, "off the chain")]
+            [(self.rejected, "rejected"), (is_copy, "copies of earlier records"), (!self.on_chain, "off the chain")]
                 .into_iter()
                 .filter_map(|(holds, text)| holds.then_some(text))
                 .collect::<Vec<_>>()

@@ -21,6 +21,9 @@ meantime. A torn tail left by a crash is not corruption. \"Next open\" predicts 
 assuming that the replica treats everything on stable storage as settled. Corruption before the latest checkpoint does \
 not prevent the log from opening.
 
+In a compacted partition, \"survivors\" frames hold copies of the records that compaction has kept, and \"compaction\" \
+frames record its steps. Neither takes new offsets, so the partition may have records below the offset in \"Start\".
+
 Exit code: 0 if the log is intact, 1 if it is corrupt or a replica would fail to open it. The output is complete in \
 both cases.
 

@@ -6,7 +6,8 @@ use std::path::Path;
 use bytesize::ByteSize;
 use quorate_cluster_config::ClusterId;
 use quorate_log_engine::{
-    CheckpointSummary, Damage, Inspection, NextOpen, SegmentInspection, SegmentSpan, SegmentState, SideFile, Tail,
+    CheckpointSummary, Damage, FrameKind, Inspection, NextOpen, SegmentInspection, SegmentSpan, SegmentState, SideFile,
+    Tail,
 };
 use serde::Serialize;
 
@@ -393,6 +394,13 @@ impl View for LogView {
         let mut segments = Columns::new(&headers).right(&[0, 2, 3, 4, 5, 7, 8, 9, 10, 11]);
         self.segments.iter().for_each(|segment| segments.row(segment.row()));
         let mut text = format!("{}\n\n{}", self.head(), segments.text());
+        if let Some(copies) = self.frames.get(kind_name(FrameKind::Survivors)).filter(|copies| **copies > 0) {
+            text += &format!(
+                "\n\nCompacted: the records that compaction has kept are in {}. They keep their offsets, which the \
+                 ranges above do not include.",
+                count(*copies, "survivors frame")
+            );
+        }
         if !self.leftover.is_empty() {
             text += &format!("\n\nLeftover files, deleted when the log is next opened: {}", self.leftover.join(", "));
         }

@@ -11,6 +11,8 @@ use quorate_views::Misread;
 pub(super) struct LineParser {
     /// The bytes between key and value.
     pub(super) separator: Option<Vec<u8>>,
+    /// True if each line is the key of a record without a value.
+    pub(super) is_tombstone: bool,
     /// Whether to drop a `\r` at the end of a line.
     pub(super) crlf: bool,
     /// True if the user has specified that the lines are values, whatever they look like.
@@ -47,7 +49,8 @@ impl LineParser {
         }
         let (key, value) = split_key(line, self.separator.as_deref());
         *keyed += u64::from(key.is_some());
-        Record { key, value: Some(value), headers: self.headers.clone(), timestamp_ms: now_ms() }
+        let (key, value) = if self.is_tombstone { (Some(value), None) } else { (key, Some(value)) };
+        Record { key, value, headers: self.headers.clone(), timestamp_ms: now_ms() }
     }
 
     /// Warnings about lines that were accepted but look like a mistake.
@@ -66,8 +69,9 @@ impl LineParser {
             // The last line of a file often lacks its \r\n.
             let is_all = returns == lines || returns > 1 && returns + 1 == lines;
             let which = if is_all { "the".to_owned() } else { format!("{returns} of {lines}") };
+            let part = if self.is_tombstone { "keys" } else { "values" };
             remarks.push(format!(
-                r"{which} lines end in \r\n, and \r is part of the values, use --crlf to strip it as the HTTP API does"
+                r"{which} lines end in \r\n, and \r is part of the {part}, use --crlf to strip it as the HTTP API does"
             ));
         }
         remarks
@@ -100,7 +104,14 @@ mod tests {
 
     fn shape(separator: Option<&str>) -> LineParser {
         let separator = separator.map(|separator| separator.as_bytes().to_vec());
-        LineParser { separator, crlf: false, is_explicit: false, headers: Vec::new(), seen: Seen::default() }
+        LineParser {
+            separator,
+            is_tombstone: false,
+            crlf: false,
+            is_explicit: false,
+            headers: Vec::new(),
+            seen: Seen::default(),
+        }
     }
 
     fn split(line: &'static [u8], separator: Option<&str>) -> (Option<Vec<u8>>, Vec<u8>) {

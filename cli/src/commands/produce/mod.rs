@@ -44,6 +44,9 @@ With --format json, each line is an object as printed by `quorate consume TOPIC 
 headers, timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
 headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
 
+With --tombstone, each line is a key, and its record has no value. Such a record, a tombstone, deletes the key from a \
+compacted topic. With --format json, a tombstone has \"value\":null.
+
 The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
 Compressed input is rejected with an error that suggests a command to decompress it. --raw passes all bytes through \
 unchanged.
@@ -60,6 +63,7 @@ Examples:
   echo hello | quorate produce orders
   quorate produce orders --file events.txt --key-separator : --compression zstd
   quorate produce orders --file events.tsv --key-separator '\\t'
+  echo alice | quorate produce users --tombstone
   quorate consume orders --format json | quorate produce orders-copy --format json
   quorate produce orders --header source=import --header run=7 < orders.txt")]
 pub(crate) struct ProduceArgs {
@@ -74,6 +78,9 @@ pub(crate) struct ProduceArgs {
     /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
     #[arg(long, value_name = "C", value_parser = separator())]
     key_separator: Option<Separator>,
+    /// Treat each line as a key, and delete it: append a record without a value
+    #[arg(long, conflicts_with_all = ["key_separator", "format"])]
+    tombstone: bool,
     /// Add this header to each record; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = header)]
     header: Vec<Header>,
@@ -145,11 +152,16 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
     let ProduceArgs { topic: TopicArg { topic }, key_separator: separator, crlf, header: headers, .. } = args;
-    let is_explicit = args.format.is_some() || args.raw;
+    let is_explicit = args.format.is_some() || args.raw || args.tombstone;
     let mut shape = match args.format.unwrap_or(InputFormat::Lines) {
-        InputFormat::Lines => {
-            Parser::Lines(LineParser { separator, crlf, is_explicit, headers, seen: Seen::default() })
-        }
+        InputFormat::Lines => Parser::Lines(LineParser {
+            separator,
+            is_tombstone: args.tombstone,
+            crlf,
+            is_explicit,
+            headers,
+            seen: Seen::default(),
+        }),
         InputFormat::Json => Parser::Json { partition: args.partition, headers },
     };
     let meter = Meter::start(context.format, acknowledged.progress());

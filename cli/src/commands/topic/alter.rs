@@ -4,15 +4,18 @@ use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate::topic_options::{RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
-use quorate::{Client, ClusterInfo, ConsumedRecord, Position, Tasks, TopicAlteration, TopicConfig, TopicId, TopicInfo};
+use quorate::topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate::{
+    Client, ClusterInfo, ConsumedRecord, Position, Tasks, TopicAlteration, TopicConfig, TopicId, TopicInfo,
+    TopicOptionChanges, TopicOptions,
+};
 use quorate_views::AlteredView;
 
 use super::options;
 use crate::args::{self, Limit, TopicArg};
 use crate::confirm;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 use crate::output::{View, count};
 use crate::progress::{follow, unfinished};
 
@@ -28,8 +31,13 @@ given key may then go to a different partition than earlier ones, which breaks p
 the command asks for confirmation. Replicas are added and removed one at a time while producers and consumers keep \
 running. The command waits for that to finish; if it is interrupted, the change continues in the background.
 
+The cleanup policy delete applies the retention limits, compact keeps the last record of each key, and compact,delete \
+does both. The command asks for confirmation if a new policy removes records that the old one keeps, and before it \
+adds partitions to a compacted topic.
+
 Examples:
   quorate topic alter orders --retention-time 30d --retention-size unlimited
+  quorate topic alter users --cleanup-policy compact --yes
   quorate topic alter orders --replication-factor 5
   quorate topic alter orders --config segment.ms=3600000 --reset-config max.message.bytes
   quorate topic alter orders --partitions 12 --yes")]
@@ -42,6 +50,9 @@ pub(crate) struct AlterArgs {
     /// The number of replicas of each partition
     #[arg(long, value_name = "N")]
     replication_factor: Option<u32>,
+    /// How old records are removed: by retention, by compaction, or both
+    #[arg(long, value_name = "delete|compact|compact,delete")]
+    cleanup_policy: Option<String>,
     /// How long records are retained
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
@@ -57,7 +68,7 @@ pub(crate) struct AlterArgs {
     /// Reset a topic option to its default; repeatable
     #[arg(long = "reset-config", value_name = "NAME")]
     reset_options: Vec<String>,
-    /// Do not ask for confirmation; required to add partitions if records have keys and stdin is not a terminal
+    /// Do not ask for confirmation; required if the command would ask and stdin is not a terminal
     #[arg(long)]
     yes: bool,
     /// How long to wait for replicas to be added; 0s to return immediately
@@ -66,12 +77,16 @@ pub(crate) struct AlterArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failure> {
-    let alteration = args.alteration()?;
+    let changes = args.option_changes()?;
+    let alteration = args.alteration(&changes)?;
     let client = context.connect().await?;
     let name = &args.topic.topic;
     let before = context.within("looking up the topic", client.topic(name)).await?;
+    let options = context.within("looking up the topic", client.topic_options(&before)).await?;
+    let risks = args.compaction_risks(&before, &options, &changes);
+    let had_no_retention = !options.has_retention();
     let more = args.partitions.filter(|partitions| *partitions > before.config.partitions);
-    if let Some(partitions) = more.filter(|_| !args.yes)
+    if let Some(partitions) = more.filter(|_| !args.yes && risks.is_empty())
         && context.within("looking for keys", has_keys(&client, &before)).await?
     {
         let question = format!(
@@ -80,6 +95,10 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
             before.config.partitions
         );
         confirm::ask(&question, &format!("topic {name} was not altered"))?;
+    }
+    risks.iter().for_each(|risk| warn(risk));
+    if !args.yes && !risks.is_empty() {
+        confirm::ask(&format!("Alter topic {name}?"), &format!("topic {name} was not altered"))?;
     }
     let context = context.renewed();
     context.within("altering the topic", client.alter_topic(name, &alteration)).await?;
@@ -91,6 +110,15 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     let options = context.renewed().within("looking up the topic", client.topic_options(&after)).await?;
     let altered = AlteredView::with_options(&after, &options, done);
     options::warn_of_size_limit(name, altered.warning.as_ref());
+    if had_no_retention && options.has_retention() && !options::sets_limit(&after.config, &changes, true, true) {
+        warn(&format!(
+            "retention applies to all keys of topic {name}, but it has no limits, so nothing is deleted; set one with \
+             --retention-time or --retention-size"
+        ));
+    }
+    let sets_limit =
+        options::sets_limit(&after.config, &changes, args.retention_time.is_some(), args.retention_size.is_some());
+    options::warn_of_unused(name, &options, &changes, sets_limit);
     context.show(&altered)
 }
 
@@ -145,14 +173,54 @@ async fn has_keys(client: &Client, topic: &TopicInfo) -> Result<bool, quorate::E
 }
 
 impl AlterArgs {
-    fn alteration(&self) -> Result<TopicAlteration, Failure> {
+    fn option_changes(&self) -> Result<TopicOptionChanges, Failure> {
         let flags = [
             (RETENTION_MS, "--retention-time", self.retention_time.is_some()),
             (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
             (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
+            (CLEANUP_POLICY, "--cleanup-policy", self.cleanup_policy.is_some()),
         ];
         let changes = options::changes(&self.options, &self.reset_options, flags)?;
-        let mut alteration = TopicAlteration::default().options(&changes);
+        let Some(policy) = &self.cleanup_policy else { return Ok(changes) };
+        changes.set(CLEANUP_POLICY, policy).checked().map_err(|error| Failure::Usage(error.to_string()))
+    }
+
+    /// Describes how the change of a topic that is or becomes compacted removes records or moves keys.
+    fn compaction_risks(&self, topic: &TopicInfo, before: &TopicOptions, changes: &TopicOptionChanges) -> Vec<String> {
+        let (name, mut config, mut after) = (&topic.name, topic.config.clone(), before.clone());
+        // The cluster reports invalid combinations.
+        let _ = after.apply(changes, &mut config);
+        let mut risks = Vec::new();
+        if after.is_compacted() && !before.is_compacted() {
+            risks.push(format!(
+                "compaction permanently removes all records of topic {name} except the last of each key, and new \
+                 records without a key are rejected"
+            ));
+        }
+        let time = self.retention_time.map_or(config.retention_time, |Limit(time)| time);
+        let size = self.retention_size.map_or(config.retention_bytes.map(ByteSize), |Limit(size)| size);
+        let time = time.map(|time| format!("older than {}", humantime::format_duration(time)));
+        let limits: Vec<_> = time.into_iter().chain(size.map(|size| format!("beyond {size} per partition"))).collect();
+        if after.has_retention() && !before.has_retention() && !limits.is_empty() {
+            risks.push(format!(
+                "retention applies to all keys of topic {name}: it deletes records {}, even the last record of a key",
+                limits.join(" or ")
+            ));
+        }
+        if let Some(partitions) = self.partitions.filter(|partitions| *partitions > config.partitions)
+            && (before.is_compacted() || after.is_compacted())
+        {
+            risks.push(format!(
+                "with {partitions} partitions instead of {}, keys of topic {name} move to other partitions; their \
+                 earlier records stay in the old partition, where neither a new record nor a tombstone removes them",
+                config.partitions
+            ));
+        }
+        risks
+    }
+
+    fn alteration(&self, changes: &TopicOptionChanges) -> Result<TopicAlteration, Failure> {
+        let mut alteration = TopicAlteration::default().options(changes);
         if let Some(size) = self.segment_size {
             let config = TopicConfig { segment_bytes: size.as_u64(), ..TopicConfig::default() };
             config.validate().map_err(|error| Failure::Usage(error.to_string()))?;
@@ -184,6 +252,10 @@ impl View for AlteredView {
         let partitions = count(self.partitions.into(), "partition");
         let replicas = count(self.replication_factor.into(), "replica");
         let on_the_way = if self.done { "" } else { "; reassignment in progress, see `quorate cluster tasks`" };
-        format!("topic {} has {partitions} with {replicas} each{on_the_way}", self.name)
+        format!(
+            "topic {} has {partitions} with {replicas} each{}{on_the_way}",
+            self.name,
+            options::policy_suffix(&self.options)
+        )
     }
 }

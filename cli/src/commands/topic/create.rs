@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate::topic_options::{RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate::topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
 use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits};
 use quorate_views::CreatedView;
 
@@ -22,8 +22,14 @@ Records are deleted once they are older than --retention-time, measured from whe
 records are also deleted while a partition is larger than --retention-size. Only whole segments are deleted, and never \
 the active one, so a partition may exceed these limits; smaller segments make retention more precise.
 
+With --compact, the topic keeps the last record of each key indefinitely, and rejects records without a key. If a \
+retention limit is also given, the cleanup policy is compact,delete: that limit deletes old records even if they are \
+the last of their key. A limit that is not given is unlimited.
+
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
+  quorate topic create users --compact
+  quorate topic create sessions --compact --retention-time 30d
   quorate topic create audit --retention-time unlimited --retention-size 500GiB
   quorate topic create metrics --retention-time 36h --retention-size unlimited --segment-size 64MiB
   quorate topic create clicks --config max.message.bytes=65536 --config message.timestamp.type=LogAppendTime")]
@@ -36,13 +42,16 @@ pub(crate) struct CreateArgs {
     /// The number of replicas of each partition; 3 tolerates the loss of one node, 5 of two
     #[arg(long, value_name = "N", default_value_t = limits::REPLICATION_FACTOR_DEFAULT)]
     replication_factor: u32,
+    /// Keep the last record of each key, and remove older ones
+    #[arg(long)]
+    compact: bool,
     /// The size at which a new segment file is started [default: 256MiB]
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
     segment_size: Option<ByteSize>,
-    /// How long records are retained [default: 7d]
+    /// How long records are retained [default: 7d; with --compact: unlimited]
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
-    /// How much data each replica of a partition retains [default: 10GiB]
+    /// How much data each replica of a partition retains [default: 10GiB; with --compact: unlimited]
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
     /// Set a topic option, named like the topic config in Kafka; repeatable
@@ -53,9 +62,14 @@ pub(crate) struct CreateArgs {
 pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failure> {
     let config = args.config();
     config.validate().map_err(|error| Failure::Usage(format!("cannot create topic {}, {error}", args.topic.topic)))?;
-    let changes = args.option_changes()?;
+    let mut changes = args.option_changes()?;
     let mut options = TopicOptions::default();
     options.apply(&changes, &mut config.clone()).map_err(|error| Failure::Usage(error.to_string()))?;
+    // A compacted topic loses a size limit that equals the default, unless it is set as an option.
+    if let Some(Limit(Some(size))) = args.retention_size.filter(|_| options.is_compacted()) {
+        changes = changes.set(RETENTION_BYTES, size.as_u64());
+        options.record(RETENTION_BYTES, &config);
+    }
     if config.replication_factor == 2 {
         warn(
             "a replication factor of 2 tolerates no failure: \
@@ -64,7 +78,11 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     }
     let client = context.connect().await?;
     let name = args.topic.topic;
-    let info = context.within("creating the topic", client.create_topic_with_options(&name, config, changes)).await?;
+    let creating = client.create_topic_with_options(&name, config, changes.clone());
+    let info = context.within("creating the topic", creating).await?;
+    let sets_limit =
+        options::sets_limit(&info.config, &changes, args.retention_time.is_some(), args.retention_size.is_some());
+    options::warn_of_unused(&name, &options, &changes, sets_limit);
     let mut created = CreatedView::with_options(&info, &options);
     created.warning.take_if(|_| args.retention_size.is_some());
     options::warn_of_size_limit(&name, created.warning.as_ref());
@@ -82,7 +100,9 @@ impl CreateArgs {
             partitions: self.partitions,
             replication_factor: self.replication_factor,
             segment_bytes: self.segment_size.map_or(default.segment_bytes, |size| size.as_u64()),
-            retention_time: self.retention_time.map_or(default.retention_time, |Limit(time)| time),
+            retention_time: self
+                .retention_time
+                .map_or(default.retention_time.filter(|_| !self.compact), |Limit(time)| time),
             retention_bytes: self
                 .retention_size
                 .map_or(default.retention_bytes, |Limit(size)| size.map(|size| size.as_u64())),
@@ -94,8 +114,15 @@ impl CreateArgs {
             (RETENTION_MS, "--retention-time", self.retention_time.is_some()),
             (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
             (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
+            (CLEANUP_POLICY, "--compact", self.compact),
         ];
-        options::changes(&self.options, &[], flags)
+        let changes = options::changes(&self.options, &[], flags)?;
+        if !self.compact {
+            return Ok(changes);
+        }
+        let has_flag = self.retention_time.is_some() || self.retention_size.is_some();
+        let has_retention = has_flag || changes.names(RETENTION_MS) || changes.names(RETENTION_BYTES);
+        Ok(changes.set(CLEANUP_POLICY, if has_retention { "compact,delete" } else { "compact" }))
     }
 }
 
@@ -103,7 +130,11 @@ impl View for CreatedView {
     fn text(&self) -> String {
         let partitions = count(self.partitions.into(), "partition");
         let replicas = count(self.replication_factor.into(), "replica");
-        format!("created topic {} with {partitions} and {replicas} per partition", self.name)
+        format!(
+            "created topic {} with {partitions} and {replicas} per partition{}",
+            self.name,
+            options::policy_suffix(&self.options)
+        )
     }
 }
 

@@ -4,19 +4,28 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate_views::{RecoveryView, ReplicaState, ReplicaView, TopicView};
+use quorate::{Client, TopicInfo};
+use quorate_views::{CompactionView, RecoveryView, ReplicaState, ReplicaView, TopicView};
+use serde::Serialize;
 
 use super::options;
 use crate::args::{TopicArg, UNLIMITED};
 use crate::context::Context;
-use crate::error::Failure;
-use crate::output::{Columns, View, fields, nodes, or_dash, time};
+use crate::error::{Failure, warn};
+use crate::output::{Columns, View, count, fields, nodes, or_dash, time};
+
+/// The time to wait for the state of compaction if a partition is known to have no leader.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Prints one line per replica: its role, whether it has all committed records, its log start offset, its log end offset \
 on stable storage, its lag in records behind the high watermark, and its log size on disk. The values are those last \
 reported by the nodes, up to one second old. During writes, an in-sync replica may show a small lag.
+
+For a compacted topic, a second table has one line per partition: the offset below which each key occurs only once, \
+the size of the later, dirty records and their share of the partition, whether a compaction pass is due, overdue or \
+running, the end of the last pass, and the reason if a pass has failed.
 
 Examples:
   quorate topic describe orders
@@ -30,13 +39,75 @@ pub(crate) struct DescribeArgs {
     all_configs: bool,
 }
 
+#[derive(Serialize)]
+struct DescribedView {
+    #[serde(flatten)]
+    topic: TopicView,
+    cleanup_policy: String,
+    /// Present for a compacted topic. It lacks the partitions whose leader does not respond.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compaction: Option<Vec<CompactionView>>,
+    #[serde(skip)]
+    has_retention: bool,
+}
+
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     let info = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
     let options = context.within("fetching the topic", client.topic_options(&info)).await?;
     let view = TopicView::with_options(&info, &options, args.all_configs);
     options::warn_of_size_limit(&info.name, view.warning.as_ref());
-    context.show(&view)
+    let mut compaction = None;
+    if options.is_compacted() {
+        // The rest of the description is needed most when partitions are unavailable.
+        let states = compaction_states(&context.renewed(), client, &info).await;
+        compaction = Some(states.inspect_err(|failure| warn(&failure.to_string())).unwrap_or_default());
+    }
+    let (cleanup_policy, has_retention) = (options::policy(&options).to_owned(), options.has_retention());
+    context.show(&DescribedView { topic: view, cleanup_policy, compaction, has_retention })
+}
+
+async fn compaction_states(
+    context: &Context,
+    mut client: Client,
+    info: &TopicInfo,
+) -> Result<Vec<CompactionView>, Failure> {
+    if info.partitions.iter().any(|partition| partition.leader.is_none()) {
+        client = context.with_timeout_max(LEADERLESS_TIMEOUT).connect().await?;
+    }
+    let states = context.within("fetching the state of compaction", client.compaction(&info.name)).await?;
+    let errors: Vec<_> = states.iter().filter_map(|(_, state)| state.as_ref().err()).collect();
+    if let Some(error) = errors.first() {
+        warn(&format!("the state of compaction is unknown in {}: {error}", count(errors.len() as u64, "partition")));
+    }
+    Ok(states
+        .iter()
+        .filter_map(|(partition, state)| Some(CompactionView::new(*partition, state.as_ref().ok()?)))
+        .collect())
+}
+
+fn compaction_table(views: &[CompactionView]) -> String {
+    let headers = ["PARTITION", "CLEAN TO", "DIRTY SIZE", "DIRTY RATIO", "COMPACTION", "LAST PASS", "FAILURE"];
+    let mut columns = Columns::new(&headers).right(&[0, 1, 2, 3]);
+    for view in views {
+        let running = view.pass.map(|pass| format!("running {}%", pass.read_bytes * 100 / pass.total_bytes.max(1)));
+        let state = match (running, view.is_overdue) {
+            (Some(running), true) => format!("{running}, overdue"),
+            (Some(running), false) => running,
+            (None, true) => "overdue".to_owned(),
+            (None, false) => if view.is_due { "due" } else { "idle" }.to_owned(),
+        };
+        columns.row([
+            view.partition.to_string(),
+            view.clean_to.to_string(),
+            ByteSize(view.dirty_bytes).to_string(),
+            format!("{:.2}", view.dirty_ratio),
+            state,
+            or_dash(view.last_pass_ms.map(time)),
+            view.failure.clone().unwrap_or_default(),
+        ]);
+    }
+    columns.text()
 }
 
 /// Returns the table of the options that are set, or of all options if the view has them.
@@ -74,23 +145,30 @@ fn known(replica: &ReplicaView, number: impl ToString) -> String {
     or_dash((replica.state != ReplicaState::Unknown).then_some(number))
 }
 
-fn limit(bound: Option<u64>, show: impl Fn(u64) -> String) -> String {
-    bound.map_or_else(|| UNLIMITED.to_owned(), show)
+impl DescribedView {
+    fn limit(&self, bound: Option<u64>, show: impl Fn(u64) -> String) -> String {
+        let unused = if self.has_retention { "" } else { " (not applied: the cleanup policy lacks delete)" };
+        bound.map_or_else(|| UNLIMITED.to_owned(), |bound| show(bound) + unused)
+    }
 }
 
-impl View for TopicView {
+impl View for DescribedView {
     fn text(&self) -> String {
+        let topic = &self.topic;
         let head = fields([
-            ("Topic", self.name.clone()),
-            ("ID", self.id.to_string()),
-            ("Partitions", self.partition_count.to_string()),
-            ("Replication factor", self.replication_factor.to_string()),
-            ("Segment size", ByteSize(self.segment_bytes).to_string()),
+            ("Topic", topic.name.clone()),
+            ("ID", topic.id.to_string()),
+            ("Partitions", topic.partition_count.to_string()),
+            ("Replication factor", topic.replication_factor.to_string()),
+            ("Segment size", ByteSize(topic.segment_bytes).to_string()),
+            ("Cleanup policy", options::policy_text(&self.cleanup_policy)),
             (
                 "Retention time",
-                limit(self.retention_time_ms, |ms| humantime::format_duration(Duration::from_millis(ms)).to_string()),
+                self.limit(topic.retention_time_ms, |ms| {
+                    humantime::format_duration(Duration::from_millis(ms)).to_string()
+                }),
             ),
-            ("Retention size", limit(self.retention_bytes, |bytes| ByteSize(bytes).to_string())),
+            ("Retention size", self.limit(topic.retention_bytes, |bytes| ByteSize(bytes).to_string())),
         ]);
         let headers = [
             "PARTITION",
@@ -108,7 +186,7 @@ impl View for TopicView {
             "FAILURE",
         ];
         let mut columns = Columns::new(&headers).right(&[0, 1, 2, 3, 4, 5, 8, 9, 10, 11]);
-        for partition in &self.partitions {
+        for partition in &topic.partitions {
             for (position, replica) in partition.replicas.iter().enumerate() {
                 // Values of the partition appear only in its first row.
                 let of_partition = |text: String| if position == 0 { text } else { String::new() };
@@ -129,15 +207,16 @@ impl View for TopicView {
                 ]);
             }
         }
-        let recoveries: Vec<String> = self.recoveries.iter().map(recovery).collect();
-        let parts = [head, option_table(self), columns.text(), recoveries.join("\n")];
+        let recoveries: Vec<String> = topic.recoveries.iter().map(recovery).collect();
+        let compaction = self.compaction.as_deref().map(compaction_table).unwrap_or_default();
+        let parts = [head, option_table(topic), columns.text(), compaction, recoveries.join("\n")];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate::{NodeId, PartitionInfo, ReplicaId, ReplicaInfo, ReplicaRole};
+    use quorate::{CompactionInfo, NodeId, PartitionInfo, PassProgress, ReplicaId, ReplicaInfo, ReplicaRole};
 
     use super::*;
 
@@ -147,6 +226,21 @@ mod tests {
         let partition =
             PartitionInfo { index: 0, leader: None, leader_epoch: 0, high_watermark: 9, replicas: Vec::new() };
         ReplicaView::new(&partition, &replica)
+    }
+
+    #[test]
+    fn a_pass_is_shown_with_its_progress_and_its_failure() {
+        let info = CompactionInfo {
+            clean_bytes: 1,
+            dirty_bytes: 3,
+            last_pass_ms: Some(0),
+            pass: Some(PassProgress { read_bytes: 1, total_bytes: 4 }),
+            is_overdue: true,
+            failure: Some("disk\nfull".to_owned()),
+            ..CompactionInfo::default()
+        };
+        let table = compaction_table(&[CompactionView::new(0, &info)]);
+        assert!(table.ends_with("0.75  running 25%, overdue  1970-01-01T00:00:00Z  disk\\nfull"), "{table}");
     }
 
     #[test]

@@ -2,12 +2,18 @@
 
 use bytesize::ByteSize;
 use clap::Args;
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::ErrorCode;
 use quorate_views::TopicSummaryView;
 use serde::Serialize;
 
+use super::options;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::{Columns, View};
+
+/// The maximum number of concurrent requests for options.
+const TOPICS_ASKED_MAX: usize = 64;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quorate topic list --output json | jq -r '.[].name'")]
@@ -20,27 +26,45 @@ pub(crate) struct ListArgs {
 #[derive(Serialize)]
 #[serde(transparent)]
 struct TopicsView {
-    topics: Vec<TopicSummaryView>,
+    topics: Vec<ListedView>,
+}
+
+#[derive(Serialize)]
+struct ListedView {
+    #[serde(flatten)]
+    topic: TopicSummaryView,
+    cleanup_policy: String,
 }
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     let topics = context.within("fetching the topics", client.topics()).await?;
     let shown = topics.iter().filter(|topic| args.all || !topic.name.is_system());
-    context.show(&TopicsView { topics: shown.map(TopicSummaryView::new).collect() })
+    let listed = stream::iter(shown).map(async |topic| match client.topic_options(topic).await {
+        Ok(options) => {
+            let cleanup_policy = options::policy(&options).to_owned();
+            Ok(Some(ListedView { topic: TopicSummaryView::new(topic), cleanup_policy }))
+        }
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
+        Err(error) => Err(error),
+    });
+    let listed = listed.buffered(TOPICS_ASKED_MAX).try_collect::<Vec<_>>();
+    let topics = context.within("fetching the topics", listed).await?.into_iter().flatten().collect();
+    context.show(&TopicsView { topics })
 }
 
 impl View for TopicsView {
     fn text(&self) -> String {
-        let headers = ["TOPIC", "PARTITIONS", "REPLICATION", "SEGMENT", "LEADERLESS"];
+        let headers = ["TOPIC", "PARTITIONS", "REPLICATION", "SEGMENT", "LEADERLESS", "POLICY"];
         let mut columns = Columns::new(&headers).right(&[1, 2, 3, 4]);
-        for topic in &self.topics {
+        for ListedView { topic, cleanup_policy } in &self.topics {
             columns.row([
                 topic.name.clone(),
                 topic.partitions.to_string(),
                 topic.replication_factor.to_string(),
                 ByteSize(topic.segment_bytes).to_string(),
                 topic.leaderless_partitions.to_string(),
+                options::policy_text(cleanup_policy),
             ]);
         }
         columns.text()

@@ -1,6 +1,7 @@
 //! `quorate topic …`
 
 mod alter;
+mod compact;
 mod create;
 mod delete;
 mod describe;
@@ -24,6 +25,8 @@ pub(crate) enum TopicCommand {
     List(list::ListArgs),
     /// Show a topic's partitions and replicas
     Describe(describe::DescribeArgs),
+    /// Compact a topic now, for example to erase deleted values
+    Compact(compact::CompactArgs),
     /// Delete the oldest records of a partition
     Trim(trim::TrimArgs),
     /// Recover partitions that have permanently lost their quorum; causes data loss
@@ -38,6 +41,7 @@ pub(crate) async fn run(context: &Context, command: TopicCommand) -> Result<(), 
         TopicCommand::Alter(args) => alter::run(context, args).await,
         TopicCommand::List(args) => list::run(context, args).await,
         TopicCommand::Describe(args) => describe::run(context, args).await,
+        TopicCommand::Compact(args) => compact::run(context, args).await,
         TopicCommand::Trim(args) => trim::run(context, args).await,
         TopicCommand::Recover(args) => recover::run(context, args).await,
         TopicCommand::Delete(args) => delete::run(context, args).await,

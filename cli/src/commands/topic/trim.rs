@@ -92,7 +92,11 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
     }
     if !yes && before > first {
         let records = count(before - first, "record");
-        let question = format!("Delete {records} before offset {before} of partition {partition} of topic {topic}?");
+        let info = context.within("fetching the topic", client.topic(&topic)).await?;
+        let has_gaps = context.within("fetching the topic", client.topic_options(&info)).await?.is_compacted();
+        let up_to = if has_gaps { "up to " } else { "" };
+        let question =
+            format!("Delete {up_to}{records} before offset {before} of partition {partition} of topic {topic}?");
         confirm::ask(&question, &not_done)?;
     }
     let context = context.renewed();
