@@ -89,8 +89,9 @@ impl PartitionReplica {
                 frames.iter().filter(|frame| is_late_enough(frame.leader_time_ms)).find_map(|frame| frame.stamp);
             match (found, frames.last()) {
                 (Some(stamp), _) => return Ok(Some(stamp.base_offset.max(committed.first_original()))),
-                (None, Some(last)) if last.index + 1 < committed.end_index => start = ReadStart::Index(last.index + 1),
-                _ => return Ok(None),
+                // By offset, so that the copies of compaction before the next batch are not read.
+                (None, Some(last)) => start = ReadStart::Offset(last.next_offset),
+                (None, None) => return Ok(None),
             }
         }
     }

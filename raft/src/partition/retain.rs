@@ -62,9 +62,7 @@ impl PartitionReplica {
             return Ok(None);
         }
         if has_runs {
-            let Ok(before) = self.retained_in_runs(&committed, &segments, retention, time).await else {
-                return Ok(None);
-            };
+            let before = self.retained_in_runs(&committed, &segments, retention, time).await;
             if before > log_start_offset {
                 return self.trim(before).await.map(Some);
             }

@@ -90,13 +90,13 @@ impl Topic {
         self.replica().compact(&self.policy, SEGMENT_BYTES, &self.limits).await
     }
 
-    /// Requests a pass and runs it. Returns the log index of the request.
+    /// Requests a pass and runs it. Returns the log index before which all entries are obsolete.
     async fn force(&self) -> u64 {
         let (index, _) = self.replica().request_compaction().await.unwrap();
         while self.replica().compaction_status().served_index < index {
             assert_eq!(self.pass().await.unwrap().unwrap().reason, PassReason::Requested);
         }
-        index
+        self.replica().compaction_status().purge_index
     }
 
     fn wait(&self, ms: i64) {
@@ -296,7 +296,7 @@ async fn a_new_leader_serves_a_request_whose_pass_was_interrupted() {
         topic.restart_all().await;
         topic.limits.pace = CatchUp::new(0);
         assert_eq!(topic.pass().await.unwrap().unwrap().reason, PassReason::Requested);
-        topic.expect(index, &topic.latest(true)).await;
+        topic.expect(topic.replica().compaction_status().purge_index, &topic.latest(true)).await;
     }
 }
 

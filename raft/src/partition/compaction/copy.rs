@@ -17,7 +17,7 @@ use super::{
 use crate::replica::ProposalResult;
 
 /// The size of a `Survivors` entry. Four fit into a default fetch, and into a request to a follower.
-const ENTRY_BYTES_MAX: usize = 255 << 10;
+pub(super) const ENTRY_BYTES_MAX: usize = 255 << 10;
 /// The entries that a pass has in flight. More would delay the appends of producers.
 const IN_FLIGHT_MAX: usize = 4;
 
@@ -30,7 +30,7 @@ struct Packer {
     record_count: u64,
     /// The number of the next record in the current [`Dead`].
     position: u64,
-    /// The first offset of a batch that has marked records and cannot be rewritten.
+    /// The last offset of the first batch that has marked records and cannot be rewritten.
     kept_whole_at: Option<u64>,
 }
 
@@ -59,7 +59,7 @@ impl Packer {
         match rewritten {
             Some(batches) => batches.iter().for_each(|batch| self.pack(batch)),
             None => {
-                self.kept_whole_at.get_or_insert(batch.first_offset());
+                self.kept_whole_at.get_or_insert(batch.next_offset() - 1);
                 self.pack(batch);
             }
         }

@@ -39,7 +39,7 @@ pub(super) struct KeyMap {
 impl KeyMap {
     /// Creates a map of at most `bytes_max` bytes, for at most `record_count` records.
     pub(super) fn new(bytes_max: usize, record_count: u64) -> Self {
-        let wanted = usize::try_from(record_count).unwrap_or(usize::MAX).saturating_add(1);
+        let wanted = usize::try_from(record_count).unwrap_or(usize::MAX).saturating_mul(2);
         let slots_max = (bytes_max / size_of::<Slot>()).min(wanted).max(SLOTS_MIN);
         let (slots, sort_at) = (Vec::with_capacity(slots_max), slots_max.min(FIRST_SLOTS));
         Self { hasher: RandomState::new(), slots, slots_max, sort_at, from: [0; 2], to: None }

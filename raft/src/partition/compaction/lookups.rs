@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use quorate_log_engine::{RecordTime, TimedRecord, record_timestamps};
 
 use super::{
+    copy::ENTRY_BYTES_MAX,
     state::{Contents, Row, Run},
     survivors::StoredBatch,
 };
@@ -21,9 +22,6 @@ pub(in crate::partition) struct TimeBoundary {
     /// The first offset of the first batch that matches.
     pub(in crate::partition) found: Option<u64>,
 }
-
-/// More than the size of any `Survivors` entry with more than one batch.
-const ENTRY_BYTES: usize = 256 << 10;
 
 impl PartitionReplica {
     /// Finds the first batch in the runs, from `offset` on, whose leader time is late enough.
@@ -97,7 +95,7 @@ impl PartitionReplica {
 
     /// Reads the batches of one entry from `offset` on, which must not be below the end of the previous one.
     async fn read_row(&self, run: &Run, row: &Row, offset: u64) -> Result<Vec<StoredBatch>, FetchError> {
-        let mut batches = self.read_run(run, offset, ENTRY_BYTES).await?;
+        let mut batches = self.read_run(run, offset, ENTRY_BYTES_MAX).await?;
         batches.retain(|batch| batch.index == row.index);
         Ok(batches)
     }

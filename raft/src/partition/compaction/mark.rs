@@ -89,7 +89,7 @@ impl Marker {
             position += 1;
         });
         if read.is_err() {
-            findings.undecodable_at = Some(findings.undecodable_at.unwrap_or(u64::MAX).min(batch.first_offset()));
+            findings.undecodable_at = Some(findings.undecodable_at.unwrap_or(u64::MAX).min(batch.next_offset() - 1));
         }
     }
 

@@ -11,10 +11,11 @@ use quorate_log_engine::FrameKind;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
+    copy::ENTRY_BYTES_MAX,
     mark::{Findings, Rules},
     plan::{Facts, PassReason, Plan},
     sizes::Sizes,
-    state::{Complete, Run, Step},
+    state::{Complete, Run, Served, Step},
 };
 use crate::{
     catch_up::CatchUp,
@@ -36,6 +37,8 @@ const RUNS_USUAL_MAX: u64 = 1024;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for followers before a step, and the time after which one counts as unreachable.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest time for which a follower postpones a pass. One whose disk is full catches up only after the pass.
+const POSTPONED_MAX: Duration = Duration::from_secs(600);
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The resources of one pass.
@@ -221,20 +224,20 @@ impl PartitionReplica {
         let (Some(plan), committed, sizes) = self.plan(policy).await? else { return Ok(None) };
         let (compaction, start) = (&committed.compaction, committed.log_start_offset);
         let first_original = committed.first_original();
-        // Each original record needs a bit. A further pass takes the records beyond those.
+        // Each original record needs a bit. Those beyond the limit are only copied, and the next pass compacts them.
         let clean_to = plan.clean_to.min(first_original + limits.run_records());
-        let is_whole = clean_to == plan.clean_to;
-        let originals = first_original..if is_whole { plan.copy_to } else { clean_to };
         let dirty_from = compaction.clean_to().max(start);
         #[cfg(feature = "planted-bugs")]
         let dirty_from = if PlantedBug::CleanAfterPartialPass.is_planted() { first_original } else { dirty_from };
         let expired_to = |now_ms| compaction.expired_to(ms(policy.delete_retention), now_ms);
+        let undecodable_at =
+            compaction.last_pass.and_then(|pass| pass.undecodable_at).filter(|offset| *offset >= start);
         let rules = Rules {
             dirty: dirty_from..clean_to,
             expired_to: self.clock.agreed().map_or(0, |time| expired_to(time.now_ms)),
-            keeps_tombstones_from: compaction.last_pass.and_then(|pass| pass.undecodable_at).unwrap_or(u64::MAX),
+            keeps_tombstones_from: undecodable_at.unwrap_or(u64::MAX),
         };
-        let copied_bytes = sizes.bytes(0..first_original.max(originals.end));
+        let copied_bytes = sizes.bytes(0..if plan.seals { u64::MAX } else { first_original.max(plan.clean_to) });
         let run_bytes =
             RUN_BYTES.min(segment_bytes / 4).min(limits.memory_bytes as u64).max(copied_bytes / RUNS_USUAL_MAX);
         let mut pass = Pass {
@@ -244,7 +247,7 @@ impl PartitionReplica {
             generation: compaction.generation,
             run_bytes: usize::try_from(run_bytes).unwrap_or(usize::MAX),
             rules,
-            findings: Findings::default(),
+            findings: Findings { has_tombstones: false, undecodable_at },
             summary: PassSummary {
                 reason: plan.reason,
                 clean_to,
@@ -255,26 +258,27 @@ impl PartitionReplica {
             },
             awaited_index: committed.end_index,
         };
-        if !pass.wait_for_followers().await? && plan.reason > PassReason::MaxLag {
+        let due_since = self.cleaner.lock().due_since;
+        let has_waited =
+            due_since.is_some_and(|since| self.clock.instant().saturating_duration_since(since) > POSTPONED_MAX);
+        if plan.reason > PassReason::MaxLag && !has_waited && !pass.wait_for_followers().await? {
             return Err(PassError::Postponed);
         }
         self.cleaner.lock().progress = Some((0, sizes.bytes(0..clean_to) + copied_bytes));
-        let mut originals = originals;
-        if plan.seals {
-            // The batches up to the seal are copied too, or they would keep their segment.
-            let (_, end_offset) = pass.commit(&Step::Seal).await?;
-            originals.end = if originals.end == committed.high_watermark { end_offset } else { originals.end };
-        }
-        pass.copy_all(originals, compaction.runs_from(start)).await?;
+        let sealed_at = pass.copy_all(first_original..plan.clean_to, plan.seals, compaction.runs_from(start)).await?;
+        let served = compaction.pending.zip(sealed_at).filter(|_| clean_to == plan.clean_to);
+        let agreed = self.clock.agreed();
         let Findings { has_tombstones, undecodable_at } = pass.findings;
         let complete = Complete {
             generation: pass.generation,
             clean_to,
-            time_ms: self.now_ms(),
-            began_at: if is_whole { committed.high_watermark } else { 0 },
+            time_ms: agreed.map_or(self.now_ms(), |time| time.now_ms),
+            is_time_agreed: agreed.is_some(),
+            expired_to: pass.rules.expired_to,
+            began_at: committed.high_watermark,
             has_tombstones,
             undecodable_at,
-            served: compaction.pending.filter(|_| is_whole).map(|request| request.index),
+            served: served.map(|(request, purge_index)| Served { index: request.index, purge_index }),
         };
         pass.commit(&Step::Complete(complete)).await?;
         Ok(Some(pass.summary))
@@ -303,8 +307,14 @@ fn first_index(runs: &[Run]) -> u64 {
 
 impl Pass<'_> {
     /// Copies the original batches and all runs, the oldest entries first. The log can then be purged after each step,
-    /// so a pass needs little disk space.
-    async fn copy_all(&mut self, mut originals: Range<u64>, runs: &[Run]) -> Result<(), PassError> {
+    /// so a pass needs little disk space. Returns the log index of the `Seal`, if `seals` asks for one.
+    async fn copy_all(
+        &mut self,
+        mut originals: Range<u64>,
+        seals: bool,
+        runs: &[Run],
+    ) -> Result<Option<u64>, PassError> {
+        let mut sealed_at = None;
         let records_max = self.limits.run_records();
         let mut merged = split(runs, |run| (run.bytes, run.record_count), (self.run_bytes as u64, records_max));
         merged.sort_by_key(|runs| first_index(runs));
@@ -316,6 +326,12 @@ impl Pass<'_> {
             let runs: Vec<&Run> = group.iter().copied().flatten().collect();
             let marked = originals.start..originals.end.min(self.rules.dirty.end);
             let (of_originals, of_runs) = self.mark(marked, &runs).await?;
+            // As late as possible: a pass that keeps failing must not leave a segment behind each time.
+            if seals && sealed_at.is_none() {
+                self.reserve_space(ENTRY_BYTES_MAX as u64)?;
+                let (index, end_offset) = self.commit(&Step::Seal).await?;
+                (sealed_at, originals.end) = (Some(index), end_offset);
+            }
             let (of_originals, mut of_runs) = (Arc::new(of_originals), of_runs.into_iter());
             for runs in group.iter().map(Some).chain([None]) {
                 let before = runs.map_or(u64::MAX, |runs| first_index(runs));
@@ -328,7 +344,7 @@ impl Pass<'_> {
             }
             next_group = groups.next();
         }
-        Ok(())
+        Ok(sealed_at)
     }
 
     /// Skips trimmed offsets, and returns true if the first remaining one is in an entry before `index`.

@@ -45,10 +45,8 @@ pub(super) struct Plan {
     pub(super) reason: PassReason,
     /// The offset below which each key occurs at most once after the pass.
     pub(super) clean_to: u64,
-    /// The offset up to which original batches are copied. Those from `clean_to` on lose nothing: they are copied so
-    /// that their segments can be purged.
-    pub(super) copy_to: u64,
-    /// True if the pass begins by sealing the active segment.
+    /// True if the pass seals the active segment, and copies all batches before it so that they can be purged. Those
+    /// from `clean_to` on lose nothing.
     pub(super) seals: bool,
 }
 
@@ -64,16 +62,15 @@ impl Facts<'_> {
         if last_pass.is_some() && quorate_planted_bugs::PlantedBug::CleanerStopsSilently.is_planted() {
             return None;
         }
-        let plan =
-            |reason, clean_to: u64, copy_to, seals| Plan { reason, clean_to: clean_to.max(dirty_from), copy_to, seals };
+        let plan = |reason, clean_to: u64, seals| Plan { reason, clean_to: clean_to.max(dirty_from), seals };
         if let Some(request) = compaction.pending {
-            return Some(plan(PassReason::Requested, young_from.min(request.end_offset), request.end_offset, false));
+            return Some(plan(PassReason::Requested, young_from.min(request.end_offset), true));
         }
         // If both lags are nearly equal, another record is overdue as soon as a pass has ended.
         let has_paused = |lag: Duration| last_pass.is_none_or(|pass| self.is_older(Some(pass.time_ms), lag / 10));
         let is_overdue = policy.max_lag.is_some_and(|lag| self.is_older(self.first_dirty_ms, lag) && has_paused(lag));
         if is_overdue && young_from > dirty_from {
-            return Some(plan(PassReason::MaxLag, young_from, high_watermark, true));
+            return Some(plan(PassReason::MaxLag, young_from, true));
         }
         // The active segment is left alone for a while, so that consumers that keep up see every record.
         let head_is_old = self.is_older(self.first_active_ms, policy.segment_time);
@@ -83,12 +80,14 @@ impl Facts<'_> {
         let frees_last_copy = last_pass.is_none_or(|pass| end >= pass.began_at.min(sealed_to));
         let (clean, dirty) = (self.sizes.bytes(0..dirty_from) as f64, self.sizes.bytes(dirty_from..end) as f64);
         if end > dirty_from && frees_last_copy && dirty >= policy.dirty_ratio * (clean + dirty) {
-            return Some(plan(PassReason::DirtyRatio, end, end, end > active_from));
+            return Some(plan(PassReason::DirtyRatio, end, end > active_from));
         }
         // This pass compacts no further records: their tombstones would cause another one, and so on.
-        let all_expired = self.is_older(compaction.marks.last().map(|mark| mark.time_ms), policy.delete_retention);
-        (all_expired && last_pass.is_some_and(|pass| pass.has_tombstones))
-            .then(|| plan(PassReason::Tombstones, dirty_from, high_watermark, true))
+        // It also starts the aging of tombstones that were compacted while there was no cluster time.
+        let (clean_to, now_ms) = (compaction.clean_to(), self.now_ms?);
+        let is_due =
+            compaction.expired_to(ms(policy.delete_retention), now_ms) >= clean_to || compaction.marked_to() < clean_to;
+        (is_due && last_pass?.has_tombstones).then(|| plan(PassReason::Tombstones, dirty_from, true))
     }
 }
 

@@ -66,7 +66,7 @@ pub(super) struct Run {
 pub(crate) enum Step {
     /// Every replica begins a new segment with this entry, so that all earlier entries can be purged.
     Seal,
-    /// Like `Seal`, and asks this and any later leader for a pass over all earlier records.
+    /// Asks this and any later leader for a pass over all earlier records.
     Request,
     /// Makes `Survivors` entries a run.
     Replace(Replace),
@@ -96,14 +96,27 @@ pub(crate) struct Complete {
     pub(super) clean_to: u64,
     /// The leader's clock, milliseconds since 1970.
     pub(super) time_ms: i64,
+    /// True if that is the cluster time. No tombstone expires by the time of a single clock.
+    pub(super) is_time_agreed: bool,
+    /// The offset below which tombstones had expired. Earlier marks are not needed any more.
+    pub(super) expired_to: u64,
     /// The end offset when the pass began: its copies are behind the batches before this offset in the log.
     pub(super) began_at: u64,
     /// True if tombstones remain below `clean_to` that have not expired yet.
     pub(super) has_tombstones: bool,
-    /// The offset of the first batch that cannot be decoded. It may hold any key, so all later tombstones stay.
+    /// The last offset of the first batch that cannot be decoded. It may hold any key, so all later tombstones stay.
     pub(super) undecodable_at: Option<u64>,
-    /// The log index of the request that the pass has served.
-    pub(super) served: Option<u64>,
+    pub(super) served: Option<Served>,
+}
+
+/// A request for which a pass is complete.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Served {
+    /// The log index of the request.
+    pub(super) index: u64,
+    /// The log index of the `Seal` of the pass. No later entry has a record that the pass has removed. Entries after
+    /// the request may have one: an earlier pass may still have been copying.
+    pub(super) purge_index: u64,
 }
 
 /// The time at which `clean_to` reached an offset. The tombstones below it expire from then on.
@@ -147,8 +160,8 @@ pub(crate) struct Compaction {
     pub(super) last_pass: Option<Complete>,
     /// The last request, unless it has been served.
     pub(super) pending: Option<Request>,
-    /// The log index of the last request that has been served; 0 if none has.
-    pub(super) served: u64,
+    /// The last request that has been served; zeros if none has.
+    pub(super) served: Served,
 }
 
 fn format() -> impl Options {
@@ -175,7 +188,7 @@ impl Step {
 
     /// Returns true if the entry with this payload begins a segment.
     pub(crate) fn seals(payload: &[u8]) -> bool {
-        matches!(Self::decode(payload), Ok(Self::Seal | Self::Request))
+        matches!(Self::decode(payload), Ok(Self::Seal))
     }
 }
 
@@ -239,6 +252,11 @@ impl Compaction {
         runs.map(|run| run.offsets.clone()).chain((!originals.is_empty()).then_some(originals)).collect()
     }
 
+    /// The offset below which tombstones have begun to age.
+    pub(super) fn marked_to(&self) -> u64 {
+        self.marks.last().map_or(0, |mark| mark.offset)
+    }
+
     /// The offset below which tombstones have expired, if they do so `retention_ms` after their mark.
     pub(super) fn expired_to(&self, retention_ms: i64, now_ms: i64) -> u64 {
         let expired = self.marks.iter().take_while(|mark| mark.time_ms.saturating_add(retention_ms) <= now_ms);
@@ -287,21 +305,23 @@ impl Compaction {
     }
 
     fn complete(&mut self, complete: Complete, at: Position) -> Option<()> {
-        let Complete { generation, clean_to, time_ms, served, .. } = complete;
+        let Complete { generation, clean_to, time_ms, is_time_agreed, expired_to, served, .. } = complete;
         let copied_to = self.copied_to().max(at.log_start_offset);
         if generation != self.generation || !(self.clean_to()..=copied_to).contains(&clean_to) {
             return None;
         }
-        if clean_to > self.clean_to() {
+        self.marks.retain(|mark| mark.offset >= expired_to);
+        if is_time_agreed && clean_to > self.marked_to() {
             self.marks.push(Mark { offset: clean_to, time_ms });
         }
         if self.marks.len() > MARKS_MAX {
-            let delay = |at: &usize| self.marks[at + 1].time_ms.abs_diff(self.marks[*at].time_ms);
-            let closest = (0..MARKS_MAX).min_by_key(delay).unwrap_or(0);
+            // This keeps the marks evenly spread over time.
+            let span = |at: &usize| self.marks[at + 1].time_ms.abs_diff(self.marks[at - 1].time_ms);
+            let closest = (1..MARKS_MAX).min_by_key(span).unwrap_or(0);
             self.marks.remove(closest);
         }
-        self.served = self.served.max(served.unwrap_or(0));
-        self.pending = self.pending.filter(|request| request.index > self.served);
+        self.served = served.unwrap_or(self.served);
+        self.pending = self.pending.filter(|request| request.index > self.served.index);
         (self.generation, self.last_pass) = (generation + 1, Some(complete));
         Some(())
     }

@@ -59,6 +59,8 @@ pub struct CompactionStatus {
     pub last_pass_ms: Option<i64>,
     /// The log index of the last request that a complete pass has served; 0 if there is none.
     pub served_index: u64,
+    /// The log index before which entries may have records that this pass has removed. Every replica purges them.
+    pub purge_index: u64,
     /// True if a request has not been served yet.
     pub is_requested: bool,
     /// On the leader: the time for which a pass has been due.
@@ -70,8 +72,8 @@ pub struct CompactionStatus {
 }
 
 impl PartitionReplica {
-    /// Returns the state of compaction. The sizes are current if [`compaction_due`](Self::compaction_due) is called
-    /// regularly.
+    /// Returns the state of compaction. The sizes are current on a leader for which
+    /// [`compaction_due`](Self::compaction_due) is called regularly.
     #[must_use]
     pub fn compaction_status(&self) -> CompactionStatus {
         let segments = self.known_original_segments();
@@ -84,7 +86,8 @@ impl PartitionReplica {
             clean_bytes: sizes.bytes(0..clean_to),
             dirty_bytes: sizes.bytes(clean_to..u64::MAX),
             last_pass_ms: compaction.last_pass.map(|pass| pass.time_ms),
-            served_index: compaction.served,
+            served_index: compaction.served.index,
+            purge_index: compaction.served.purge_index,
             is_requested: compaction.pending.is_some(),
             due_for: cleaner.due_since.map(|since| self.clock.instant().saturating_duration_since(since)),
             progress: cleaner.progress,
@@ -93,7 +96,7 @@ impl PartitionReplica {
     }
 
     /// Asks this and any later leader for a pass over all records so far. Returns the log index of the request and the
-    /// end offset there. Once the pass is complete, every replica purges all entries before that index.
+    /// end offset there.
     ///
     /// The topic must be compacted, which implies that all nodes support compaction.
     ///

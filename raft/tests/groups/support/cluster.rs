@@ -91,7 +91,11 @@ impl Recovery for Entries {
     }
 
     fn entry(&mut self, entry: RecoveredEntry<'_>) -> Result<(), String> {
-        let content = entry.batch.map_or_else(|| format!("{:?}", entry.payload), |batch| batch.crc.to_string());
+        let content = match entry.batch {
+            Some(batch) => batch.crc.to_string(),
+            None if entry.header.kind.has_records() => entry.header.payload_checksum.to_string(),
+            None => format!("{:?}", entry.payload),
+        };
         let (id, content) = ((entry.header.index, entry.header.term), format!("{:?} {content}", entry.header.kind));
         assert_eq!(self.0.insert(id, content), None, "an entry twice in one log");
         Ok(())

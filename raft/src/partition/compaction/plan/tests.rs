@@ -12,7 +12,7 @@ fn hours_ago(hours: i64) -> Option<i64> {
 fn planned(
     change: impl Fn(&mut CompactionPolicy, &mut Compaction),
     facts: impl Fn(&mut Facts<'_>),
-) -> Option<(PassReason, u64, u64, bool)> {
+) -> Option<(PassReason, u64, bool)> {
     let (mut policy, mut compaction) = (CompactionPolicy::default(), Compaction::default());
     compaction.last_pass = Some(Complete { clean_to: 10, time_ms: NOW - 3_600_000, ..Complete::default() });
     compaction.marks = vec![Mark { offset: 10, time_ms: NOW - 3_600_000 }];
@@ -31,17 +31,14 @@ fn planned(
         first_active_ms: hours_ago(2),
     };
     facts(&mut known);
-    known.plan(&policy).map(|plan| (plan.reason, plan.clean_to, plan.copy_to, plan.seals))
+    known.plan(&policy).map(|plan| (plan.reason, plan.clean_to, plan.seals))
 }
 
 #[test]
 fn the_ratio_counts_sealed_segments_and_the_active_one_once_it_is_old() {
     assert_eq!(planned(|_, _| {}, |_| {}), None);
-    assert_eq!(planned(|policy, _| policy.dirty_ratio = 0.5, |_| {}), Some((PassReason::DirtyRatio, 20, 20, false)));
-    assert_eq!(
-        planned(|policy, _| policy.segment_time = 2 * HOUR, |_| {}),
-        Some((PassReason::DirtyRatio, 30, 30, true))
-    );
+    assert_eq!(planned(|policy, _| policy.dirty_ratio = 0.5, |_| {}), Some((PassReason::DirtyRatio, 20, false)));
+    assert_eq!(planned(|policy, _| policy.segment_time = 2 * HOUR, |_| {}), Some((PassReason::DirtyRatio, 30, true)));
     assert_eq!(planned(|policy, _| policy.segment_time = 3 * HOUR, |_| {}), None);
     assert_eq!(planned(|policy, _| policy.dirty_ratio = 0.0, |facts| facts.young_from = 10), None);
 }
@@ -53,15 +50,15 @@ fn a_pass_waits_until_it_can_free_the_copy_of_the_last_one() {
         compaction.last_pass = compaction.last_pass.map(|pass| Complete { began_at: 25, ..pass });
     };
     assert_eq!(planned(change, |facts| facts.young_from = 19), None);
-    assert_eq!(planned(change, |_| {}), Some((PassReason::DirtyRatio, 20, 20, false)));
+    assert_eq!(planned(change, |_| {}), Some((PassReason::DirtyRatio, 20, false)));
 }
 
 #[test]
 fn forced_passes_copy_everything_and_spare_young_records() {
     let young = |facts: &mut Facts<'_>| facts.young_from = 15;
     let request = Some(Request { index: 1, end_offset: 28 });
-    assert_eq!(planned(|_, state| state.pending = request, young), Some((PassReason::Requested, 15, 28, false)));
-    assert_eq!(planned(|policy, _| policy.max_lag = Some(5 * HOUR), young), Some((PassReason::MaxLag, 15, 30, true)));
+    assert_eq!(planned(|_, state| state.pending = request, young), Some((PassReason::Requested, 15, true)));
+    assert_eq!(planned(|policy, _| policy.max_lag = Some(5 * HOUR), young), Some((PassReason::MaxLag, 15, true)));
     assert_eq!(planned(|policy, _| policy.max_lag = Some(6 * HOUR), young), None);
     assert_eq!(planned(|policy, _| policy.max_lag = Some(HOUR), |facts| facts.now_ms = None), None);
     assert_eq!(
@@ -78,7 +75,7 @@ fn expired_tombstones_cause_a_pass_that_compacts_nothing_new() {
             compaction.last_pass = compaction.last_pass.map(|pass| Complete { has_tombstones: true, ..pass });
         }
     };
-    assert_eq!(planned(after(HOUR), |_| {}), Some((PassReason::Tombstones, 10, 30, true)));
+    assert_eq!(planned(after(HOUR), |_| {}), Some((PassReason::Tombstones, 10, true)));
     assert_eq!(planned(after(2 * HOUR), |_| {}), None);
     assert_eq!(planned(|policy, _| policy.delete_retention = HOUR, |_| {}), None);
 }

@@ -2,7 +2,8 @@
 
 use super::*;
 
-const AT: Position = Position { index: 1000, log_start_offset: 0, end_offset: 100 };
+const AT: Position = Position { index: 1000, log_start_offset: 0, end_offset: 1000 };
+const RETENTION_MS: i64 = 2000;
 
 /// A run with one entry at this log index, whose last record is at the end of the range.
 fn replace(state: &Compaction, offsets: Range<u64>, index: u64) -> Replace {
@@ -18,7 +19,10 @@ fn with_runs(runs: &[(Range<u64>, u64)]) -> Compaction {
 }
 
 fn completed(state: &Compaction, clean_to: u64, time_ms: i64, served: Option<u64>) -> Option<Compaction> {
-    let complete = Complete { generation: state.generation, clean_to, time_ms, served, ..Complete::default() };
+    let (generation, expired_to) = (state.generation, state.expired_to(RETENTION_MS, time_ms));
+    let served = served.map(|index| Served { index, purge_index: index + 1 });
+    let complete =
+        Complete { generation, clean_to, time_ms, is_time_agreed: true, expired_to, served, ..Complete::default() };
     state.after(&Step::Complete(complete), AT)
 }
 
@@ -30,7 +34,7 @@ fn a_run_replaces_whole_runs_or_follows_the_last_one() {
     let valid = replace(&state, 20..30, 5);
     let invalid = [
         replace(&state, 31..40, 5),
-        replace(&state, 30..101, 5),
+        replace(&state, 30..1001, 5),
         replace(&state, 30..30, 5),
         replace(&state, 10..30, 5),
         replace(&state, 20..25, 5),
@@ -59,18 +63,21 @@ fn a_request_is_served_only_by_a_pass_that_has_seen_it() {
     let requested = |state: &Compaction, index| state.after(&Step::Request, Position { index, ..AT }).unwrap();
     let state = requested(&requested(&with_runs(&[(0..10, 1)]), 7), 9);
     let state = completed(&state, 10, 0, Some(7)).unwrap();
-    assert_eq!((state.served, state.pending), (7, Some(Request { index: 9, end_offset: 100 })));
+    assert_eq!((state.served.index, state.pending), (7, Some(Request { index: 9, end_offset: 1000 })));
     assert_eq!(completed(&state, 10, 0, Some(9)).unwrap().pending, None);
     assert_eq!([completed(&state, 9, 0, None), completed(&state, 11, 0, None)], [None, None]);
 }
 
 #[test]
-fn tombstones_never_expire_early_although_the_marks_are_bounded() {
-    let pass = |state, offset: u64| completed(&state, offset, offset.cast_signed() * 10, None).unwrap();
-    let state = (1..=100).fold(with_runs(&[(0..100, 1)]), pass);
-    assert_eq!(state.marks.len(), MARKS_MAX);
-    assert!((0..2000).all(|now_ms| state.expired_to(500, now_ms).cast_signed() * 10 <= (now_ms - 500).max(0)));
-    assert_eq!([state.expired_to(500, 1500), state.expired_to(i64::MAX, i64::MAX - 1)], [100, 0]);
+fn tombstones_expire_neither_early_nor_much_late_although_the_marks_are_bounded() {
+    let mut state = with_runs(&[(0..1000, 1)]);
+    for offset in 1..=1000 {
+        let now_ms = offset * 10;
+        state = completed(&state, offset as u64, now_ms, None).unwrap();
+        let due = (now_ms - RETENTION_MS).max(0) / 10;
+        assert!((due - 10..=due).contains(&(state.expired_to(RETENTION_MS, now_ms) as i64)), "{state:?}");
+    }
+    assert_eq!((state.marks.len(), state.expired_to(i64::MAX, i64::MAX - 1)), (MARKS_MAX, 0));
 }
 
 const STEP: &str = "\
@@ -79,8 +86,8 @@ const STEP: &str = "\
 const STATE: &str = "\
     0200000000000000010000000000000000000000000000000a000000000000000100000000000000e8030000000000004600000000000000\
     01000000000000000a0000000000000005000000000000000600000000000000460000000000000000000000000000000100000000000000\
-    0a0000000000000008000000000000000101000000000000000a000000000000000800000000000000000000000000000000000103000000\
-    00000000000300000000000000";
+    0a0000000000000008000000000000000101000000000000000a000000000000000800000000000000010000000000000000000000000000\
+    0000000001030000000000000004000000000000000003000000000000000400000000000000";
 
 #[test]
 fn the_encodings_do_not_change() {
@@ -95,6 +102,6 @@ fn the_encodings_do_not_change() {
     let bytes = state.encode();
     assert!((0..bytes.len()).all(|cut| Compaction::decode(&bytes[..cut]).is_err()));
     assert!(
-        Step::decode(&[0, 0, 0, 0, 0]).is_err() && Step::seals(&Step::Request.encode()) && !Step::seals(&step.encode())
+        Step::decode(&[0, 0, 0, 0, 0]).is_err() && Step::seals(&Step::Seal.encode()) && !Step::seals(&step.encode())
     );
 }
