@@ -14,7 +14,7 @@ use quorate_record::{BatchHeader, BatchLimits, log_append_time, validate, valida
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub use super::validation::AppendRejection;
-use super::validation::{self, TopicRules};
+use super::validation::{Records, TopicRules};
 use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
 
 /// The maximum number of records in a batch, in addition to the limit on its size.
@@ -248,13 +248,14 @@ impl Checked {
     /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout after
     /// a wait for decompression.
     async fn validate(&self, admit_until: &mut Instant) -> Result<(), AppendRejection> {
-        let batch = &self.request.batch;
+        let batch = self.request.batch.clone();
         self.rules.check_size(batch.len())?;
-        let timestamps = match validation::records_at_once(batch, self.header) {
+        let records = Records { batch, header: self.header, requires_keys: self.rules.requires_keys };
+        let timestamps = match records.check_at_once() {
             Some(checked) => checked?,
             None => {
                 let until = self.arrived + CLAIM_MAX;
-                let checked = validation::records_on_thread(batch, self.header, &self.validation_memory, until).await;
+                let checked = records.check_on_thread(&self.validation_memory, until).await;
                 *admit_until = Instant::now() + ADMISSION_MAX;
                 checked?
             }

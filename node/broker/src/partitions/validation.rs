@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_cluster_config::{TopicOptions, limits::BATCH_BYTES_MAX};
 use quorate_node_cluster::budget::ClientBudget;
 use quorate_protocol::{ApiError, ErrorCode};
-use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck};
+use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck, for_each_key};
 use tokio::time::{Instant, timeout_at};
 
 /// The memory for batches that are being decompressed on blocking threads.
@@ -18,6 +18,8 @@ const USUAL_RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
 const INLINE_BATCH_BYTES_MAX: usize = 16 << 10;
 /// The decompressed size at which that attempt ends.
 const INLINE_DECOMPRESSED_BYTES_MAX: usize = 128 << 10;
+/// The maximum number of records without a key that a rejection lists.
+const KEYLESS_LISTED_MAX: usize = 1_000;
 
 /// The reason why a batch was rejected.
 #[derive(Debug)]
@@ -26,6 +28,8 @@ pub enum AppendRejection {
     Batch(BatchError),
     /// A record's timestamp is outside the bounds of the topic. The text explains it.
     Timestamp(String),
+    /// The topic is compacted, and some records have no key. Lists the first of their positions in the batch.
+    NoKey(Vec<i32>),
     /// Any other error.
     Refused(ApiError),
 }
@@ -36,11 +40,25 @@ impl From<ApiError> for AppendRejection {
     }
 }
 
+impl From<BatchError> for AppendRejection {
+    fn from(error: BatchError) -> Self {
+        Self::Batch(error)
+    }
+}
+
 impl From<AppendRejection> for ApiError {
     fn from(rejection: AppendRejection) -> Self {
         match rejection {
             AppendRejection::Batch(error) => crate::errors::of_batch(&error),
             AppendRejection::Timestamp(message) => Self::new(ErrorCode::InvalidRequest, message),
+            AppendRejection::NoKey(positions) => {
+                let message = format!(
+                    "the record batch was rejected: record {} has no key, but the topic is compacted; give every \
+                     record a key, or remove compact from the topic's cleanup.policy",
+                    positions.first().unwrap_or(&0)
+                );
+                Self::new(ErrorCode::InvalidRequest, message)
+            }
             AppendRejection::Refused(error) => error,
         }
     }
@@ -51,6 +69,7 @@ impl From<AppendRejection> for ApiError {
 pub(super) struct TopicRules {
     batch_bytes_max: usize,
     pub(super) has_append_times: bool,
+    pub(super) requires_keys: bool,
     before_max: Option<Duration>,
     after_max: Option<Duration>,
 }
@@ -60,6 +79,7 @@ impl TopicRules {
         Self {
             batch_bytes_max: options.max_message_bytes().map_or(BATCH_BYTES_MAX, |bytes| bytes as usize),
             has_append_times: options.log_append_time(),
+            requires_keys: options.is_compacted(),
             before_max: options.timestamp_before_max(),
             after_max: options.timestamp_after_max(),
         }
@@ -113,51 +133,89 @@ impl TopicRules {
 /// The earliest and the latest timestamp of the records of a batch, or `None` if no record has one.
 type Timestamps = Option<RangeInclusive<i64>>;
 
-/// Checks that readers can decode the records of a batch, if that takes little time. Otherwise returns `None`.
-pub(super) fn records_at_once(batch: &Bytes, header: BatchHeader) -> Option<Result<Timestamps, AppendRejection>> {
-    if header.compression != Codec::None && batch.len() > INLINE_BATCH_BYTES_MAX {
-        return None;
-    }
-    let limits = DecodeLimits { decompressed_bytes_max: INLINE_DECOMPRESSED_BYTES_MAX, ..DecodeLimits::default() };
-    match RecordsCheck::new(batch, header, &limits, USUAL_RECORD_BYTES_MAX).and_then(RecordsCheck::run) {
-        // Any error may be a consequence of the lower limit.
-        Err(_) if header.compression != Codec::None => None,
-        checked => Some(checked.map_err(AppendRejection::Batch)),
-    }
+/// The records of an intact batch. They are valid if readers can decode them, and if they have the required keys.
+#[derive(Clone, Debug)]
+pub(super) struct Records {
+    pub(super) batch: Bytes,
+    pub(super) header: BatchHeader,
+    pub(super) requires_keys: bool,
 }
 
-/// Checks that readers can decode the records of a batch, on a blocking thread. Waits for memory up to `until`.
-pub(super) async fn records_on_thread(
-    batch: &Bytes,
-    header: BatchHeader,
-    memory: &ClientBudget,
-    until: Instant,
-) -> Result<Timestamps, AppendRejection> {
-    let limits = DecodeLimits::default();
-    let check = |record_bytes| RecordsCheck::new(batch, header, &limits, record_bytes).map_err(AppendRejection::Batch);
-    match run_on_thread(check(USUAL_RECORD_BYTES_MAX)?, memory, until).await {
-        Err(AppendRejection::Batch(BatchError::MalformedRecord {
-            source: RecordError::TooLargeToRead { .. }, ..
-        })) => run_on_thread(check(limits.decompressed_bytes_max)?, memory, until).await,
-        checked => checked,
+impl Records {
+    /// Validates the records, if that takes little time. Otherwise returns `None`.
+    pub(super) fn check_at_once(&self) -> Option<Result<Timestamps, AppendRejection>> {
+        let is_compressed = self.header.compression != Codec::None;
+        if is_compressed && self.batch.len() > INLINE_BATCH_BYTES_MAX {
+            return None;
+        }
+        let limits = DecodeLimits { decompressed_bytes_max: INLINE_DECOMPRESSED_BYTES_MAX, ..DecodeLimits::default() };
+        let prepare = || RecordsCheck::new(&self.batch, self.header, &limits, USUAL_RECORD_BYTES_MAX);
+        match prepare().map_err(AppendRejection::Batch).and_then(|check| self.run(check, prepare)) {
+            // Any error may be a consequence of the lower limit.
+            Err(_) if is_compressed => None,
+            checked => Some(checked),
+        }
     }
-}
 
-async fn run_on_thread(
-    check: RecordsCheck,
-    memory: &ClientBudget,
-    until: Instant,
-) -> Result<Timestamps, AppendRejection> {
-    let claim = timeout_at(until, memory.claim(check.memory_size())).await.map_err(|_| {
-        ApiError::new(ErrorCode::Overloaded, "the node is validating too many compressed batches; try again")
-    })?;
-    let checked = tokio::task::spawn_blocking(move || {
-        // Released by the thread itself, which keeps running even if the caller stops waiting.
-        let _claim = claim;
-        check.run()
-    });
-    let stopped = |_| ApiError::new(ErrorCode::NotReady, "the node stopped while it validated the batch; try again");
-    checked.await.map_err(stopped)?.map_err(AppendRejection::Batch)
+    /// Validates the records on a blocking thread. Waits for memory up to `until`.
+    pub(super) async fn check_on_thread(
+        &self,
+        memory: &ClientBudget,
+        until: Instant,
+    ) -> Result<Timestamps, AppendRejection> {
+        match self.clone().run_on_thread(USUAL_RECORD_BYTES_MAX, memory, until).await {
+            Err(AppendRejection::Batch(BatchError::MalformedRecord {
+                source: RecordError::TooLargeToRead { .. },
+                ..
+            })) => self.clone().run_on_thread(DecodeLimits::default().decompressed_bytes_max, memory, until).await,
+            checked => checked,
+        }
+    }
+
+    async fn run_on_thread(
+        self,
+        record_bytes_max: usize,
+        memory: &ClientBudget,
+        until: Instant,
+    ) -> Result<Timestamps, AppendRejection> {
+        let prepare =
+            move |this: &Self| RecordsCheck::new(&this.batch, this.header, &DecodeLimits::default(), record_bytes_max);
+        let check = prepare(&self)?;
+        let claim = timeout_at(until, memory.claim(check.memory_size())).await.map_err(|_| {
+            ApiError::new(ErrorCode::Overloaded, "the node is validating too many compressed batches; try again")
+        })?;
+        let checked = tokio::task::spawn_blocking(move || {
+            // Released by the thread itself, which keeps running even if the caller stops waiting.
+            let _claim = claim;
+            self.run(check, || prepare(&self))
+        });
+        let stopped =
+            |_| ApiError::new(ErrorCode::NotReady, "the node stopped while it validated the batch; try again");
+        checked.await.map_err(stopped)?
+    }
+
+    /// Runs a check. `again` prepares another one with the same limits.
+    fn run(
+        &self,
+        check: RecordsCheck,
+        again: impl FnOnce() -> Result<RecordsCheck, BatchError>,
+    ) -> Result<Timestamps, AppendRejection> {
+        let checked = check.requiring_keys(self.requires_keys).run();
+        if !matches!(checked, Err(BatchError::MalformedRecord { source: RecordError::NoKey, .. })) {
+            return Ok(checked?);
+        }
+        // Kafka clients report each record without a key. The search for them has no limits of its own, so the rest of
+        // the batch is checked first.
+        again()?.run()?;
+        let (mut keyless, mut position) = (Vec::new(), 0);
+        for_each_key(&self.batch, |_, key, _| {
+            if key.is_none() && keyless.len() < KEYLESS_LISTED_MAX {
+                keyless.push(position);
+            }
+            position += 1;
+        })?;
+        Err(AppendRejection::NoKey(keyless))
+    }
 }
 
 #[cfg(test)]
@@ -168,6 +226,7 @@ mod tests {
     const BOUNDED: TopicRules = TopicRules {
         batch_bytes_max: 100,
         has_append_times: false,
+        requires_keys: false,
         before_max: Some(Duration::from_millis(500)),
         after_max: Some(Duration::ZERO),
     };

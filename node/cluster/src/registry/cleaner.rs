@@ -58,6 +58,9 @@ pub struct Cleaner {
 }
 
 impl Cleaner {
+    /// The number of passes that run concurrently. They share `compaction.memory` and `compaction.bytes_per_second`.
+    pub const PASSES_AT_ONCE: usize = 2;
+
     /// Makes the cleaner look for due passes now, instead of at its next interval.
     pub fn check_now(&self) {
         self.check_requested.notify_one();

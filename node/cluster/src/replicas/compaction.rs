@@ -11,10 +11,13 @@ use quorate_protocol::Condition;
 use quorate_raft::{CatchUp, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary};
 use tokio::time::{Instant, sleep};
 
-use crate::{Member, log_limit::Kind, registry::PassEnd, timer::every};
+use crate::{
+    Member,
+    log_limit::Kind,
+    registry::{Cleaner, PassEnd},
+    timer::every,
+};
 
-/// The number of passes that run concurrently. They share `compaction.memory` and `compaction.bytes_per_second`.
-const PASSES_AT_ONCE: usize = 2;
 /// The number of replicas that are checked concurrently. A check may read from the disk.
 const CHECKED_AT_ONCE: usize = 16;
 /// The interval at which a running pass checks whether it must be cancelled.
@@ -27,9 +30,9 @@ static PASS_FAILED: Kind =
 /// Compacts the partitions that this node leads.
 pub(crate) async fn compact_partitions(member: Arc<Member>) {
     let config = &member.config.compaction;
-    let memory_bytes = usize::try_from(config.memory).unwrap_or(usize::MAX) / PASSES_AT_ONCE;
+    let memory_bytes = usize::try_from(config.memory).unwrap_or(usize::MAX) / Cleaner::PASSES_AT_ONCE;
     let limits = CleanerLimits { memory_bytes, pace: CatchUp::new(config.bytes_per_second) };
-    join(find_due_passes(&member), join_all((0..PASSES_AT_ONCE).map(|_| run_passes(&member, &limits)))).await;
+    join(find_due_passes(&member), join_all((0..Cleaner::PASSES_AT_ONCE).map(|_| run_passes(&member, &limits)))).await;
 }
 
 /// Returns the partition and the topic of a replica, unless the topic was deleted or this node does not know it yet.

@@ -13,7 +13,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::{GroupAccess, MetadataState};
 use quorate_node_broker::access::Requirement;
-use quorate_node_cluster::{Member, replication_factor};
+use quorate_node_cluster::{Cleaner, Member, replication_factor};
 use tracing::level_filters::LevelFilter;
 
 use super::{log_dirs, topic_configs};
@@ -39,6 +39,8 @@ const LOGGER: i8 = 6;
 const BOOLEAN: i8 = 1;
 const STRING: i8 = 2;
 const INT: i8 = 3;
+const LONG: i8 = 5;
+const DOUBLE: i8 = 6;
 const LIST: i8 = 7;
 
 /// The name, type and value of a configuration.
@@ -136,12 +138,20 @@ fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
         [format!("CLIENT://{first}")].into_iter().chain(further).collect::<Vec<_>>().join(",")
     };
     let rack = config.rack.as_ref().map(|rack| ("broker.rack", STRING, rack.to_string()));
+    let cleaner_rate = match config.compaction.bytes_per_second {
+        // Kafka's value for no limit.
+        0 => format!("{:E}", f64::MAX),
+        rate => rate.to_string(),
+    };
     let settings = [
         ("broker.id", INT, id.clone()),
         ("node.id", INT, id),
         ("listeners", STRING, listeners(&config.listen, false)),
         ("advertised.listeners", STRING, listeners(config.advertised(), true)),
         ("log.dirs", STRING, log_dirs::directory(member)),
+        ("log.cleaner.backoff.ms", LONG, config.compaction.check_interval.as_millis().to_string()),
+        ("log.cleaner.dedupe.buffer.size", LONG, config.compaction.memory.to_string()),
+        ("log.cleaner.io.max.bytes.per.second", DOUBLE, cleaner_rate),
         ("auto.create.topics.enable", BOOLEAN, config.kafka.create_topics.to_string()),
         ("num.partitions", INT, limits::PARTITIONS_ON_FIRST_USE.to_string()),
         ("default.replication.factor", INT, replication_factor(state.staying()).to_string()),
@@ -163,6 +173,8 @@ fn built_in(state: &MetadataState) -> Vec<Setting> {
         ("group.max.session.timeout.ms", INT, sessions.end().as_millis().to_string()),
         ("group.max.size", INT, limits::MEMBERS_PER_GROUP_MAX.to_string()),
         ("group.min.session.timeout.ms", INT, sessions.start().as_millis().to_string()),
+        ("log.cleaner.enable", BOOLEAN, "true".to_owned()),
+        ("log.cleaner.threads", INT, Cleaner::PASSES_AT_ONCE.to_string()),
         ("offset.metadata.max.bytes", INT, limits::OFFSET_METADATA_BYTES_MAX.to_string()),
         ("offsets.topic.num.partitions", INT, limits::COORDINATOR_GROUPS.to_string()),
     ];

@@ -14,10 +14,12 @@ use quorate_cluster_config::{
 };
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
-    messages::{ProduceRequest, ProduceResponse, ProduceResponsePartition, ProduceResponseTopic},
+    messages::{
+        ProduceRequest, ProduceResponse, ProduceResponsePartition, ProduceResponseRecord, ProduceResponseTopic,
+    },
 };
 use quorate_node_broker::partitions::{
-    append::{self, Admitted, Author, Checked},
+    append::{self, Admitted, AppendRejection, Author, Checked},
     append_order::{AppendQueue, QueuedAppend},
 };
 use quorate_node_cluster::Member;
@@ -50,7 +52,29 @@ const ACKS: [i16; 3] = [ACKS_NONE, 1, -1];
 /// The first version whose response can include partition leaders.
 const LEADER_HINTS_SINCE: i16 = 10;
 
-type Admission = Result<(Admitted, Option<InFlightGuard>), KafkaError>;
+/// The maximum number of invalid records that a response lists. Each partition gets an equal share, but at least one.
+const RECORD_ERRORS_MAX: usize = 10_000;
+
+type Admission = Result<(Admitted, Option<InFlightGuard>), Rejection>;
+
+/// The error for a batch, with the positions of its records that lack a required key.
+struct Rejection {
+    error: KafkaError,
+    keyless: Vec<i32>,
+}
+
+impl From<KafkaError> for Rejection {
+    fn from(error: KafkaError) -> Self {
+        Self { error, keyless: Vec::new() }
+    }
+}
+
+impl From<AppendRejection> for Rejection {
+    fn from(rejection: AppendRejection) -> Self {
+        let keyless = if let AppendRejection::NoKey(positions) = &rejection { positions.clone() } else { Vec::new() };
+        Self { error: rejection.into(), keyless }
+    }
+}
 
 /// The ordering state shared by the Produce requests of one connection.
 #[derive(Default)]
@@ -125,9 +149,11 @@ pub(crate) async fn begin(
     }
     // From here on, the batches count against the node's append budget.
     drop(claim);
+    let partition_count: usize = topics.iter().map(|(.., partitions)| partitions.len()).sum();
+    let listed_max = RECORD_ERRORS_MAX.div_ceil(partition_count.max(1));
     Ok(async move {
         let responses = join_all(topics.into_iter().map(|(name, topic_id, partitions)| async move {
-            let partitions = partitions.into_iter().map(|(index, started)| finish(index, started));
+            let partitions = partitions.into_iter().map(|(index, started)| finish(index, started, listed_max));
             ProduceResponseTopic { name, topic_id, partition_responses: join_all(partitions).await }
         }));
         let mut response = ProduceResponse { responses: responses.await, ..ProduceResponse::default() };
@@ -182,9 +208,12 @@ async fn append(checked: Checked, sequenced: Option<SequencedBatch>) -> Admissio
             in_flight = Some(sequenced.bind(|| checked.current_term()));
             sequenced.check(|| checked.next_sequence())?;
         }
-        Ok::<_, KafkaError>(checked.within(in_flight.as_ref().map(InFlightGuard::term)).append().await?)
+        Ok::<_, Rejection>(checked.within(in_flight.as_ref().map(InFlightGuard::term)).append().await?)
     };
-    let admitted = admitted.await.map_err(|error| record_rejection(error, sequenced.as_ref(), in_flight.as_ref()))?;
+    let admitted = admitted.await.map_err(|Rejection { error, keyless }| Rejection {
+        error: record_rejection(error, sequenced.as_ref(), in_flight.as_ref()),
+        keyless,
+    })?;
     Ok((admitted, in_flight))
 }
 
@@ -202,7 +231,8 @@ fn record_rejection(
     error
 }
 
-async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> ProduceResponsePartition {
+/// Waits for the outcome of a batch. The response lists at most `listed_max` invalid records.
+async fn finish(index: i32, started: Result<StartedAppend, KafkaError>, listed_max: usize) -> ProduceResponsePartition {
     let appended = async {
         let StartedAppend { queued, sequenced } = started?;
         let (admitted, in_flight) = queued.taken().await?;
@@ -212,7 +242,7 @@ async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> Produ
             .await
             .map_err(|error| record_rejection(error.into(), sequenced.as_ref(), in_flight.as_ref()));
         drop(in_flight);
-        outcome
+        outcome.map_err(Rejection::from)
     };
     match appended.await {
         Ok((appended, time_ms)) => ProduceResponsePartition {
@@ -221,14 +251,20 @@ async fn finish(index: i32, started: Result<StartedAppend, KafkaError>) -> Produ
             log_append_time_ms: time_ms.unwrap_or(-1),
             ..ProduceResponsePartition::default()
         },
-        Err(KafkaError { code, message }) => ProduceResponsePartition {
+        Err(Rejection { error: KafkaError { code, message }, keyless }) => ProduceResponsePartition {
             index,
             error_code: code,
             error_message: message,
             base_offset: -1,
+            record_errors: keyless.into_iter().take(listed_max).map(keyless_record).collect(),
             ..ProduceResponsePartition::default()
         },
     }
+}
+
+fn keyless_record(batch_index: i32) -> ProduceResponseRecord {
+    let message = "the record has no key, but the topic is compacted; give it a key";
+    ProduceResponseRecord { batch_index, batch_index_error_message: Some(message.to_owned()) }
 }
 
 fn add_leader_hints(session: &Session, response: &mut ProduceResponse) {

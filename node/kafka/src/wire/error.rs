@@ -49,6 +49,7 @@ impl From<AppendRejection> for KafkaError {
                 Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
             }
             AppendRejection::Timestamp(_) => Some(ErrorCode::INVALID_TIMESTAMP),
+            AppendRejection::NoKey(_) => Some(ErrorCode::INVALID_RECORD),
             _ => None,
         };
         let error = Self::from(ApiError::from(rejection));
