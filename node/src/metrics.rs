@@ -1,6 +1,7 @@
 //! The node's Prometheus metrics. Their values are collected on each scrape.
 
 pub(crate) mod catalog;
+mod compaction;
 pub(crate) mod prometheus_text;
 pub(crate) mod requests;
 mod samples;
@@ -30,7 +31,9 @@ pub(crate) fn render(broker: &Broker) -> String {
         collect_health(&mut samples, member);
         collect_storage(&mut samples, member);
         collect_clients(&mut samples, broker, member);
-        topics::TopicSeries::take(broker, member).collect(&mut samples);
+        let mut series = topics::TopicSeries::take(broker, member);
+        series.left_out += compaction::collect(&mut samples, member, series.unused());
+        series.collect(&mut samples);
     }
     samples.render()
 }

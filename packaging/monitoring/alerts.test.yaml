@@ -25,6 +25,8 @@ tests:
       - { series: 'quorate_fsync_duration_seconds_bucket{job="quorate", instance="n1", le="+Inf"}', values: "0+100x180" }
       - { series: 'quorate_consumer_group_lag{job="quorate", instance="n1", group="billing", topic="orders", partition="0"}', values: "0x60 0+100x120" }
       - { series: 'quorate_consumer_group_members_lost_total{job="quorate", instance="n1"}', values: "0x60 0+1x120" }
+      - { series: 'quorate_compaction_failed_partitions{job="quorate", instance="n1"}', values: "0x60 1x120" }
+      - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x60 3x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 59m
@@ -42,6 +44,8 @@ tests:
           - { labels: '{alertname="QuorateDamage"}', value: 1 }
           - { labels: '{alertname="QuorateDiskFills"}', value: 1 }
           - { labels: '{alertname="QuorateSlowDisk"}', value: 1 }
+          - { labels: '{alertname="QuorateCompactionFails"}', value: 1 }
+          - { labels: '{alertname="QuorateCompactionOverdue"}', value: 1 }
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="QuorateMembersLost"}', value: 1 }
 
@@ -92,6 +96,9 @@ tests:
       - { series: 'quorate_fsync_duration_seconds_bucket{job="quorate", instance="n1", le="+Inf"}', values: "0+100x180" }
       - { series: 'quorate_consumer_group_lag{job="quorate", instance="n1", group="billing", topic="orders", partition="0"}', values: "0+50x20 1000-50x20 0x140" }
       - { series: 'quorate_consumer_group_members_lost_total{job="quorate", instance="n1"}', values: "0x60 1x120" }
+      # A pass fails once, and another one ends just after it has become overdue.
+      - { series: 'quorate_compaction_failed_partitions{job="quorate", instance="n1"}', values: "0x60 1x2 0x118" }
+      - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x90 1x5 0x85" }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h

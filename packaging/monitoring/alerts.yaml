@@ -87,6 +87,22 @@ groups:
           summary: "The p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}, which delays every acknowledgment"
           action: "Check what else writes to the disk, or move the data to a faster one. `quorate doctor --dir DIR` benchmarks a disk."
 
+      - alert: QuorateCompactionFails
+        expr: quorate_compaction_failed_partitions > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Compaction keeps failing in {{ $value }} partitions that {{ $labels.instance }} leads, so they grow and retain deleted values"
+          action: "`quorate cluster health` names a partition and the cause, such as a lack of disk space. The node retries automatically."
+
+      - alert: QuorateCompactionOverdue
+        expr: quorate_compaction_overdue_partitions > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Compaction is overdue in {{ $value }} partitions that {{ $labels.instance }} leads"
+          action: "`quorate cluster health` names a partition, and `quorate topic describe TOPIC` shows its progress. Check that its replicas are in sync, or raise `compaction.bytes_per_second` or `compaction.memory`."
+
       - alert: QuorateGroupFallsBehind
         expr: >-
           min_over_time((

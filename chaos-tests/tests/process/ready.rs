@@ -133,6 +133,8 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     start_all(&mut nodes).await;
     let cli = Cli::new(&servers(&nodes));
     cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "2"], b"").await;
+    cli.ok(&["topic", "create", "prices", "--replication-factor", "2", "--config", "cleanup.policy=compact"], b"")
+        .await;
     cli.ok(&["produce", "orders"], b"one\ntwo\n").await;
     cli.ok(&["consume", "orders", "--group", "billing"], b"").await;
     cli.ok(&["produce", "orders"], b"three\nfour\nfive\n").await;

@@ -108,7 +108,7 @@ catalog! {
     }
     "Topics and consumer groups" {
         TOPIC_RECORDS: Gauge "topic_records" [topic]
-            "Records in the partitions that this node leads; sum over all nodes for the whole topic";
+            "Records in the partitions that this node leads, including the gaps of compaction; sum over all nodes for the whole topic";
         TOPIC_BYTES: Gauge "topic_bytes" [topic]
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
@@ -125,6 +125,32 @@ catalog! {
             "Offset commits that this node has stored as a coordinator";
         CONSUMER_GROUP_MEMBERS_LOST: Counter "consumer_group_members_lost" []
             "Group members removed because they timed out, disconnected or did not release partitions";
+    }
+    "Compaction" {
+        COMPACTION_CLEAN_BYTES: Gauge "compaction_clean_bytes" [topic]
+            "Size of the compacted records in the partitions that this node leads";
+        COMPACTION_DIRTY_BYTES: Gauge "compaction_dirty_bytes" [topic]
+            "Size of the records that are not compacted yet in the partitions that this node leads";
+        COMPACTION_DIRTY_RATIO: Gauge "compaction_dirty_ratio" [topic]
+            "The highest share of dirty bytes among the partitions that this node leads, from 0 to 1";
+        COMPACTION_PROGRESS_RATIO: Gauge "compaction_progress_ratio" [topic, partition]
+            "The estimated progress of each running pass, from 0 to 1";
+        COMPACTION_DUE_PARTITIONS: Gauge "compaction_due_partitions" []
+            "Partitions that this node leads in which a pass is waiting or running";
+        COMPACTION_OVERDUE_PARTITIONS: Gauge "compaction_overdue_partitions" []
+            "Partitions that this node leads in which a pass has been due for longer than compaction.overdue_after";
+        COMPACTION_FAILED_PARTITIONS: Gauge "compaction_failed_partitions" []
+            "Partitions that this node leads whose last pass has failed";
+        COMPACTION_PASSES: Counter "compaction_passes" []
+            "Passes that this node has completed";
+        COMPACTION_FAILURES: Counter "compaction_failures" []
+            "Passes that have failed on this node; a pass that a change of the leader interrupts does not count";
+        COMPACTION_READ_BYTES: Counter "compaction_read_bytes" []
+            "Bytes of record batches that completed passes have replaced";
+        COMPACTION_WRITTEN_BYTES: Counter "compaction_written_bytes" []
+            "Bytes of record batches that completed passes have written, counting one replica";
+        COMPACTION_REMOVED_RECORDS: Counter "compaction_removed_records" []
+            "Records that completed passes have removed";
     }
     "Quotas" {
         QUOTA_IN_BYTES: Counter "quota_in_bytes" [user]

@@ -31,7 +31,7 @@ pub(super) struct TopicSeries {
     lags: Vec<([String; 3], u64)>,
     /// Records that were deleted before a group had read them.
     missed: u64,
-    left_out: usize,
+    pub(super) left_out: usize,
 }
 
 impl TopicSeries {
@@ -49,6 +49,11 @@ impl TopicSeries {
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
         Self::of(name, sizes(&own), &offsets.unwrap_or_default(), &retained)
+    }
+
+    /// Returns the number of further series that the limit allows.
+    pub(super) fn unused(&self) -> usize {
+        SERIES_MAX - 2 * self.topics.len() - self.lags.len()
     }
 
     pub(super) fn collect(self, samples: &mut Samples) {
@@ -145,6 +150,7 @@ mod tests {
     fn there_are_not_too_many() {
         let many = series(SERIES_MAX as u64);
         assert_eq!((many.topics.len(), many.lags.len(), many.left_out), (1, SERIES_MAX - 2, 2 + 3));
+        assert_eq!((many.unused(), series(1).unused()), (0, SERIES_MAX - 3));
         assert_eq!(many.lags.first().map(|(labels, _)| labels[0].as_str()), Some("group-00000"));
     }
 
