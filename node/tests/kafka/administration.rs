@@ -115,7 +115,7 @@ async fn topics_are_created_described_and_deleted() {
         topic("new", -1, &[]),
         topic("none", 0, &[]),
         topic("_quorate/x", 1, &[]),
-        topic("compacted", 1, &[("cleanup.policy", "compact")]),
+        topic("archived", 1, &[("cleanup.policy", "archive")]),
         CreateTopicsRequestTopic { replication_factor: 3, ..topic("wide", 1, &[]) },
     ];
     for validate_only in [true, false] {
@@ -309,7 +309,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
     assert_eq!(described(&mut client, 2, "configured").await, Ok(vec![limit]));
     assert_eq!(described(&mut client, 2, "unknown").await, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let own = client.call(12, &MetadataRequest::default()).await.controller_id;
-    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(8));
+    assert_eq!(described(&mut client, 4, &own.to_string()).await.map(|configs| configs.len()), Ok(11));
     assert_eq!(described(&mut client, 4, "77").await, Err(ErrorCode::INVALID_REQUEST));
 
     let change = |name: &str, config_operation, value: Option<&str>| IncrementalAlterConfigsRequestConfig {
@@ -324,7 +324,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
         (change("retention.ms", 0, Some("-2")), ErrorCode::INVALID_CONFIG),
         (change("retention.ms", 0, None), ErrorCode::INVALID_CONFIG),
         (change("segment.bytes", 0, Some("5000")), ErrorCode::INVALID_CONFIG),
-        (change("cleanup.policy", 2, Some("compact")), ErrorCode::INVALID_CONFIG),
+        (change("cleanup.policy", 2, Some("archive")), ErrorCode::INVALID_CONFIG),
         (change("min.insync.replicas", 0, Some("1")), ErrorCode::NONE),
         (change("min.insync.replicas", 0, Some("2")), ErrorCode::INVALID_CONFIG),
         (change("min.insync.replicas", 1, None), ErrorCode::NONE),

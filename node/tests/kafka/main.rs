@@ -7,6 +7,7 @@ mod acls;
 mod administration;
 mod audit;
 mod client;
+mod compaction;
 mod connections;
 mod consuming;
 mod group_input;

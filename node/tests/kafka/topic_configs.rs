@@ -14,7 +14,7 @@ use quorate_node::{Build, Levels};
 
 use crate::{administration::topic, client::Client, server::Server};
 
-async fn create(client: &mut Client, name: &str, configs: &[(&str, &str)]) -> (ErrorCode, String) {
+pub(crate) async fn create(client: &mut Client, name: &str, configs: &[(&str, &str)]) -> (ErrorCode, String) {
     let topics = vec![topic(name, 1, configs)];
     let request = CreateTopicsRequest { topics, timeout_ms: 10_000, validate_only: false };
     let created = client.call(7, &request).await.topics.remove(0);
@@ -30,7 +30,7 @@ async fn describe(client: &mut Client, name: &str) -> DescribeConfigsResponseCon
     client.call(4, &request).await.results.remove(0).configs.remove(0)
 }
 
-async fn change(client: &mut Client, changes: &[(&str, i8, &str)], validate_only: bool) -> ErrorCode {
+pub(crate) async fn change(client: &mut Client, changes: &[(&str, i8, &str)], validate_only: bool) -> ErrorCode {
     let configs = changes.iter().map(|&(name, config_operation, value)| IncrementalAlterConfigsRequestConfig {
         name: name.to_owned(),
         config_operation,
@@ -87,7 +87,7 @@ async fn topic_configs_change_together_or_not_at_all() {
         (("min.insync.replicas", 0, "2"), true, ErrorCode::INVALID_CONFIG),
         (("min.insync.replicas", 0, "2"), false, ErrorCode::INVALID_CONFIG),
         (("remote.storage.enable", 0, "true"), false, ErrorCode::INVALID_CONFIG),
-        (("cleanup.policy", 3, "delete"), false, ErrorCode::INVALID_CONFIG),
+        (("cleanup.policy", 2, "archive"), false, ErrorCode::INVALID_CONFIG),
         (("flush.ms", 2, "1"), false, ErrorCode::INVALID_CONFIG),
         (size, false, ErrorCode::INVALID_REQUEST),
     ] {
@@ -117,5 +117,36 @@ async fn during_an_upgrade_new_topic_configs_are_rejected_and_the_others_work() 
     assert_eq!(change(&mut client, &[("retention.ms", 0, "60000")], false).await, ErrorCode::NONE);
     assert_eq!(describe(&mut client, "retention.ms").await.value.as_deref(), Some("60000"));
     assert_eq!(change(&mut client, &[("segment.bytes", 0, "3000000")], false).await, ErrorCode::INVALID_CONFIG);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cleanup_policy_is_a_list_and_a_compacted_topic_loses_the_default_size_limit() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("orders", 1).await;
+    for (operation, items, expected) in
+        [(2, "compact", "delete,compact"), (3, "delete", "compact"), (3, "compact", ""), (1, "", "delete")]
+    {
+        assert_eq!(change(&mut client, &[("cleanup.policy", operation, items)], false).await, ErrorCode::NONE);
+        assert_eq!(describe(&mut client, "cleanup.policy").await.value.as_deref(), Some(expected));
+        assert_eq!(describe(&mut client, "retention.bytes").await.value.as_deref(), Some("-1"));
+    }
+    let compact = [("cleanup.policy", 0, "compact"), ("max.compaction.lag.ms", 0, "10")];
+    assert_eq!(change(&mut client, &compact, false).await, ErrorCode::NONE);
+    for validate_only in [true, false] {
+        let code = change(&mut client, &[("min.compaction.lag.ms", 0, "11")], validate_only).await;
+        assert_eq!(code, ErrorCode::INVALID_CONFIG);
+    }
+    let lags = [("min.compaction.lag.ms", "11"), ("max.compaction.lag.ms", "10")];
+    let (code, message) = create(&mut client, "reversed", &lags).await;
+    assert!(
+        code == ErrorCode::INVALID_CONFIG && message.contains("must not exceed max.compaction.lag.ms"),
+        "{message}"
+    );
+
+    server.coordinates("any").await;
+    let compact = TopicAlteration::default().option("cleanup.policy", "compact");
+    let error = server.sdk().await.alter_topic(&TopicName::consumer_groups(), &compact).await.unwrap_err();
+    assert!(error.to_string().contains("is a system topic"), "{error}");
     server.stop().await;
 }

@@ -8,7 +8,7 @@ use quorate_kafka_protocol::{
     ErrorCode,
     messages::{InitProducerIdRequest, ProduceResponse},
 };
-use quorate_protocol::{FetchRequest, MessageTransport, QuorateApiClient, ServeFrom, connect_tcp};
+use quorate_protocol::{ApiError, FetchRequest, MessageTransport, QuorateApiClient, ServeFrom, connect_tcp};
 use quorate_record::{BatchBuilder, Compression, DecodeLimits, ProducerStamp, decode_batch, layout, log_append_time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -18,7 +18,7 @@ use crate::{
     server::Server,
 };
 
-fn batch_of(records: &[Record], codec: Compression, stamp: ProducerStamp) -> Bytes {
+pub(crate) fn batch_of(records: &[Record], codec: Compression, stamp: ProducerStamp) -> Bytes {
     let mut batch = BatchBuilder::new(codec);
     records.iter().for_each(|record| _ = batch.push(record));
     batch.build(stamp).unwrap()
@@ -144,8 +144,8 @@ async fn the_retry_of_an_uncommitted_batch_is_not_rejected_for_good() {
     server.stop().await;
 }
 
-/// Fetches the first batch of a topic as a native client of protocol version 11.
-async fn fetch_as_older_client(server: &Server, topic: &str) -> Bytes {
+/// Fetches one batch of a topic as a native client of protocol version 11.
+pub(crate) async fn fetch_as_older_client(server: &Server, topic: &str, offset: u64) -> Result<Bytes, ApiError> {
     let mut stream = connect_tcp(&server.address, PATIENCE).await.unwrap();
     stream.write_all(b"QRTC\0\x07\0\x0b\0\0\0\0\0\0\0\0").await.unwrap();
     stream.read_exact(&mut [0; 16]).await.unwrap();
@@ -153,8 +153,8 @@ async fn fetch_as_older_client(server: &Server, topic: &str) -> Bytes {
     let api = QuorateApiClient::new(tarpc::client::Config::default(), transport).spawn();
     let topic = server.sdk().await.topic(&TopicName::parse(topic).unwrap()).await.unwrap().id;
     let (max_wait, serve_from) = (PATIENCE, ServeFrom::Leader);
-    let request = FetchRequest { topic, partition: 0, offset: 0, max_bytes: 1, min_bytes: 1, max_wait, serve_from };
-    api.fetch(tarpc::context::current(), request).await.unwrap().unwrap().batches.into_bytes()
+    let request = FetchRequest { topic, partition: 0, offset, max_bytes: 1, min_bytes: 1, max_wait, serve_from };
+    api.fetch(tarpc::context::current(), request).await.unwrap().map(|response| response.batches.into_bytes())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -179,7 +179,7 @@ async fn with_log_append_time_responses_readers_and_lookups_have_the_time_of_the
         assert_eq!(ask(&mut client, "arrival", wanted).await, (ErrorCode::NONE, 0, time_ms), "{wanted}");
     }
     assert_eq!(ask(&mut client, "arrival", time_ms + 1).await, (ErrorCode::NONE, -1, -1));
-    assert_eq!(timestamps(fetch_as_older_client(&server, "arrival").await), own_times);
+    assert_eq!(timestamps(fetch_as_older_client(&server, "arrival", 0).await.unwrap()), own_times);
     // Wait until a new batch would get a later time.
     let later = || batch(["later"], ProducerStamp::NONE);
     while client.produce("arrival", 0, later()).await.log_append_time_ms == time_ms {}
