@@ -13,7 +13,7 @@ use quorate::{Client, PeersState, TopicConfig, TopicInfo, TopicName};
 use quorate_faulty_vfs::SplitMix64;
 use quorate_testing::{Credentials, require_login};
 
-use super::options::TOPICS;
+use super::options::{TOPICS, topic_names};
 use crate::{
     harness::{Node, NodeKind, WayIn, all_up, create_topic, eventually, free_ports, replicas_agree, servers},
     history::PartitionKey,
@@ -100,14 +100,14 @@ impl Endpoint {
 
 /// The name of the run's topic with this number.
 pub(super) fn topic_name(topic: u32) -> Result<TopicName, String> {
-    let name = TOPICS.get(topic as usize).map_or("", |(name, _)| name);
+    let name = topic_names().nth(topic as usize).unwrap_or_default();
     name.parse().map_err(|error| format!("{name}: {error}"))
 }
 
 /// Overrides the numbers of partitions in [`TOPICS`]. Only a simulated run sets it, which has its own process.
 pub(super) static PARTITIONS_PER_TOPIC: OnceLock<u32> = OnceLock::new();
 
-/// All partitions of the run.
+/// All partitions of the run, except those of the compacted topic.
 pub(super) fn partitions() -> impl Iterator<Item = PartitionKey> {
     let indexes = |count| 0..PARTITIONS_PER_TOPIC.get().copied().unwrap_or(count);
     (0..)

@@ -9,7 +9,6 @@ use quorate_testing::simulation::is_simulated;
 use super::{
     cluster::{REPLICAS, partitions, topic_name},
     defects::Defects,
-    options::TOPICS,
     workload::{Workload, groups},
 };
 use crate::{harness::eventually, history::Recorder};
@@ -29,6 +28,7 @@ pub(super) struct Recovery {
 /// Waits until everything works again while the clients keep running. Anything that does not is reported as a defect.
 pub(super) async fn recovered(
     client: &Client,
+    topic_count: u32,
     workload: &Workload,
     recorder: &Recorder,
     defects: &Defects,
@@ -42,7 +42,7 @@ pub(super) async fn recovered(
     let within = defects.heal_timeout();
     let (writable, caught_up, topics, kafka) = tokio::join!(
         writable(recorder, None, within),
-        caught_up(client, within),
+        caught_up(client, topic_count, within),
         eventually("a topic is created, read back and deleted", within, topics),
         join_all(workload.kafka_producers().map(|producer| writable(recorder, Some(producer), within)))
     );
@@ -67,7 +67,8 @@ pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Durat
     let needed = if is_simulated() { 1 } else { WARM_WRITES };
     let acknowledged = async || {
         let now = recorder.acknowledged(of);
-        for partition in partitions() {
+        // The compacted topic counts for those who write to it.
+        for partition in partitions().chain(before.keys().copied()) {
             let [before, now] = [&before, &now].map(|sends| sends.get(&partition).copied().unwrap_or_default());
             if now.count - before.count < needed {
                 return Err(format!("{partition} acknowledged {} writes", now.count - before.count));
@@ -83,12 +84,12 @@ pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Durat
 }
 
 /// Waits until every replica runs and has all records that the logs of its partition hold now.
-async fn caught_up(client: &Client, within: Duration) -> Result<Duration, String> {
+async fn caught_up(client: &Client, topic_count: u32, within: Duration) -> Result<Duration, String> {
     // The end of the longest log when it was first seen, by topic and partition.
     let mut ends: BTreeMap<(u32, PartitionIndex), u64> = BTreeMap::new();
     let look = async || {
         let mut behind = None;
-        for topic in 0..TOPICS.len() as u32 {
+        for topic in 0..topic_count {
             let info = client.topic(&topic_name(topic)?).await.map_err(|error| error.to_string())?;
             for partition in &info.partitions {
                 let longest = partition.replicas.iter().map(|replica| replica.log_end_offset).max().unwrap_or_default();

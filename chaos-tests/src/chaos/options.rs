@@ -19,6 +19,14 @@ use crate::{harness::NodeKind, history::ClientKind};
 
 /// The topics of a run, each with its number of partitions, which a simulated run may lower. All have three replicas.
 pub const TOPICS: [(&str, u32); 3] = [("orders", 4), ("shop/audit", 4), ("shop/payments", 4)];
+/// The number and the name of the compacted topic, which has its own clients and checks.
+pub(super) const COMPACTED: u32 = TOPICS.len() as u32;
+const COMPACTED_NAME: &str = "shop/prices";
+
+/// Returns the names of all topics that a run may have, in the order of their numbers.
+pub(super) fn topic_names() -> impl Iterator<Item = &'static str> {
+    TOPICS.into_iter().map(|(name, _)| name).chain([COMPACTED_NAME])
+}
 
 /// Small, so that logs have sealed segments.
 pub(super) const SEGMENT_BYTES: u64 = 1 << 20;
@@ -47,6 +55,8 @@ pub struct RunOptions {
     pub clients: Vec<ClientKind>,
     /// True if clients have to log in.
     pub secure: bool,
+    /// True if the run has a compacted topic.
+    pub has_compaction: bool,
     /// The kind of process that runs the nodes.
     pub nodes: NodeKind,
     /// The directory in which a directory for the results is created.
@@ -123,6 +133,8 @@ struct Asked {
     clients: Vec<ClientKind>,
     #[serde(default)]
     secure: bool,
+    #[serde(default)]
+    compaction: bool,
     faults: Vec<(String, u64)>,
     #[serde(default)]
     command: String,
@@ -154,6 +166,7 @@ impl RunOptions {
             shipped,
             clients,
             secure,
+            compaction: has_compaction,
             faults,
             command,
         } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
@@ -185,10 +198,16 @@ impl RunOptions {
             network,
             clients,
             secure,
+            has_compaction,
             nodes,
             results,
             simulated: None,
         })
+    }
+
+    /// Returns the number of topics, including the compacted one.
+    pub(super) fn topic_count(&self) -> u32 {
+        COMPACTED + u32::from(self.has_compaction)
     }
 
     /// Returns the procedures of the operator. Only simulated runs have any.
@@ -223,10 +242,11 @@ impl RunOptions {
             clients => format!(" --clients {}", clients.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")),
         };
         let secure = if self.secure { " --secure" } else { "" };
+        let compaction = if self.has_compaction { "" } else { " --no-compaction" };
         // The rate of the clients depends on the build.
         let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}",
             self.seed,
             self.faults_for.as_secs()
         )

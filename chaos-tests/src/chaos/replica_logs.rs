@@ -64,6 +64,11 @@ pub fn segment_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<Vec<PathBuf>
     Ok(paths)
 }
 
+/// Returns the number of the segment in this file.
+pub(super) fn segment_number(file: &Path) -> Option<u64> {
+    file.file_stem()?.to_str()?.parse().ok()
+}
+
 /// The entries of a log. Verifies all checksums, also those of the records.
 pub(in crate::chaos) fn read_log(vfs: &dyn Vfs, directory: &Path) -> Result<ReplicaLog, String> {
     let mut entries = BTreeMap::new();

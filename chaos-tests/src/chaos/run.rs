@@ -7,19 +7,19 @@ use quorate_cluster_config::topic_options::{SEGMENT_MS, TopicOptionChanges};
 use tokio::time::timeout;
 
 use super::{
-    cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, partitions, topic_name},
+    cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, topic_name},
     control_plane::ControlPlane,
     defects::Defects,
     drain::drain,
     healed::{read_to_the_end, recovered, writable},
     nemesis::{Injected, Injector, NemesisKind, Observer, plan},
-    options::{RunOptions, SEGMENT_BYTES, TOPICS},
+    options::{COMPACTED, RunOptions, SEGMENT_BYTES, TOPICS},
     replica_logs,
     report::Material,
     results::Results,
     timing::{latencies, longest_gaps},
     verdict::{Facts, Outcome, Verdict},
-    workload::{Workload, is_lasting_producer},
+    workload::{Choices, Compacted, Workload, is_lasting_producer},
 };
 use crate::{
     checker::{Report, check},
@@ -59,6 +59,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         shipped: options.nodes == NodeKind::Shipped,
         clients: options.clients.clone(),
         secure: options.secure,
+        has_compaction: options.has_compaction,
         nemeses: options.nemeses.clone(),
         is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
@@ -69,6 +70,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     let mut data_dirs = Vec::new();
     let mut settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
     settings.extend(options.simulated.iter().flat_map(|simulated| simulated.settings.clone()));
+    settings.extend(Choices::of(options).into_iter().flat_map(Choices::settings));
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
         Ok(mut cluster) => {
@@ -157,10 +159,11 @@ async fn phases(
     let client = connect(&servers, TIMEOUT).await?;
     create_topics(options, cluster, &client).await?;
     set_short_segments(options, &client, true).await?;
+    let mut compacted = Compacted::start(options, cluster, recorder, defects).await?;
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
-    let observer = Observer::start(&servers, recorder, defects).await?;
+    let observer = Observer::start(&servers, options.topic_count(), recorder, defects).await?;
     let mut plan = plan(options.seed, &options.nemeses, options.faults_for, options.pace);
     if let Some(faults) = options.simulated.as_ref().and_then(|simulated| simulated.faults.as_ref()) {
         plan.retain(|step| faults.contains(&step.fault));
@@ -170,20 +173,27 @@ async fn phases(
     facts.undone.extend(undone);
     facts.journal = journal;
     facts.leaders = observer.changes();
-    facts.leader_changes = facts.leaders.len().saturating_sub(partitions().count());
+    let led: BTreeSet<_> = facts.leaders.iter().map(|led| led.partition).collect();
+    facts.leader_changes = facts.leaders.len() - led.len();
     drop(observer);
 
-    facts.recovery = recovered(&client, &workload, recorder, defects).await;
+    facts.recovery = recovered(&client, options.topic_count(), &workload, recorder, defects).await;
     // The procedures delay syncs. Sealing segments would then overload the disks.
     set_short_segments(options, &client, false).await?;
     control_plane.after_faults(cluster, recorder, &damaged).await?;
+    if let Some(compacted) = &mut compacted {
+        compacted.stop_writing().await;
+    }
     workload.stop_sending().await;
     facts.topics_deleted = workload.topics_deleted().unwrap_or_default();
     facts.group_at_end_after = read_to_the_end(&client, &workload, recorder, defects).await;
     workload.stop_reading().await;
+    if let Some(compacted) = &mut compacted {
+        compacted.erase(cluster).await;
+    }
     control_plane.after_clients(cluster).await?;
     let mut topics = Vec::new();
-    for topic in 0..TOPICS.len() as u32 {
+    for topic in 0..options.topic_count() {
         let name = topic_name(topic)?;
         match cluster.wait_until_replicas_agree(&client, &name, defects.heal_timeout()).await {
             Ok((info, _)) => topics.push((topic, info)),
@@ -194,7 +204,10 @@ async fn phases(
             }
         }
     }
-    let drained = drain(&servers, recorder, defects).await;
+    let mut drained = drain(&servers, recorder, defects).await;
+    if let Some((compacted, (_, info))) = compacted.zip(topics.iter().find(|(topic, _)| *topic == COMPACTED)) {
+        drained = compacted.finish(info).await.and(drained);
+    }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);
     let read = |(topic, info): &(u32, TopicInfo)| replica_logs::read(cluster, *topic, info, &damaged, recorder);
@@ -247,6 +260,9 @@ fn idle(report: &Report, clients: &[ClientKind]) -> Vec<String> {
     if clients.contains(&ClientKind::Quorate) {
         all.push((counts.conditional, "no conditional write was acknowledged".to_owned()));
         all.push((counts.end_offsets, "no end offset was read".to_owned()));
+    }
+    if counts.compacted.writes > 0 {
+        all.push((counts.compacted.scans_with_gaps, "no record was compacted".to_owned()));
     }
     for kind in clients {
         let done = report.clients.get(kind).copied().unwrap_or_default();

@@ -16,7 +16,7 @@ use super::{
     timing::Latencies,
 };
 use crate::{
-    checker::{Counts, Done, Findings, Report},
+    checker::{CompactedCounts, Counts, Done, Findings, Report},
     history::ClientKind,
 };
 
@@ -57,6 +57,8 @@ pub struct Verdict {
     pub clients: Vec<ClientKind>,
     /// True if clients had to log in.
     pub secure: bool,
+    /// True if the run had a compacted topic.
+    pub compaction: bool,
     /// Counts of what clients did.
     pub counts: Counts,
     /// The activity of each kind of client.
@@ -113,6 +115,7 @@ pub(super) struct Facts {
     pub(super) shipped: bool,
     pub(super) clients: Vec<ClientKind>,
     pub(super) secure: bool,
+    pub(super) has_compaction: bool,
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
@@ -159,6 +162,7 @@ impl Verdict {
             shipped: facts.shipped,
             clients: facts.clients,
             secure: facts.secure,
+            compaction: facts.has_compaction,
             counts: report.counts,
             by_clients: report.clients,
             faults,
@@ -242,6 +246,13 @@ impl Display for Verdict {
             writeln!(formatter, "  not compared  {} damaged logs", self.damaged_at_the_end)?;
         }
         writeln!(formatter, "  topics        {} created, read back and deleted", self.topics_deleted)?;
+        if self.compaction {
+            let CompactedCounts { writes, scans, scans_with_gaps, tables, reloads } = self.counts.compacted;
+            writeln!(
+                formatter,
+                "  compacted     {writes} writes; {scans} scans, {scans_with_gaps} with gaps; {tables} table reads, {reloads} reloads"
+            )?;
+        }
         writeln!(formatter, "  faults        {faults}")?;
         for procedure in &self.procedures {
             writeln!(formatter, "  procedure     {procedure}")?;

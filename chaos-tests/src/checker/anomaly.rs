@@ -51,11 +51,27 @@ pub enum AnomalyKind {
     FalseTrim,
     /// See [`definition`](Self::definition).
     TrimmedRead,
+    /// See [`definition`](Self::definition).
+    LostKey,
+    /// See [`definition`](Self::definition).
+    Resurrection,
+    /// See [`definition`](Self::definition).
+    AlteredRecord,
+    /// See [`definition`](Self::definition).
+    StuckReader,
+    /// See [`definition`](Self::definition).
+    StaleTable,
+    /// See [`definition`](Self::definition).
+    EarlyCompaction,
+    /// See [`definition`](Self::definition).
+    UnboundedLog,
+    /// See [`definition`](Self::definition).
+    Unerased,
 }
 
 impl AnomalyKind {
     /// All kinds.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 26] = [
         Self::LostWrite,
         Self::Unseen,
         Self::Duplicate,
@@ -74,6 +90,14 @@ impl AnomalyKind {
         Self::GroupSkip,
         Self::FalseTrim,
         Self::TrimmedRead,
+        Self::LostKey,
+        Self::Resurrection,
+        Self::AlteredRecord,
+        Self::StuckReader,
+        Self::StaleTable,
+        Self::EarlyCompaction,
+        Self::UnboundedLog,
+        Self::Unerased,
     ];
 
     /// The kind's name in reports.
@@ -98,6 +122,14 @@ impl AnomalyKind {
             Self::GroupSkip => "group-skip",
             Self::FalseTrim => "false-trim",
             Self::TrimmedRead => "trimmed-read",
+            Self::LostKey => "lost-key",
+            Self::Resurrection => "resurrection",
+            Self::AlteredRecord => "altered-record",
+            Self::StuckReader => "stuck-reader",
+            Self::StaleTable => "stale-table",
+            Self::EarlyCompaction => "early-compaction",
+            Self::UnboundedLog => "unbounded-log",
+            Self::Unerased => "unerased",
         }
     }
 
@@ -139,6 +171,22 @@ impl AnomalyKind {
             }
             Self::FalseTrim => "records are reported as deleted although their deletion was never requested",
             Self::TrimmedRead => "the final read returned records whose deletion was acknowledged",
+            Self::LostKey => "the last value of a key is missing from a compacted partition",
+            Self::Resurrection => "a final read of a compacted partition ends with a deleted or older value of a key",
+            Self::AlteredRecord => {
+                "a record of a compacted partition differs from the one that was written at its offset"
+            }
+            Self::StuckReader => {
+                "after the faults, a consumer or a table does not reach the end of a compacted partition"
+            }
+            Self::StaleTable => "a table does not reflect a write that was acknowledged before its sync began",
+            Self::EarlyCompaction => {
+                "a record was removed before min.compaction.lag.ms, or a tombstone before delete.retention.ms"
+            }
+            Self::UnboundedLog => {
+                "after the faults, a pass that is due does not end, or obsolete records or tombstones remain"
+            }
+            Self::Unerased => "a file of a node contains a deleted or overwritten value after a forced pass has ended",
         }
     }
 }

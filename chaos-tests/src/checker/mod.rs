@@ -6,6 +6,7 @@
 //! Out of scope: timing, and whether faults were injected, which the run checks.
 
 mod anomaly;
+mod compaction;
 mod ends;
 mod groups;
 mod kafka_groups;
@@ -25,6 +26,7 @@ use serde::Serialize;
 use crate::history::{Call, ClientKind, Operation, Outcome, PartitionKey, Value};
 
 pub use anomaly::{Anomaly, AnomalyKind, Findings, Found};
+pub use compaction::CompactedCounts;
 use view::View;
 
 /// A history with fewer acknowledged writes proves nothing.
@@ -74,6 +76,8 @@ pub struct Counts {
     pub replicas_read: u64,
     /// Replicas whose logs were read from their files.
     pub replicas: u64,
+    /// The operations on the compacted topic.
+    pub compacted: CompactedCounts,
 }
 
 /// The activity of one kind of client.
@@ -97,6 +101,9 @@ pub fn check(history: &[Operation]) -> Report {
     let mut report = Report { counts: count(history), clients: by_clients(history), ..Report::default() };
     for (partition, operations) in by_partition(history) {
         let view = View::new(partition, &operations);
+        if compaction::check(&view, &operations, &mut report) {
+            continue;
+        }
         if view.drain.is_none() {
             report.inconclusive.push(format!("the final read of {partition} did not finish"));
         }

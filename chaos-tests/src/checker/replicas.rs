@@ -23,19 +23,40 @@ fn judge_reads(view: &View<'_>, findings: &mut Findings) {
 fn judge_logs(view: &View<'_>, findings: &mut Findings) {
     let committed = view.known_end();
     let kept_from = view.kept_from(u64::MAX);
-    let mut logs: Vec<(u64, &[LogEntry])> = Vec::new();
+    judge_ends(view, committed, findings);
+    compare_logs(view, findings, |one, other| {
+        difference((one.0, settled(one.1, committed)), (other.0, settled(other.1, committed)), kept_from)
+    });
+}
+
+/// Compacted logs may begin anywhere, and may end with many entries that take no offset. Two of them must be equal up to
+/// the last entry that has the same term in both.
+pub(super) fn judge_compacted(view: &View<'_>, findings: &mut Findings) {
+    compare_logs(view, findings, |(one, theirs), (other, ours)| {
+        let begin = theirs.first()?.index.max(ours.first()?.index);
+        let [theirs, ours] = [theirs, ours].map(|log| &log[log.partition_point(|entry| entry.index < begin)..]);
+        let last = theirs.iter().zip(ours).rposition(|(theirs, ours)| theirs.term == ours.term)?;
+        difference((one, &theirs[..=last]), (other, &ours[..=last]), 0)
+    });
+}
+
+/// The entries of the replica on a node.
+type Log<'a> = (u64, &'a [LogEntry]);
+
+/// Reports the logs that cannot be read, and the difference between each two of the others.
+fn compare_logs(view: &View<'_>, findings: &mut Findings, difference: impl Fn(Log<'_>, Log<'_>) -> Option<String>) {
+    let mut logs: Vec<Log<'_>> = Vec::new();
     for (node, log) in &view.replicas {
         match log {
-            Ok(log) => logs.push((*node, settled(log, committed))),
+            Ok(log) => logs.push((*node, log)),
             Err(why) => findings.add(AnomalyKind::ReplicaDivergence, (view.partition, None), || {
                 format!("the log of the replica on node {node} cannot be read: {why}")
             }),
         }
     }
-    judge_ends(view, committed, findings);
     for (at, one) in logs.iter().enumerate() {
         for other in &logs[..at] {
-            if let Some(detail) = difference(*one, *other, kept_from) {
+            if let Some(detail) = difference(*one, *other) {
                 findings.add(AnomalyKind::ReplicaDivergence, (view.partition, None), || detail);
             }
         }
@@ -57,7 +78,7 @@ fn judge_ends(view: &View<'_>, committed: u64, findings: &mut Findings) {
 }
 
 /// The first difference between two logs, apart from deleted entries and their lengths.
-fn difference(one: (u64, &[LogEntry]), other: (u64, &[LogEntry]), kept_from: u64) -> Option<String> {
+fn difference(one: Log<'_>, other: Log<'_>, kept_from: u64) -> Option<String> {
     let begins = |log: &[LogEntry]| log.first().map(|entry| entry.index);
     let (early, late) = if begins(one.1) <= begins(other.1) { (one, other) } else { (other, one) };
     let begin = begins(late.1)?;

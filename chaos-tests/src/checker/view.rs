@@ -179,7 +179,8 @@ impl<'a> View<'a> {
             | Call::EndOffset { .. }
             | Call::Drain { .. }
             | Call::DrainOfNode { .. }
-            | Call::Committed { .. } => {}
+            | Call::Committed { .. }
+            | Call::Keyed(_) => {}
         }
     }
 

@@ -203,6 +203,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
                 // The limits hold for what these clients see.
                 clients: vec![ClientKind::Quorate],
                 secure: false,
+                has_compaction: false,
                 nodes: NodeKind::PowerLoss,
                 results: results.clone(),
                 simulated: None,

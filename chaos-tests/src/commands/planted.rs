@@ -47,11 +47,17 @@ fn bug_parser() -> impl TypedValueParser<Value = PlantedBug> {
         .try_map(|name| PlantedBug::from_name(&name).ok_or("unknown bug"))
 }
 
-/// Returns true if clients of these kinds can detect the bug. One bug is in Quorate's own client, and another is in a
-/// request that only this client sends.
+/// Returns true if clients of these kinds can detect the bug. Some bugs are in one kind of client, or in a response that
+/// only one kind gets.
 fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
-    let is_own = matches!(bug, PlantedBug::RetryWithNewSequence | PlantedBug::StaleEndOffsets);
-    !is_own || clients.is_empty() || clients.contains(&ClientKind::Quorate)
+    let needed = match bug {
+        PlantedBug::RetryWithNewSequence | PlantedBug::StaleEndOffsets | PlantedBug::MissedDeleteUnnoticed => {
+            ClientKind::Quorate
+        }
+        PlantedBug::NoFiller => ClientKind::Kafka,
+        _ => return true,
+    };
+    clients.is_empty() || clients.contains(&needed)
 }
 
 /// The number of findings of a run that are shown.
@@ -78,7 +84,14 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RebalanceEndsDespiteJoin => &["replicas are not balanced"],
         PlantedBug::CaughtUpBeforeVoting => &["all nodes had caught up"],
         PlantedBug::RecoveryRejectedEarly => &["an accepted recovery did not end"],
-        _ => &[],
+        PlantedBug::RetentionIgnoresRuns | PlantedBug::PurgePassesRun | PlantedBug::ShortKeyHash => &["lost-key"],
+        PlantedBug::CleanAfterPartialPass | PlantedBug::TombstoneDroppedFirst => &["resurrection"],
+        PlantedBug::SurvivorsRenumbered => &["altered-record"],
+        PlantedBug::NoFiller => &["stuck-reader"],
+        PlantedBug::MissedDeleteUnnoticed => &["stale-table"],
+        PlantedBug::LagIgnored => &["early-compaction"],
+        PlantedBug::CleanerStopsSilently => &["unbounded-log"],
+        PlantedBug::JournalNotReplaced => &["unerased"],
     }
 }
 

@@ -69,6 +69,9 @@ pub(crate) struct Arguments {
     /// nodes. With --netns, Kafka clients cannot log in, because they are built without TLS
     #[arg(long)]
     secure: bool,
+    /// Run without the compacted topic and its clients
+    #[arg(long)]
+    no_compaction: bool,
     /// Run the shipped binaries: kills do not simulate power cuts, and disks and clocks do not fail
     #[arg(long)]
     shipped: bool,
@@ -139,6 +142,7 @@ impl Arguments {
             network,
             clients: clients.clone(),
             secure: self.secure,
+            has_compaction: !self.no_compaction,
             nodes,
             results: results.clone(),
             simulated: None,

@@ -62,6 +62,12 @@ pub(crate) struct Arguments {
     /// The procedures with which an operator checks the control plane [default: chosen by the seed]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     procedure: Vec<Procedure>,
+    /// Give every seed a compacted topic [default: chosen by the seed]
+    #[arg(long)]
+    compaction: bool,
+    /// Give no seed a compacted topic
+    #[arg(long, conflicts_with = "compaction")]
+    no_compaction: bool,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -101,6 +107,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         nemeses: arguments.nemesis.clone(),
         clients: arguments.clients.clone(),
         procedures: arguments.procedure.clone(),
+        has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
     };
     let ran = match arguments.seed {
@@ -140,6 +147,9 @@ impl Totals {
             |name: String, count: &Value| *self.activity.entry(name).or_default() += count.as_u64().unwrap_or(0);
         for fault in verdict["faults"].as_array().into_iter().flatten() {
             add(format!("{} faults", fault[0].as_str().unwrap_or_default()), &fault[1]);
+        }
+        if verdict["compaction"] == true {
+            add("scans with gaps".to_owned(), &verdict["counts"]["compacted"]["scans_with_gaps"]);
         }
         for (kind, done) in verdict["by_clients"].as_object().into_iter().flatten() {
             for field in ["acknowledged", "records_polled", "assignments", "commits"] {

@@ -5,12 +5,14 @@
 
 mod clients;
 mod file;
+mod keyed;
 mod operation;
 mod recorder;
 mod value;
 
 pub use clients::{ClientKind, KAFKA_FROM, WITHOUT_LIBRDKAFKA};
 pub use file::{HistoryError, read, write};
+pub use keyed::{Ages, FinalScan, Keyed, KeyedCall, KeyedRead};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};
 pub use recorder::{Acknowledged, PendingOperation, Recorder};

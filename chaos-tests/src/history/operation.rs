@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
-use super::Value;
+use super::{KeyedCall, Value};
 
 /// A partition of one of the run's topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -177,6 +177,8 @@ pub enum Call {
         /// Its entries. Unknown if its files were altered on purpose and cannot be read.
         outcome: Outcome<ReplicaLog>,
     },
+    /// An operation that only the compacted topic has.
+    Keyed(KeyedCall),
 }
 
 impl Call {
@@ -184,7 +186,9 @@ impl Call {
     #[must_use]
     pub fn acknowledged(&self) -> Option<u64> {
         match self {
-            Self::Send { outcome, .. } | Self::Append { outcome, .. } => outcome.ok().copied(),
+            Self::Send { outcome, .. }
+            | Self::Append { outcome, .. }
+            | Self::Keyed(KeyedCall::Write { outcome, .. }) => outcome.ok().copied(),
             _ => None,
         }
     }

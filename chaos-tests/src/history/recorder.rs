@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use super::{Call, Operation, Outcome, PartitionKey};
+use super::{Call, KeyedCall, Operation, Outcome, PartitionKey};
 
 /// The maximum number of operations and read records that a history may hold: some 2 GiB. When they are reached, the
 /// run ends its faults.
@@ -142,6 +142,9 @@ impl History {
     fn add(&mut self, operation: Operation) {
         let reads = match &operation.call {
             Call::Poll { outcome: Outcome::Ok(reads) } | Call::Drain { outcome: Outcome::Ok(reads) } => reads.len(),
+            Call::Keyed(KeyedCall::Scan { reads, .. } | KeyedCall::Table { outcome: Outcome::Ok(reads), .. }) => {
+                reads.len()
+            }
             _ => 0,
         };
         let next = match &operation.call {

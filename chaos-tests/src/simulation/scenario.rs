@@ -15,6 +15,8 @@ use crate::{
 
 /// Distinct from the streams of the plan and of the clients.
 const STREAM: u64 = u64::MAX;
+/// The stream that decides whether a run has a compacted topic.
+const COMPACTION_STREAM: u64 = u64::MAX - 21;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
@@ -34,6 +36,8 @@ pub struct Limits {
     pub clients: Vec<ClientKind>,
     /// The procedures of the operator, unless empty.
     pub procedures: Vec<Procedure>,
+    /// True if every run has a compacted topic, and false if none has.
+    pub has_compaction: Option<bool>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
 }
@@ -52,6 +56,7 @@ impl Limits {
             list("nemesis", self.nemeses.iter().map(ToString::to_string).collect()),
             list("clients", self.clients.iter().map(ToString::to_string).collect()),
             list("procedure", self.procedures.iter().map(|procedure| procedure.name()).collect()),
+            self.has_compaction.map(|is_on| if is_on { "--compaction" } else { "--no-compaction" }.to_owned()),
             faults,
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
@@ -122,6 +127,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         network: Network::Memory,
         clients: clients.to_vec(),
         secure: random.chance(1, 8),
+        has_compaction: limits.has_compaction.unwrap_or(SplitMix64::stream(seed, COMPACTION_STREAM).chance(2, 3)),
         nodes: NodeKind::Simulated,
         // Paths appear in messages between nodes, so they must be the same wherever the run takes place.
         results: PathBuf::from("."),
@@ -143,6 +149,7 @@ mod tests {
         assert_eq!(clients, ClientKind::ALL.into());
         let procedures: BTreeSet<_> = (1..=60).flat_map(Procedure::of_seed).collect();
         assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
+        assert!((31..60).contains(&all.iter().filter(|options| options.has_compaction).count()));
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();
         assert_eq!((shapes, all.iter().any(|options| options.secure)), ([3, 4, 5].into(), true));
     }
@@ -153,5 +160,7 @@ mod tests {
         assert_eq!(limits.command(7), "make simulate SEED=7");
         (limits.faults, limits.nemeses) = (Some([2, 5].into()), vec![NemesisKind::Kill]);
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --faults=2,5'");
+        limits.has_compaction = Some(true);
+        assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --compaction --faults=2,5'");
     }
 }

@@ -28,6 +28,7 @@ use crate::{
     node_faults::NodeFaults,
     proxy::CLIENTS,
 };
+pub(in crate::chaos) use deletion::trim;
 use membership::Owed;
 
 /// Roles that were seen longer ago may have changed.

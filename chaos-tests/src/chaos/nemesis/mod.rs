@@ -10,7 +10,7 @@ mod observer;
 mod plan;
 mod targets;
 
-pub(super) use injector::{Injected, Injector};
+pub(super) use injector::{Injected, Injector, trim};
 pub(super) use journal::in_force;
 pub use journal::{Entry, State};
 pub use kind::{NemesisKind, Role};

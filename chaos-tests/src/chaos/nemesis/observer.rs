@@ -14,7 +14,6 @@ use crate::{
     chaos::{
         cluster::{connect, topic_name},
         defects::Defects,
-        options::TOPICS,
         report::Led,
         workload::relaxed,
     },
@@ -44,9 +43,10 @@ struct Seen {
 }
 
 impl Observer {
-    /// Starts to observe, and returns after the first successful observation.
+    /// Starts to observe this many topics, and returns after the first successful observation.
     pub(in crate::chaos) async fn start(
         servers: &str,
+        topic_count: u32,
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
@@ -60,12 +60,12 @@ impl Observer {
         };
         let (recorder, defects) = (Arc::clone(recorder), Arc::clone(defects));
         let seen = Arc::new(Mutex::new(empty));
-        look(&client, &seen, &recorder, &defects).await?;
+        look(&client, topic_count, &seen, &recorder, &defects).await?;
         let looking = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             loop {
                 tokio::time::sleep(relaxed(PAUSE)).await;
-                if let Err(error) = look(&client, &looking, &recorder, &defects).await {
+                if let Err(error) = look(&client, topic_count, &looking, &recorder, &defects).await {
                     tracing::debug!(error, "cannot determine the leaders");
                 }
             }
@@ -95,11 +95,17 @@ impl Drop for Observer {
     }
 }
 
-async fn look(client: &Client, seen: &Mutex<Seen>, recorder: &Recorder, defects: &Defects) -> Result<(), String> {
+async fn look(
+    client: &Client,
+    topic_count: u32,
+    seen: &Mutex<Seen>,
+    recorder: &Recorder,
+    defects: &Defects,
+) -> Result<(), String> {
     let began = Instant::now();
     let cluster = client.cluster_info().await.map_err(|error| error.to_string())?;
     let mut leaders = Vec::new();
-    for topic in 0..TOPICS.len() as u32 {
+    for topic in 0..topic_count {
         let info = client.topic(&topic_name(topic)?).await.map_err(|error| error.to_string())?;
         leaders.extend(info.partitions.into_iter().filter_map(|partition| {
             let key = PartitionKey { topic, index: partition.index };

@@ -3,6 +3,7 @@
 //! workload.
 
 mod churn;
+mod compacted;
 mod conditional;
 pub(super) mod consumers;
 mod crashable;
@@ -29,6 +30,7 @@ use tokio::{
 };
 
 pub(super) use churn::CHURN_PARTITIONS_MAX;
+pub(super) use compacted::{Choices, Compacted};
 use groups::Group;
 use mix::Mix;
 pub(super) use producers::outcome;

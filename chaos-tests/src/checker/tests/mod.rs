@@ -1,5 +1,6 @@
 //! Plants every anomaly into correct histories. The checker must find exactly that anomaly.
 
+mod compaction;
 mod generate;
 mod kafka;
 mod mutate;

@@ -2,15 +2,16 @@
 
 use std::{
     io,
+    ops::Range,
     path::{Path, PathBuf},
 };
 
 use quorate::ReplicaId;
 use quorate_faulty_vfs::SplitMix64;
-use quorate_log_engine::{InspectOptions, NextOpen, Vfs, inspect};
+use quorate_log_engine::{FrameKind, InspectOptions, NextOpen, Vfs, inspect};
 
 use crate::{
-    chaos::replica_logs::{log_directory, segment_files},
+    chaos::replica_logs::{log_directory, segment_files, segment_number},
     harness::Node,
 };
 
@@ -18,10 +19,13 @@ use crate::{
 const BLOCK: u64 = 4_096;
 /// Smaller files are not altered.
 const FILE_BYTES_MIN: u64 = 64 << 10;
+/// The number of the last compaction entries that may be altered. Earlier ones are rarely still in use.
+const COPIES_MAX: usize = 16;
 
 /// Alters one file of a replica, well before its end: flips a bit, zeroes a block as if it had never been written, or cuts the end
 /// of a sealed segment off. Returns whether the next open of the log would cut it off there, like a torn write. That would be a
-/// bug, since the log states that these bytes were on stable storage.
+/// bug, since the log states that these bytes were on stable storage. In a compacted log, it usually flips a bit in a
+/// `Survivors` entry or in a table.
 ///
 /// # Errors
 /// If no file is large enough, or it cannot be altered.
@@ -29,7 +33,25 @@ pub(super) fn alter(node: &Node, replica: ReplicaId, choice: u64) -> Result<bool
     let mut random = SplitMix64::new(choice);
     let directory = log_directory(&node.data_dir, replica);
     let before = tail(&*node.files(), &directory)?;
-    let files = segments(&*node.files(), &directory, &before).map_err(|error| error.to_string())?;
+    match before.copies.is_empty() || random.chance(1, 4) {
+        true => alter_segment(node, &directory, &before, &mut random)?,
+        false => alter_copy(node, &directory, &before, &mut random)?,
+    }
+    Ok(tail(&*node.files(), &directory)?.torn_bytes > before.torn_bytes)
+}
+
+fn alter_copy(node: &Node, directory: &Path, before: &Tail, random: &mut SplitMix64) -> Result<(), String> {
+    let last = &before.copies[before.copies.len().saturating_sub(COPIES_MAX)..];
+    let (segment, bytes) = &last[random.below(last.len() as u64) as usize];
+    let files = segment_files(&*node.files(), directory).map_err(|error| error.to_string())?;
+    let path = files.iter().find(|path| segment_number(path) == Some(*segment)).ok_or("the segment has no file")?;
+    let (position, bit) = (bytes.start + random.below(bytes.end - bytes.start), random.below(8));
+    let done = node.alter_file(path, |bytes| bytes[position as usize] ^= 1 << bit);
+    done.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn alter_segment(node: &Node, directory: &Path, before: &Tail, random: &mut SplitMix64) -> Result<(), String> {
+    let files = segments(&*node.files(), directory, before).map_err(|error| error.to_string())?;
     if files.is_empty() {
         return Err("no segment is large enough".to_owned());
     }
@@ -47,8 +69,7 @@ pub(super) fn alter(node: &Node, replica: ReplicaId, choice: u64) -> Result<bool
         1 if *finished => bytes.truncate(position),
         _ => bytes[position / block * block..][..block].fill(0),
     });
-    done.map_err(|error| format!("{}: {error}", path.display()))?;
-    Ok(tail(&*node.files(), &directory)?.torn_bytes > before.torn_bytes)
+    done.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// The end of a log.
@@ -60,6 +81,8 @@ struct Tail {
     durable: u64,
     /// The positions of the frames in that segment.
     frames: Vec<u64>,
+    /// The segments and bytes of the durable `Survivors` and `Compaction` entries in the whole log.
+    copies: Vec<(u64, Range<u64>)>,
     /// Bytes of a torn write that the next open would cut off; 0 if it would refuse the log.
     torn_bytes: u64,
 }
@@ -69,15 +92,19 @@ fn tail(vfs: &dyn Vfs, directory: &Path) -> Result<Tail, String> {
     let inspected = inspect(vfs, directory, InspectOptions { verify: false }, &mut |frame| {
         if frame.on_chain {
             if frame.segment != tail.segment {
-                tail = Tail { segment: frame.segment, ..Tail::default() };
+                tail = Tail { segment: frame.segment, copies: std::mem::take(&mut tail.copies), ..Tail::default() };
             }
             let told = frame.header.durable_position.min(frame.position.saturating_sub(2 * BLOCK));
             tail.durable = tail.durable.max(told);
             tail.frames.push(frame.position);
+            if matches!(frame.header.kind, FrameKind::Survivors | FrameKind::Compaction) {
+                tail.copies.push((frame.segment, frame.position..frame.position + frame.bytes));
+            }
         }
         Ok(())
     });
     let inspected = inspected.map_err(|error| format!("{}: {error}", directory.display()))?;
+    tail.copies.retain(|(segment, bytes)| *segment < tail.segment || bytes.end <= tail.durable);
     if let Some(NextOpen::Opens { torn_bytes, .. }) = inspected.next_open {
         tail.torn_bytes = torn_bytes;
     }
@@ -96,8 +123,7 @@ struct Segment {
 fn segments(vfs: &dyn Vfs, directory: &Path, tail: &Tail) -> io::Result<Vec<Segment>> {
     let mut found = Vec::new();
     for path in segment_files(vfs, directory)? {
-        let number = path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
-        let Some(number) = number.filter(|number| *number <= tail.segment) else {
+        let Some(number) = segment_number(&path).filter(|number| *number <= tail.segment) else {
             continue;
         };
         let file = vfs.open_read_only(&path)?;

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     ops::Range,
-    path::{Path, PathBuf},
+    path::Path,
     time::{Duration, Instant},
 };
 
@@ -16,14 +16,14 @@ use crate::{
     chaos::{
         cluster::{partitions, topic_name},
         options::SEGMENT_BYTES,
-        replica_logs::{log_directory, segment_files},
+        replica_logs::{log_directory, segment_files, segment_number},
         workload::{FAULTS, outcome},
     },
     harness::Node,
     history::{Call, Outcome, PartitionKey, Recorder, Value},
 };
 
-/// The only topic whose records are deleted. All other topics are read back completely at the end.
+/// The only topic whose records these faults delete.
 const TOPIC: u32 = 2;
 /// The shares of a partition's records that may be deleted, in percent.
 const PERCENT: [u64; 3] = [50, 90, 100];
@@ -100,8 +100,7 @@ fn deleted_from() -> impl Iterator<Item = PartitionKey> {
 /// The numbers of a log's first and last segment, if there are any.
 fn segments(node: &Node, log: &Path) -> Option<(u64, u64)> {
     let files = segment_files(&*node.files(), log).ok()?;
-    let number = |file: &PathBuf| file.file_stem()?.to_str()?.parse().ok();
-    Some((number(files.first()?)?, number(files.last()?)?))
+    Some((segment_number(files.first()?)?, segment_number(files.last()?)?))
 }
 
 /// Writes long records and notes them in the history.
@@ -132,7 +131,12 @@ async fn fill(
 }
 
 /// Deletes records and notes the outcome in the history.
-async fn trim(admin: &Client, recorder: &Recorder, partition: PartitionKey, percent: u64) -> Result<(), String> {
+pub(in crate::chaos) async fn trim(
+    admin: &Client,
+    recorder: &Recorder,
+    partition: PartitionKey,
+    percent: u64,
+) -> Result<(), String> {
     let topic = topic_name(partition.topic)?;
     let offset = async |query| admin.offset(&topic, partition.index, query).await.map_err(|error| error.to_string());
     let (start, end) = (offset(OffsetQuery::First).await?, offset(OffsetQuery::Last).await?);

@@ -2,7 +2,7 @@
 //! so that their operations are part of the same history.
 //!
 //! Simulated runs use the client in `protocol`. All others use unmodified librdkafka, and require the `librdkafka`
-//! feature.
+//! feature. The compacted topic is always read with the former.
 
 #[cfg(feature = "librdkafka")]
 mod librdkafka;
@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::{NUMBERS_EACH, Process, groups::Group};
 use crate::history::KAFKA_FROM;
+pub(super) use protocol::scan;
 use reads::{partition_key, record_reads};
 
 /// Process numbers. Crashing producers and members take a new number for each life.

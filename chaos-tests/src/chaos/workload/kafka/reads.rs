@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    chaos::{options::TOPICS, workload::Process},
+    chaos::{options::topic_names, workload::Process},
     history::{Call, Outcome, PartitionKey, Read},
 };
 
 /// Returns the partition with this topic name and index, if the topic belongs to the run.
 pub(super) fn partition_key(topic: &str, index: i32) -> Option<PartitionKey> {
-    let topic = TOPICS.iter().position(|(name, _)| *name == topic)?;
+    let topic = topic_names().position(|name| name == topic)?;
     Some(PartitionKey { topic: topic as u32, index: u32::try_from(index).ok()? })
 }
 

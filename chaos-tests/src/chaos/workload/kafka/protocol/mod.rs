@@ -10,6 +10,7 @@ mod membership;
 mod producers;
 mod reader;
 mod router;
+mod scan;
 mod topics;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use tokio::{spawn, task::JoinHandle};
 use super::{CRASHING_FROM, MEMBERS, STALLING, consumer, first_member, lasting_producers};
 use crate::chaos::{options::TOPICS, workload::Process};
 use error::Error;
+pub(in crate::chaos::workload) use scan::scan;
 
 /// The delay before a retry.
 const BACKOFF: Duration = Duration::from_millis(300);

@@ -28,7 +28,7 @@ use crate::{
 /// The duration of a poll.
 const PACE: Duration = Duration::from_millis(10);
 /// The time that a leader waits for records.
-const FETCH_WAIT: Duration = Duration::from_secs(2);
+pub(super) const FETCH_WAIT: Duration = Duration::from_secs(2);
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// The timestamp with which ListOffsets returns the first offset.
 const EARLIEST: i64 = -2;
@@ -109,21 +109,25 @@ impl Reader {
 
     /// Continues at the first record of a partition, like `auto.offset.reset=earliest`.
     async fn reset(&mut self, partition: PartitionKey) -> Result<(), Error> {
-        let Some(leader) = self.router.leader(partition) else { return Ok(()) };
-        let entry = ListOffsetsPartition::default().with_partition_index(partition.index.cast_signed());
-        let topic = ListOffsetsTopic::default().with_name(topics::name(partition.topic));
-        let topic = topic.with_partitions(vec![entry.with_timestamp(EARLIEST)]);
-        let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-        let response = self.router.connections.call(leader, request).await?;
-        for found in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            check(found.error_code)?;
-            self.positions.insert(partition, u64::try_from(found.offset).map_err(Error::protocol)?);
-        }
+        self.positions.extend(first_offset(&self.router, partition).await?.map(|first| (partition, first)));
         Ok(())
     }
 }
 
-fn request(positions: &BTreeMap<PartitionKey, u64>, partitions: &[PartitionKey]) -> FetchRequest {
+/// Returns the first offset of a partition, or `None` if its leader is not known.
+pub(super) async fn first_offset(router: &Router<FetchRequest>, partition: PartitionKey) -> Result<Option<u64>, Error> {
+    let Some(leader) = router.leader(partition) else { return Ok(None) };
+    let entry = ListOffsetsPartition::default().with_partition_index(partition.index.cast_signed());
+    let topic = ListOffsetsTopic::default().with_name(topics::name(partition.topic));
+    let topic = topic.with_partitions(vec![entry.with_timestamp(EARLIEST)]);
+    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+    let response = router.connections.call(leader, request).await?;
+    let Some(found) = response.topics.iter().flat_map(|topic| &topic.partitions).next() else { return Ok(None) };
+    check(found.error_code)?;
+    u64::try_from(found.offset).map(Some).map_err(Error::protocol)
+}
+
+pub(super) fn request(positions: &BTreeMap<PartitionKey, u64>, partitions: &[PartitionKey]) -> FetchRequest {
     let entries =
         positions.iter().filter(|(partition, _)| partitions.contains(partition)).map(|(partition, offset)| {
             let entry = FetchPartition::default().with_partition(partition.index.cast_signed());

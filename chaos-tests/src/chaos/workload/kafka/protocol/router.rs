@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     time::Duration,
 };
 
@@ -41,6 +42,8 @@ pub(super) struct Router<R: Request> {
     /// The addresses of the bootstrap servers and of all brokers that any metadata has listed.
     brokers: BTreeSet<String>,
     turn: usize,
+    /// The numbers of the topics whose metadata it requests.
+    topics: Range<u32>,
     leaders: BTreeMap<PartitionKey, String>,
     leader_epochs: BTreeMap<PartitionKey, i32>,
     /// The partitions of the requests in flight, by broker.
@@ -53,7 +56,12 @@ pub(super) struct Router<R: Request> {
 
 impl<R: Request<Response: Send> + Send + 'static> Router<R> {
     pub(super) fn new(process: &Process) -> Self {
+        Self::of_topics(process, 0..TOPICS.len() as u32)
+    }
+
+    pub(super) fn of_topics(process: &Process, topics: Range<u32>) -> Self {
         Self {
+            topics,
             to_leaders: Connections::new(process),
             connections: Connections::new(process),
             brokers: process.kafka.addresses.split(',').map(str::to_owned).collect(),
@@ -160,7 +168,7 @@ impl<R: Request<Response: Send> + Send + 'static> Router<R> {
             return;
         }
         let topic = |topic| MetadataRequestTopic::default().with_name(Some(topics::name(topic)));
-        let topics = (0..TOPICS.len() as u32).map(topic).collect();
+        let topics = self.topics.clone().map(topic).collect();
         let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
         let (broker, connections) = (self.any_broker(), self.connections.clone());
         let backoff = std::mem::replace(&mut self.backoff, BACKOFF);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::TopicName;
 
 use super::{super::partition_key, error::Error};
-use crate::{chaos::options::TOPICS, history::PartitionKey};
+use crate::{chaos::options::topic_names, history::PartitionKey};
 
 /// Returns the partition that a response names.
 pub(super) fn key(topic: &TopicName, index: i32) -> Result<PartitionKey, Error> {
@@ -15,7 +15,7 @@ pub(super) fn key(topic: &TopicName, index: i32) -> Result<PartitionKey, Error> 
 
 /// Returns the name of a topic.
 pub(super) fn name(topic: u32) -> TopicName {
-    TopicName(TOPICS[topic as usize].0.into())
+    TopicName(topic_names().nth(topic as usize).unwrap_or_default().into())
 }
 
 /// Groups the entries of a request by topic. `topic` builds the entry of a topic from those of its partitions.

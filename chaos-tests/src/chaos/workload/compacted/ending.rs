@@ -1,0 +1,113 @@
+//! The checks of the compacted topic after all faults and writes: the last passes, erasure, and the final scans.
+
+use std::{io, path::Path, time::Duration};
+
+use quorate::{OffsetQuery, ServeFrom, TopicInfo};
+use quorate_log_engine::Vfs;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Compacted, key_of, scans::Source, table};
+use crate::{
+    chaos::{cluster::ChaosCluster, workload::FILES},
+    harness::eventually,
+    history::{Call, Keyed, KeyedCall, Outcome},
+};
+
+/// The time after which a record is certainly older than `min.compaction.lag.ms`, in addition to that.
+const LAG_MARGIN: Duration = Duration::from_millis(500);
+
+impl Compacted {
+    /// Forces a pass, and then searches the files of all running nodes for values. The writer must have stopped.
+    pub(in crate::chaos) async fn erase(&mut self, cluster: &ChaosCluster) {
+        let (recorder, invoked_ns) = (&self.sdk.process.recorder, self.sdk.process.recorder.now_ns());
+        let passes = self.wait_for_passes().await;
+        let outcome = passes.clone().map_or_else(Outcome::Fail, Outcome::Ok);
+        recorder.record(self.sdk.process.number, key_of(0), invoked_ns, Call::Keyed(KeyedCall::Pass { outcome }));
+        if passes.is_err() {
+            return;
+        }
+        self.compacted_at = Some(Instant::now());
+        for node in cluster.nodes.iter().filter(|node| node.is_running()) {
+            let searched = search(&*node.files(), &node.data_dir, &mut |file, numbers| {
+                let call = Call::Keyed(KeyedCall::Found { file: file.display().to_string(), numbers });
+                for index in 0..self.choices.partitions {
+                    recorder.record(FILES, key_of(index), recorder.now_ns(), call.clone());
+                }
+            });
+            if let Err(error) = searched {
+                self.sdk.process.defects.add(format!("{} cannot be searched: {error}", node.data_dir.display()));
+            }
+        }
+    }
+
+    async fn wait_for_passes(&self) -> Result<(), String> {
+        let (client, topic, within) = (&self.sdk.client, &self.sdk.topic, self.sdk.process.defects.heal_timeout());
+        let ages = self.choices.ages;
+        if self.choices.max_lag.is_some() && !ages.has_clock_faults {
+            let is_compacted = async || {
+                for (index, info) in client.compaction(topic).await.map_err(|error| error.to_string())? {
+                    let info = info.map_err(|error| error.to_string())?;
+                    if info.dirty_bytes > 0 {
+                        return Err(format!("partition {index} has {info:?}"));
+                    }
+                }
+                Ok(())
+            };
+            eventually("max.compaction.lag.ms has caused a pass", within, is_compacted).await?;
+        }
+        if !ages.min_lag.is_zero() {
+            sleep_until(self.written_at + ages.min_lag + LAG_MARGIN).await;
+        }
+        let request = async || client.compact(topic).await.map_err(|error| error.to_string());
+        let (job, _) = eventually("a pass is requested", within, request).await?;
+        job.wait(within).await.map_err(|error| format!("a forced pass did not end: {error}"))
+    }
+
+    /// Waits until the tombstones are gone, and reads each partition with all kinds of clients and from all of its
+    /// replicas.
+    pub(in crate::chaos) async fn finish(self, info: &TopicInfo) -> Result<(), String> {
+        let (ages, defects) = (self.choices.ages, &self.sdk.process.defects);
+        let mut deadline = Instant::now();
+        if let Some(compacted_at) = self.compacted_at.filter(|_| !ages.has_clock_faults) {
+            sleep_until(compacted_at + ages.delete_retention).await;
+            deadline = Instant::now() + defects.heal_timeout();
+        }
+        for partition in &info.partitions {
+            let end = async || self.sdk.client.offset(&info.name, partition.index, OffsetQuery::Last).await;
+            let end = async || end().await.map_err(|error| error.to_string());
+            let (end, _) = eventually("the end offset is known", defects.heal_timeout(), end).await?;
+            let nodes = partition.replicas.iter().map(|replica| Source::Node(replica.node));
+            for source in [Source::Sdk(ServeFrom::Leader)].into_iter().chain(nodes) {
+                self.sdk.scan_finally(source, partition.index, end, deadline).await;
+            }
+            if let Some(kafka) = &self.kafka {
+                kafka.scan_finally(Source::Kafka, partition.index, end, deadline).await;
+            }
+        }
+        if let Some(table) = &self.table {
+            table::finish(&self.sdk.process, table, self.choices.partitions).await;
+        }
+        Ok(())
+    }
+}
+
+/// Calls `found` for each file at or below `path` that contains values, with the numbers of their records.
+fn search(vfs: &dyn Vfs, path: &Path, found: &mut dyn FnMut(&Path, Vec<u64>)) -> io::Result<()> {
+    let searched = if vfs.directory_exists(path) {
+        vfs.list(path).and_then(|names| names.iter().try_for_each(|name| search(vfs, &path.join(name), found)))
+    } else {
+        vfs.open_read_only(path).and_then(|file| {
+            let (mut bytes, mut size) = (vec![0; file.size()? as usize], 0);
+            while let count @ 1.. = file.read_at(&mut bytes[size..], size as u64)? {
+                size += count;
+            }
+            let numbers = Keyed::search(&bytes);
+            if !numbers.is_empty() {
+                found(path, numbers);
+            }
+            Ok(())
+        })
+    };
+    // A running node may delete a file at any time.
+    searched.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
