@@ -2,13 +2,16 @@
 
 use std::{
     io,
+    path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering::Acquire},
     time::Duration,
 };
 
+use parking_lot::Mutex;
+
 use crate::{
     JournalOptions, LogWriters, ScrubOptions, TailCache, WriterStats,
-    journal::Journals,
+    journal::{Journals, discard_obsolete},
     open_logs::OpenLogs,
     read::OpenSegments,
     scrub::{ScrubCounters, Scrubber},
@@ -63,6 +66,8 @@ pub struct LogEngine {
     logs: Arc<OpenLogs>,
     scrubbed: Arc<ScrubCounters>,
     journals: Option<Journals>,
+    /// Locked while the file with the writes that could not be replayed is rewritten.
+    unreplayed: Mutex<()>,
     _maintenance: Maintenance,
     _scrubber: Option<Scrubber>,
 }
@@ -96,6 +101,7 @@ impl LogEngine {
             logs,
             scrubbed,
             journals,
+            unreplayed: Mutex::default(),
             _maintenance: maintenance,
             _scrubber: scrubber,
         }))
@@ -113,6 +119,30 @@ impl LogEngine {
             return Err(io::Error::other("a segment could not be synced; the next startup needs the journal"));
         }
         journals.end().map(|()| true)
+    }
+
+    /// Returns true if the journal has no entry before `index` of the logs in these directories, and no entry of a
+    /// removed log. Otherwise starts replacing the files that have one, so the caller should ask again. Concurrent
+    /// requests share a replacement. Writes that could not be replayed stay as long as their log is marked incomplete.
+    ///
+    /// `journal` is needed even if the engine runs without one, because an earlier startup may have left such writes.
+    /// Blocks.
+    ///
+    /// # Errors
+    /// If the file with those writes cannot be read or replaced, or if the disk of the logs is not mounted.
+    pub fn erase_journal(&self, journal: &JournalOptions, logs: &[PathBuf], index: u64) -> io::Result<bool> {
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::JournalNotReplaced.is_planted() {
+            return Ok(true);
+        }
+        let _one = self.unreplayed.lock();
+        discard_obsolete(journal)?;
+        Ok(self.writers.erase_journals(logs, index))
+    }
+
+    /// Records that the log in this directory was removed. Each later [`erase_journal`](Self::erase_journal) covers it.
+    pub fn note_removal(&self, log: &Path) {
+        self.writers.note_removal(log);
     }
 
     /// The counters so far.

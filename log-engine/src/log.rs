@@ -1,6 +1,7 @@
 //! An open log: appends, votes, truncations and reads. No call waits for the disk, with one exception: truncating to an
 //! entry that is no longer in memory reads the frame headers near it.
 
+mod erasure;
 mod reads;
 mod segments;
 mod times;

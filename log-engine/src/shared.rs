@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     troubles: Arc<AtomicU64>,
     /// The newest segment of which the journal has bytes. Older ones are synced: a new segment begins only then.
     journaled: Mutex<Option<Arc<SegmentFile>>>,
+    /// The segment number below which no file is known to exist.
+    pub(crate) erased_below: AtomicU64,
 }
 
 /// The resources shared by the logs of a node.
@@ -100,6 +102,7 @@ impl Shared {
             repairing: Mutex::default(),
             troubles: common.troubles,
             journaled: Mutex::default(),
+            erased_below: AtomicU64::new(0),
         }
     }
 
@@ -181,6 +184,11 @@ impl Shared {
     /// Locked during a repair: a log runs one at a time.
     pub(crate) fn repairing(&self) -> MutexGuard<'_, ()> {
         self.repairing.lock()
+    }
+
+    /// Like [`Shared::repairing`]; `None` if a repair is running.
+    pub(crate) fn try_repairing(&self) -> Option<MutexGuard<'_, ()>> {
+        self.repairing.try_lock()
     }
 
     /// The known damage. To lock the state too, lock the state first.

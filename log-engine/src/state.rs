@@ -83,6 +83,11 @@ impl State {
         self.segments.iter().any(|segment| Arc::ptr_eq(&segment.file, file))
     }
 
+    /// The first log index of the segment with this number, if it is on the chain.
+    pub(crate) fn base_index_of(&self, number: u64) -> Option<u64> {
+        self.segments.iter().rfind(|segment| segment.extent.number == number).map(|segment| segment.extent.base_index)
+    }
+
     fn extent(&mut self) -> &mut SegmentExtent {
         let last = self.segments.len() - 1;
         &mut self.segments[last].extent

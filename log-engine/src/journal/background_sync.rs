@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{
             AtomicBool, AtomicU64,
-            Ordering::{Acquire, Relaxed, Release},
+            Ordering::{AcqRel, Acquire, Relaxed, Release},
         },
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
@@ -15,7 +15,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::JournalOptions;
+use parking_lot::{Mutex, MutexGuard};
+
+use super::{JournalOptions, contents::Contents};
 use crate::{Shortage, segment_file::SegmentFile, shared::Shared};
 
 /// The longest time from one background sync to the next, while there are more.
@@ -30,6 +32,9 @@ pub(crate) struct JournalStatus {
     is_stuck: AtomicBool,
     /// True if a write or sync of the journal has failed. The file is then left unchanged for the next startup.
     has_failed: AtomicBool,
+    /// True from a request to replace the file until the attempt has ended.
+    is_replacing: AtomicBool,
+    contents: Mutex<Contents>,
 }
 
 impl JournalStatus {
@@ -48,7 +53,24 @@ impl JournalStatus {
 
     /// Returns true if each log must sync its own file, or soon must, until the fault is fixed.
     pub(crate) fn is_out_of_use(&self) -> bool {
-        self.has_failed() || self.is_stuck.load(Relaxed)
+        self.has_failed() || self.is_stuck()
+    }
+
+    pub(super) fn is_stuck(&self) -> bool {
+        self.is_stuck.load(Relaxed)
+    }
+
+    pub(crate) fn contents(&self) -> MutexGuard<'_, Contents> {
+        self.contents.lock()
+    }
+
+    /// Returns true if the caller must ask the writer thread to replace the file, and false if another caller has.
+    pub(crate) fn claim_replacement(&self) -> bool {
+        !self.is_replacing.swap(true, AcqRel)
+    }
+
+    pub(super) fn end_replacement(&self) {
+        self.is_replacing.store(false, Release);
     }
 }
 
@@ -147,6 +169,8 @@ impl BackgroundSync {
             needed_from: AtomicU64::new(1),
             is_stuck: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            is_replacing: AtomicBool::new(false),
+            contents: Mutex::default(),
         };
         let status = Arc::new(status);
         let (shared, options) = (status.clone(), options.clone());

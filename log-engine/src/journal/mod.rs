@@ -9,6 +9,7 @@
 //! replaced by a rename, so all of them are activated and deactivated atomically.
 
 mod background_sync;
+mod contents;
 mod format;
 mod reading;
 mod recent_logs;
@@ -20,6 +21,7 @@ mod unreplayed;
 pub(crate) use background_sync::JournalStatus;
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
+pub(crate) use unreplayed::discard_obsolete;
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +34,7 @@ use std::{
 
 use crate::{
     Shortage, Vfs,
-    format::INCOMPLETE,
+    format::{INCOMPLETE, UNFINISHED_SUFFIX},
     write::{read_small_file, replace_file},
 };
 use format::{Current, HEAD_SIZE};
@@ -150,8 +152,9 @@ fn file_path(directory: &Path, generation: u64, number: u32) -> PathBuf {
     directory.join(format!("{generation:020}-{number}{SUFFIX}"))
 }
 
-/// Returns true for the names that [`file_path`] generates.
+/// Returns true for the names that [`file_path`] generates, and for the temporary names of their replacements.
 fn is_journal_file(name: &str) -> bool {
+    let name = name.strip_suffix(UNFINISHED_SUFFIX).unwrap_or(name);
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let parts = name.strip_suffix(SUFFIX).and_then(|stem| stem.split_once('-'));
     parts.is_some_and(|(generation, number)| generation.len() == 20 && is_number(generation) && is_number(number))

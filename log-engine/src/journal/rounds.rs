@@ -1,11 +1,12 @@
 //! The journal of one writer thread: rounds of writes, each with one sync.
 
 mod old;
+mod replace;
 
 use std::{
     io::{self, IoSlice},
     os::unix::ffi::OsStrExt,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -71,15 +72,23 @@ pub(crate) struct Journal {
     settle_interval: Duration,
     /// The time of the next check for old rounds.
     look_at: Instant,
+    /// True while the journal accepts no writes, because its file is about to be replaced.
+    is_draining: bool,
+}
+
+/// Creates an empty journal file and syncs it, but not its directory entry.
+fn create_file(vfs: &dyn Vfs, path: &Path, salt: u64) -> io::Result<Arc<dyn VfsFile>> {
+    let file = vfs.create(path).map_err(at(path))?;
+    let head = encode_file_head(salt);
+    let written = file.write_all_at(&[IoSlice::new(&head), IoSlice::new(&ZEROS[head.len()..])], 0);
+    written.and_then(|()| file.sync_data()).map_err(at(path))?;
+    Ok(file)
 }
 
 impl Journal {
     /// Creates a journal's file and syncs it, but not its directory entry.
     pub(super) fn create(options: &JournalOptions, path: PathBuf, salt: u64) -> io::Result<Self> {
-        let file = options.vfs.create(&path).map_err(at(&path))?;
-        let head = encode_file_head(salt);
-        let written = file.write_all_at(&[IoSlice::new(&head), IoSlice::new(&ZEROS[head.len()..])], 0);
-        written.and_then(|()| file.sync_data()).map_err(at(&path))?;
+        let file = create_file(&*options.vfs, &path, salt)?;
         let regions = options.regions.max(2);
         Ok(Self {
             vfs: options.vfs.clone(),
@@ -104,6 +113,7 @@ impl Journal {
             round_interval: options.round_interval,
             settle_interval: options.settle_interval,
             look_at: Instant::now(),
+            is_draining: false,
         })
     }
 
@@ -127,8 +137,8 @@ impl Journal {
     }
 
     /// Writes the first few of these pieces in one round and syncs it. Returns the number of pieces written. Zero means
-    /// that the logs have to sync their own files: the background syncs lag, a piece is too large, or the journal has
-    /// failed.
+    /// that the logs have to sync their own files: the background syncs lag, a piece is too large, the file is being
+    /// replaced, or the journal has failed.
     pub(crate) fn write(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> usize {
         self.try_write(pieces, counters).unwrap_or_else(|error| {
             self.fail(&error);
@@ -144,7 +154,7 @@ impl Journal {
 
     fn try_write(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<usize> {
         let sizes: Vec<u64> = pieces.iter().map(|piece| self.size(piece)).collect();
-        let Some(first) = sizes.first().filter(|_| !self.has_failed()) else { return Ok(0) };
+        let Some(first) = sizes.first().filter(|_| !self.has_failed() && !self.is_draining) else { return Ok(0) };
         if !self.make_room(ROUND_HEAD_SIZE as u64 + first, counters)? {
             return Ok(0);
         }
@@ -161,6 +171,9 @@ impl Journal {
             file.set_journaled();
             if file.joins(self.turn) {
                 log.note_journaled(file);
+                // A segment that has left the chain may have any entry.
+                let first_index = log.lock().base_index_of(file.number).unwrap_or(0);
+                self.status().contents().add(&log.directory, first_index);
                 self.touched.push(DirtySegment { log: Arc::clone(log), file: Arc::clone(file) });
             }
         }

@@ -13,7 +13,7 @@ use std::{
 };
 
 use super::{
-    Logs, at,
+    JournalOptions, Logs, at,
     format::{PAGE, PieceHead, RoundHead, encode_file_head},
     random,
     reading::JournalFile,
@@ -21,7 +21,10 @@ use super::{
     replay::JournaledWrite,
     why_incomplete,
 };
-use crate::{Vfs, VfsFile, write::replace_file_by};
+use crate::{
+    Vfs, VfsFile,
+    write::{remove_if_present, replace_file_by, unfinished},
+};
 
 const REFUSED: &str = "refused";
 const ADVICE: &str = "this file holds the last entries of some logs: move it back, or remove it, in which case those logs cannot be opened";
@@ -36,19 +39,43 @@ pub(super) fn exists(vfs: &dyn Vfs, directory: &Path) -> io::Result<bool> {
 
 /// Reads the writes saved by earlier startups, for all logs that still need them. Log paths are relative to `root`.
 pub(super) fn read(vfs: &dyn Vfs, directory: &Path, root: &Path) -> io::Result<Logs> {
+    let mut logs = read_all(vfs, directory)?;
+    logs.retain(|log, _| is_marked(vfs, &root.join(log)));
+    Ok(logs)
+}
+
+fn read_all(vfs: &dyn Vfs, directory: &Path) -> io::Result<Logs> {
     let mut logs = Logs::new();
     if let Some(file) = JournalFile::open(vfs, directory.join(REFUSED), ADVICE)? {
         collect(file, &mut logs)?;
     }
-    // Treat an unreadable marker as present.
-    logs.retain(|log, _| !matches!(why_incomplete(vfs, &root.join(log)), Ok(None)));
     Ok(logs)
+}
+
+/// Treats an unreadable marker as present.
+fn is_marked(vfs: &dyn Vfs, log: &Path) -> bool {
+    !matches!(why_incomplete(vfs, log), Ok(None))
+}
+
+/// Discards the writes of logs that were removed or have lost their marker, as the next startup would.
+pub(crate) fn discard_obsolete(options: &JournalOptions) -> io::Result<()> {
+    let (vfs, directory) = (&*options.vfs, &*options.directory);
+    let (root, logs) = (directory.parent().unwrap_or(directory), read_all(vfs, directory)?);
+    let marked = logs.iter().filter(|(log, _)| is_marked(vfs, &root.join(log)));
+    let needed: Vec<_> = marked.map(|(log, kept)| (&**log, &**kept)).collect();
+    if needed.len() == logs.len() {
+        return Ok(());
+    }
+    options.check_mounted()?;
+    keep(vfs, directory, &needed)
 }
 
 /// Replaces the writes saved by earlier startups.
 pub(super) fn keep(vfs: &dyn Vfs, directory: &Path, refused: &[(&Path, &[JournaledWrite])]) -> io::Result<()> {
     let path = directory.join(REFUSED);
     if refused.is_empty() {
+        // An interrupted attempt may have left a copy of the writes.
+        remove_if_present(vfs, &unfinished(&path)).map_err(at(&path))?;
         return match vfs.remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other.and_then(|()| vfs.sync_directory(directory)).map_err(at(&path)),

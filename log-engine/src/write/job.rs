@@ -19,6 +19,8 @@ pub(crate) enum Job {
     Barrier { log: Arc<Shared>, done: Box<dyn FnOnce() + Send> },
     /// Sync the writes of a closed log that are durable only in the journal.
     Close(Arc<Shared>),
+    /// Replace the journal file of this thread with an empty one.
+    ReplaceJournal,
     /// Close the journal of this thread. The callback receives true if all segments were synced.
     EndJournal(Box<dyn FnOnce(bool) + Send>),
     /// Stop the thread.
@@ -32,7 +34,7 @@ impl Job {
             Self::Write(write) => Some(&write.log),
             Self::Roll(roll) => Some(&roll.log),
             Self::Barrier { log, .. } | Self::Close(log) => Some(log),
-            Self::EndJournal(_) | Self::Stop => None,
+            Self::ReplaceJournal | Self::EndJournal(_) | Self::Stop => None,
         }
     }
 }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use super::{
-    publish::{checkpoint_state, publish},
+    publish::{checkpoint_state, publish, remove_if_present},
     roll,
 };
 use crate::{Checkpoint, IndexFile, Shortage, format::FileKind, repair::Install, shared::Shared};
@@ -204,10 +204,7 @@ fn remove(log: &Shared, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
         log.open_segments.forget(log.id, *number);
         for kind in [FileKind::Checkpoint, FileKind::Index, FileKind::Segment] {
-            match log.vfs.remove_file(&kind.path(&log.directory, *number)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            remove_if_present(&*log.vfs, &kind.path(&log.directory, *number))?;
         }
     }
     log.vfs.sync_directory(&log.directory)

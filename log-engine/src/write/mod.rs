@@ -15,6 +15,8 @@ pub(crate) use dirty::zeros_to_step;
 pub use job::Completion;
 pub(crate) use job::{Job, Mark, WriteJob};
 pub(crate) use maintenance::{Maintenance, MaintenanceJob, MaintenanceQueue};
-pub(crate) use publish::{checkpoint_state, publish, read_small_file, replace_file, replace_file_by, unfinished};
+pub(crate) use publish::{
+    checkpoint_state, publish, read_small_file, remove_if_present, replace_file, replace_file_by, unfinished,
+};
 pub(crate) use roll::{Roll, create_first};
 pub(crate) use writers::{LogWriters, WriterHandle};

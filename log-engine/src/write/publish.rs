@@ -22,6 +22,14 @@ pub(crate) fn unfinished(path: &Path) -> PathBuf {
     name.into()
 }
 
+/// Removes a file, unless it does not exist.
+pub(crate) fn remove_if_present(vfs: &dyn Vfs, path: &Path) -> io::Result<()> {
+    match vfs.remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
 /// Writes a segment's side file as a whole: see [`replace_file`].
 pub(crate) fn publish(vfs: &dyn Vfs, directory: &Path, kind: FileKind, number: u64, bytes: &[u8]) -> io::Result<()> {
     replace_file(vfs, directory, &kind.path(directory, number), bytes)
@@ -41,10 +49,7 @@ pub(crate) fn replace_file_by(
 ) -> io::Result<()> {
     let new = unfinished(path);
     // A crash or a failure may have left the temporary file of an earlier attempt.
-    match vfs.remove_file(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
+    remove_if_present(vfs, &new)?;
     let file = vfs.create(&new)?;
     write(&*file)?;
     file.sync_data()?;

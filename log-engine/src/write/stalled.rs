@@ -84,7 +84,7 @@ impl StalledLogs {
                 match job {
                     Job::Write(write) => write.done.into_iter().for_each(|done| done(Err(failure.clone()))),
                     Job::Barrier { done, .. } => done(),
-                    Job::Roll(_) | Job::Close(_) | Job::EndJournal(_) | Job::Stop => {}
+                    Job::Roll(_) | Job::Close(_) | Job::ReplaceJournal | Job::EndJournal(_) | Job::Stop => {}
                 }
             }
         }

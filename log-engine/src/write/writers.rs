@@ -10,6 +10,7 @@
 
 use std::{
     io,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -120,6 +121,27 @@ impl LogWriters {
         results.iter().filter(|ended| *ended).count() == self.queues.len()
     }
 
+    /// Starts replacing each journal file that has an entry before `index` of these logs, or of a removed log. Returns
+    /// true if none has one.
+    pub(crate) fn erase_journals(&self, logs: &[PathBuf], index: u64) -> bool {
+        let mut is_erased = true;
+        for (status, queue) in self.statuses.iter().zip(&self.queues) {
+            // The lock is held, so that a replacement that is just ending does not cause another one.
+            let contents = status.contents();
+            if contents.has_before(logs, index) {
+                is_erased = false;
+                if status.claim_replacement() {
+                    queue.push(Job::ReplaceJournal);
+                }
+            }
+        }
+        is_erased
+    }
+
+    pub(crate) fn note_removal(&self, log: &Path) {
+        self.statuses.iter().for_each(|status| status.contents().note_removal(log));
+    }
+
     /// Assigns a new log to a queue, round-robin.
     pub(crate) fn assign(self: &Arc<Self>) -> WriterHandle {
         let at = self.next.fetch_add(1, Relaxed) % self.queues.len();
@@ -182,12 +204,16 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
                     if let Some(at) = dirty.iter().position(|run| Arc::ptr_eq(&run.log, &roll.log)) {
                         commit(vec![dirty.swap_remove(at)], None, counters);
                     }
+                    if let Some(journal) = journal.as_ref().filter(|_| !roll.dropped.is_empty()) {
+                        journal.status().contents().note_truncation(&roll.log.directory);
+                    }
                     if let Some(roll) = roll.run(counters) {
                         stalled.add(roll, counters);
                     }
                 }
                 Job::Barrier { done, .. } => barriers.push(done),
                 Job::Close(log) => closed.push(log),
+                Job::ReplaceJournal => journal.iter_mut().for_each(Journal::begin_replacement),
                 Job::EndJournal(done) => ended.push(done),
                 Job::Stop => stop = true,
             }
@@ -197,6 +223,7 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
         if let Some(journal) = &mut journal {
             journal.settle_closed(&closed);
             journal.settle_old(counters);
+            journal.finish_replacement();
         }
         for done in ended {
             settled &= journal.take().is_none_or(Journal::finish);

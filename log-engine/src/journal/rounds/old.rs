@@ -9,9 +9,12 @@ use super::Journal;
 use crate::write::Counters;
 
 impl Journal {
-    /// Returns how long the thread may sleep before it calls [`Journal::settle_old`]; `None` if the journal has nothing
-    /// to replay.
+    /// Returns how long the thread may sleep before it calls [`Journal::settle_old`] or
+    /// [`Journal::finish_replacement`]; `None` if neither has any work.
     pub(crate) fn pause(&self) -> Option<Duration> {
+        if self.is_draining {
+            return Some(self.replacement_pause());
+        }
         let is_needed = self.recorded_needed_from <= self.filled && !self.has_failed();
         is_needed.then(|| self.look_at.saturating_duration_since(Instant::now()))
     }
