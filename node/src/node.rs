@@ -118,8 +118,8 @@ impl Node {
             return Err(NodeError::Store(KvError("the node has no identity".to_owned())));
         };
         let record = metadata_record(&store, &identity)?;
-        let (log, options, engine_store) =
-            (config.log.clone(), journal::options(&seams, &data_dir, &record), store.clone());
+        let journal = journal::options(&seams, &data_dir, &record);
+        let (log, options, engine_store) = (config.log.clone(), journal.clone(), store.clone());
         let engine = tokio::task::spawn_blocking(move || journal::start_engine(&log, options, &engine_store))
             .await
             .unwrap_or_else(|error| Err(NodeError::Engine(error.into())))?;
@@ -127,7 +127,8 @@ impl Node {
         let environment =
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
         let metadata = MetadataReplica::open(&environment, &record).await?;
-        let member = cluster.become_member(identity, environment, transport, metadata, broker.connections.slots());
+        let member =
+            cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
         start_all(&mut tasks, &cluster, &member);
         broker.start(&mut tasks, &member);
         service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));

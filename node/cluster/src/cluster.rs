@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_cluster_config::{NodeConfig, ReplicaId};
+use quorate_log_engine::JournalOptions;
 use quorate_metadata::Levels;
 use quorate_raft::{Environment, KvStore, MetadataReplica, RaftReplica};
 use tokio::{
@@ -31,6 +32,9 @@ use crate::{
     registry::{Cleaner, Replicas},
     secrets::BootstrapSecrets,
 };
+
+/// The number of checks of erasure that a node runs concurrently.
+const ERASURE_CHECKS_MAX: usize = 4;
 
 /// Creates a semaphore with one permit per byte.
 fn permits(bytes: u64) -> Arc<Semaphore> {
@@ -167,6 +171,7 @@ impl Cluster {
         &self,
         identity: Identity,
         mut environment: Environment,
+        journal: JournalOptions,
         transport: Arc<NodeTransport>,
         metadata: MetadataReplica,
         client_slots: Arc<Budget>,
@@ -179,6 +184,8 @@ impl Cluster {
             space: environment.space.clone(),
             config,
             replicas: Replicas::new(environment),
+            journal,
+            erasure_checks: Arc::new(Semaphore::new(ERASURE_CHECKS_MAX)),
             net: self.net.clone(),
             directory: transport.directory.clone(),
             rpc: transport.rpc.clone(),

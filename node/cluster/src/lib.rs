@@ -33,6 +33,7 @@
 //! * `leadership/`: elections and leadership transfers for partitions.
 //! * `planner/`: replica placement, reassignments and metadata group membership. Its tasks run on the metadata leader.
 //! * `recovery.rs`: unsafe recovery of partitions that have lost a majority of their replicas.
+//! * `erasure.rs`: the check that no node has the records that compaction has removed.
 //! * `open_files.rs`: the open file limit of the process.
 //!
 //! `net/`, `budget/` and `log_limit/` are shared by all listeners of a node.
@@ -45,6 +46,7 @@ mod certificate_renewal;
 pub mod certificates;
 mod cluster;
 pub mod data_dir;
+mod erasure;
 mod health;
 pub mod identity;
 mod leadership;
@@ -75,6 +77,7 @@ pub use bootstrap::{
 };
 pub use build::Build;
 pub use cluster::Cluster;
+pub use erasure::Unerased;
 pub use leadership::{on_request::Election, transfer::transfer_all_leadership};
 pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};

@@ -11,8 +11,12 @@ use std::{
 
 use parking_lot::MutexGuard;
 use quorate_cluster_config::{NodeConfig, NodeId};
+use quorate_log_engine::JournalOptions;
 use quorate_raft::{DiskSpace, MetadataReplica};
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{
+    sync::{Mutex, Semaphore},
+    time::Instant,
+};
 
 use crate::{
     budget::Budget,
@@ -56,6 +60,10 @@ pub struct Member {
     pub replicas: Replicas,
     /// The queue and the totals of compaction passes.
     pub cleaner: Cleaner,
+    /// The location of the journal, which may have files even if it is switched off.
+    pub(crate) journal: JournalOptions,
+    /// The permits for concurrent checks of erasure.
+    pub(crate) erasure_checks: Arc<Semaphore>,
     /// True once all replicas have caught up with their leaders since startup.
     pub has_caught_up: AtomicBool,
     /// The latest status and report of each other node.

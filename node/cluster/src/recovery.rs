@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, ReplicaId, TopicId};
 use quorate_metadata::{Assignment, MetadataCommand, RecoverPartition};
 use quorate_protocol::{ApiError, ErrorCode};
@@ -20,6 +20,8 @@ use crate::{
 
 /// The timeout for another node to list its replicas.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The first version of the peer protocol whose replicas may be incomplete, because it supports compaction.
+const INCOMPLETE_SINCE: u16 = 13;
 
 /// The remaining replicas of a partition, and whether it needs recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +30,7 @@ pub struct Outlook {
     pub partition: PartitionId,
     /// True if it has a leader, or enough intact replicas to elect one. It then needs no recovery.
     pub has_majority: bool,
-    /// The running replicas. The first is the best recovery candidate: intact, with the longest log.
+    /// The running replicas. The first is the best recovery candidate: intact and complete, with the longest log.
     pub survivors: Vec<Survey>,
     /// The replicas that were not found.
     pub missing: Vec<Assignment>,
@@ -57,9 +59,29 @@ impl Outlook {
         let missing = known.iter().filter(|placed| !there.contains(&placed.replica)).copied().collect();
         Self { partition, has_majority, survivors, missing }
     }
+
+    /// Ranks the replicas that lack retained records after the complete ones, and reports them as damaged.
+    fn demote(&mut self, incomplete: &BTreeSet<ReplicaId>) {
+        self.survivors.iter_mut().for_each(|survey| survey.damaged |= incomplete.contains(&survey.replica));
+        self.survivors.sort_by_key(|survey| survey.damaged);
+    }
 }
 
 impl Member {
+    /// Returns those of these replicas that lack retained records, and logs the offsets. A replica of a compacted
+    /// partition does so from the installation of a snapshot until it has caught up.
+    pub(crate) fn incomplete_replicas(&self, mut replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
+        replicas.retain(|id| {
+            let Some(replica) = self.replicas.running(*id) else { return false };
+            let offsets = replica.missing_offsets();
+            if !offsets.is_empty() {
+                tracing::warn!(replica = %id, group = %replica.raft().group_id(), ?offsets, "this replica is incomplete: a recovery from it loses the records at these offsets");
+            }
+            !offsets.is_empty()
+        });
+        replicas
+    }
+
     /// Lists the running replicas of these partitions on this node.
     pub(crate) fn survey(&self, partitions: &[PartitionId]) -> Findings {
         let wanted: BTreeSet<PartitionId> = partitions.iter().copied().collect();
@@ -141,7 +163,27 @@ async fn outlook_of(
     check(&responses, &known.values().flatten().map(|placed| placed.node).collect(), &|node| state.is_shunned(node))?;
     let found: Vec<Survey> = responses.into_iter().flat_map(|response| response.found).collect();
     let of = |(partition, known): (&PartitionId, &Vec<Assignment>)| Outlook::new(*partition, known, &found);
-    Ok(known.iter().map(of).collect())
+    let mut outlooks: Vec<Outlook> = known.iter().map(of).collect();
+    let mut candidates: BTreeMap<NodeId, Vec<ReplicaId>> = BTreeMap::new();
+    for survey in outlooks.iter().filter(|outlook| !outlook.has_majority).flat_map(|outlook| &outlook.survivors) {
+        candidates.entry(survey.node).or_default().push(survey.replica);
+    }
+    let asked = candidates.into_iter().map(|(node, replicas)| incomplete_on(member, node, replicas));
+    let incomplete = try_join_all(asked).await?.into_iter().flatten().collect();
+    outlooks.iter_mut().for_each(|outlook| outlook.demote(&incomplete));
+    Ok(outlooks)
+}
+
+async fn incomplete_on(member: &Member, node: NodeId, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, String> {
+    if node == member.identity.node {
+        return Ok(member.incomplete_replicas(replicas));
+    }
+    let client = member.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
+    if client.version < INCOMPLETE_SINCE {
+        return Ok(Vec::new());
+    }
+    let response = client.incomplete_replicas(crate::peers::within(SURVEY_TIMEOUT), replicas).await;
+    response.map_err(|error| survey_error(node, &error))?.map_err(|error| survey_error(node, &error))
 }
 
 /// Checks that all responses are complete, and that no responding node can still reach a missing one.
@@ -252,6 +294,16 @@ mod tests {
         assert_eq!(outlook.missing, known(&[3, 4, 5]));
         let outlook = Outlook::new(PARTITION, &known(&[1, 5]), &[damaged, survey(1, 3, voters)]);
         assert_eq!(order(&outlook), [1, 5]);
+    }
+
+    #[test]
+    fn a_complete_replica_is_preferred_to_a_longer_log_that_lacks_records() {
+        let voters: &[&[u64]] = &[&[1, 2, 3, 4, 5, 6, 7]];
+        let found = [survey(1, 3, voters), survey(2, 9, voters), survey(3, 5, voters)];
+        let mut outlook = Outlook::new(PARTITION, &known(&[1, 2, 3, 4, 5, 6, 7]), &found);
+        outlook.demote(&[ReplicaId(2)].into());
+        let damaged: Vec<bool> = outlook.survivors.iter().map(|survey| survey.damaged).collect();
+        assert_eq!((order(&outlook), damaged), (vec![3, 1, 2], vec![false, false, true]));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use quorate_node_broker::{
     partitions::{
         append,
         append_order::{AppendQueue, QueuedAppend},
-        count, lookups,
+        compaction, count, lookups,
         read::Gaps,
         release_producer, trim,
     },
@@ -22,13 +22,13 @@ use quorate_node_broker::{
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClientProtocol, ClusterInfo, Condition, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
-    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
-    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
-    QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
-    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse,
-    WithOptions,
+    ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
+    CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE,
+    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
+    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
+    QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse,
+    SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
+    TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -291,6 +291,18 @@ impl QuorateApi for Server {
 
     async fn trim(self, context: Context, request: TrimRequest) -> Result<TrimResponse, ApiError> {
         trim::trim(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn compact(self, context: Context, request: CompactionRequest) -> Result<CompactionTicket, ApiError> {
+        compaction::compact(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn compaction_info(self, _: Context, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
+        compaction::compaction_info(self.session.member()?, request)
+    }
+
+    async fn erasure(self, context: Context, request: ErasureRequest) -> Result<ErasureInfo, ApiError> {
+        compaction::erasure(self.session.member()?, request, work_until(context.deadline)).await
     }
 
     async fn partition_count(self, context: Context, request: PartitionCountRequest) -> Result<u32, ApiError> {

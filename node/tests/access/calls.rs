@@ -10,12 +10,12 @@ use quorate_cluster_config::{
     ReplicaId, TopicConfig, TopicId, TopicName,
 };
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CoordinatorRequest,
-    CreateTopicRequest, DeleteTopicRequest, DrainRequest, FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat,
-    MemberId, MemberSettings, OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest,
-    QuorateApiRequest as Call, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom,
-    TimestampRequest, TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TrimRequest,
-    coordinator_of,
+    AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CompactionRequest, CompactionTicket,
+    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureRequest, FetchAnyRequest,
+    FetchRequest, GroupRequest, Heartbeat, MemberId, MemberSettings, OffsetQuery, OffsetsRequest,
+    PartitionCountRequest, ProduceRequest, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, SecurityRequest, ServeFrom, TimestampRequest, TopicOptionsRequest, TopicSelector,
+    TopicsPageRequest, TopicsRequest, TrimRequest, coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -115,13 +115,19 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
     };
     let create = CreateTopicRequest { name: name(), config: TopicConfig::default() };
     let release = ReleaseRequest { topic, partition, producer: ProducerId(1), producer_epoch: 0, next_sequence: 0 };
+    let compaction = CompactionRequest { topic, partition };
+    let erasure = ErasureRequest { topic, partition, ticket: CompactionTicket { index: 1, end_offset: 0 } };
     vec![
         sample(Call::Offsets { request: OffsetsRequest { topic, partition, query: OffsetQuery::Last } }, MONITOR, &[]),
         sample(Call::OffsetAtTimestamp { request: TimestampRequest { topic, partition, ms: 0 } }, MONITOR, &[]),
         sample(Call::ArrivalTime { request: ArrivalRequest { topic, partition, offset: 0 } }, MONITOR, &[]),
         sample(Call::PartitionCount { request: PartitionCountRequest { topic, known: 9, max_wait: WAIT } }, READ, &[]),
         sample(Call::Outlook { topic }, READ, &["manage group:*"]),
-        sample(Call::Fetch { request: fetch }, READ, MONITOR),
+        sample(Call::Fetch { request: fetch.clone() }, READ, MONITOR),
+        sample(Call::FetchSparse { request: fetch }, READ, MONITOR),
+        sample(Call::CompactionInfo { request: compaction }, MONITOR, &[]),
+        sample(Call::Compact { request: compaction }, MANAGE, WRITE),
+        sample(Call::Erasure { request: erasure }, MANAGE, WRITE),
         sample(Call::Produce { request: produce }, WRITE, READ),
         sample(Call::ReleaseProducer { request: release }, WRITE, READ),
         sample(Call::Trim { request: TrimRequest { topic, partition, before: 0 } }, MANAGE, WRITE),

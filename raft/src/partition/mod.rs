@@ -3,6 +3,7 @@
 mod ages;
 mod compaction;
 pub(crate) mod entries;
+mod erasure;
 mod expiry;
 mod forgotten;
 mod keys;

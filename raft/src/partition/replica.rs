@@ -13,6 +13,7 @@ use quorate_record::BatchHeader;
 use super::{
     Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry,
     compaction::CleanerState,
+    erasure::RebuiltCheckpoint,
     expiry::Departures,
     retain::{FirstTimes, SegmentSpans},
 };
@@ -154,6 +155,7 @@ pub struct PartitionReplica {
     pub(super) first_times: Mutex<FirstTimes>,
     pub(super) segment_spans: Mutex<SegmentSpans>,
     pub(super) cleaner: Mutex<CleanerState>,
+    pub(super) rebuilt_checkpoint: RebuiltCheckpoint,
 }
 
 impl PartitionReplica {
@@ -182,8 +184,19 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        let (segment_spans, cleaner) = (Mutex::default(), Mutex::default());
-        Ok(Self { raft, machine, clock, cold_reads, queue, departures, first_times, segment_spans, cleaner })
+        let (segment_spans, cleaner, rebuilt_checkpoint) = Default::default();
+        Ok(Self {
+            raft,
+            machine,
+            clock,
+            cold_reads,
+            queue,
+            departures,
+            first_times,
+            segment_spans,
+            cleaner,
+            rebuilt_checkpoint,
+        })
     }
 
     /// The part that all replicas share, of partitions and of the metadata.

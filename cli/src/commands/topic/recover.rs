@@ -170,12 +170,12 @@ impl View for RecoverView {
                     if *damaged {
                         _ = writeln!(
                             text,
-                            "  its log is corrupt: the affected records are also lost, and it remains the only replica \
-                                until they are trimmed"
+                            "  its log is corrupt or incomplete: the affected records are also lost, and the log of node \
+                                {node} names them; if it is corrupt, it remains the only replica until they are trimmed"
                         );
                     }
                     for other in others {
-                        let damage = if other.damaged { ", and its log is corrupt" } else { "" };
+                        let damage = if other.damaged { ", and its log is corrupt or incomplete" } else { "" };
                         _ = writeln!(
                             text,
                             "  alternative: replica {} on node {}, with log end offset {}{damage}; select it with \

@@ -60,10 +60,32 @@ impl Access {
 
     /// Records that the records before an offset were deleted.
     pub(crate) fn audit_trim(&self, state: &MetadataState, partition: PartitionId, before: u64, outcome: AuditOutcome) {
+        let detail = format!("partition={} before={before}", partition.index);
+        self.audit_topic_change(state, partition.topic, "topic.trim", detail, outcome);
+    }
+
+    /// Records that a compaction pass was requested.
+    pub(crate) fn audit_compaction(&self, state: &MetadataState, partition: PartitionId, outcome: AuditOutcome) {
+        self.audit_topic_change(
+            state,
+            partition.topic,
+            "topic.compact",
+            format!("partition={}", partition.index),
+            outcome,
+        );
+    }
+
+    fn audit_topic_change(
+        &self,
+        state: &MetadataState,
+        topic: TopicId,
+        action: &'static str,
+        detail: String,
+        outcome: AuditOutcome,
+    ) {
         if self.audit().is_on() {
-            let detail = format!("partition={} before={before}", partition.index);
-            let event = self.event("topic.trim", format!("topic:{}", name_of(state, partition.topic)), outcome);
-            self.audit().record(Event { detail, ..event });
+            self.audit()
+                .record(Event { detail, ..self.event(action, format!("topic:{}", name_of(state, topic)), outcome) });
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub mod append;
 pub mod append_order;
+pub mod compaction;
 pub mod count;
 pub mod lookups;
 pub mod racks;

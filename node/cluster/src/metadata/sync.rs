@@ -37,6 +37,13 @@ pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
     false
 }
 
+impl Member {
+    /// Waits until this node has applied all metadata that is committed now. Returns false on timeout.
+    pub async fn refresh_metadata(self: &Arc<Self>, timeout: Duration) -> bool {
+        refresh(self, timeout).await
+    }
+}
+
 /// Returns one past the last committed log index, according to the metadata leader.
 async fn committed_end(member: &Arc<Member>) -> Result<u64, PeerFailure> {
     let leader = member.metadata.raft().status().leader_node.ok_or(PeerFailure::NotLeader(None))?;

@@ -26,6 +26,7 @@ use tokio::{sync::OwnedSemaphorePermit, task::JoinSet, time::Instant};
 use crate::{
     Cluster, Member,
     budget::{Budget, Claim},
+    erasure,
     identity::Formation,
     leadership::on_request,
     log_limit,
@@ -422,6 +423,15 @@ impl PeerApi for PeerServer {
 
     async fn hand_over(self, _: Context, to: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure> {
         Ok(on_request::here(self.member()?, &to).await)
+    }
+
+    async fn erase(self, _: Context, partition: PartitionId, index: u64) -> bool {
+        let Ok(member) = self.member() else { return false };
+        erasure::here(member, partition, index).await
+    }
+
+    async fn incomplete_replicas(self, _: Context, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure> {
+        Ok(self.member()?.incomplete_replicas(replicas))
     }
 }
 

@@ -299,6 +299,11 @@ pub(crate) trait PeerApi {
     async fn hand_over(successors: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure>;
     /// Since version 13: returns the peer addresses that the node knows for these nodes.
     async fn peer_addresses(nodes: Vec<NodeId>) -> Vec<Address>;
+    /// Since version 13: erases the obsolete entries of a partition before a log index. Returns true once no file of
+    /// the node has one.
+    async fn erase(partition: PartitionId, index: u64) -> bool;
+    /// Since version 13: returns those of the node's replicas that lack retained records after a snapshot.
+    async fn incomplete_replicas(replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {

@@ -9,6 +9,7 @@ mod ticks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -90,6 +91,8 @@ pub struct Replicas {
     slots: RwLock<Slots>,
     /// A cache of the running replicas; `None` after a change. Lock it after `slots`.
     running: Mutex<Option<Running>>,
+    /// All logs that have a creation record, also those that are not open: by partition, the replica of each log.
+    logs: Mutex<BTreeMap<(PartitionId, ReplicaId), ReplicaId>>,
     started: AtomicBool,
     obsolete_tombstones: Mutex<Vec<ReplicaId>>,
     statuses: Mutex<Statuses>,
@@ -104,6 +107,7 @@ impl Replicas {
             records,
             slots: RwLock::default(),
             running: Mutex::default(),
+            logs: Mutex::default(),
             started: AtomicBool::new(false),
             obsolete_tombstones: Mutex::default(),
             statuses: Mutex::default(),
@@ -135,6 +139,21 @@ impl Replicas {
     /// Returns the partition of a replica.
     pub(crate) fn partition_of(&self, replica: ReplicaId) -> Option<PartitionId> {
         self.read().get(&replica).map(|(partition, _)| *partition)
+    }
+
+    /// Records that a replica may have files on this node.
+    pub(crate) fn note_log(&self, record: &ReplicaRecord) {
+        if let GroupId::Partition(partition) = record.group {
+            self.logs.lock().insert((partition, record.log), record.replica);
+        }
+    }
+
+    /// Returns the directories that may have files of a partition, each with its replica; `None` during startup.
+    pub(crate) fn logs_of(&self, partition: PartitionId) -> Option<Vec<(PathBuf, ReplicaId)>> {
+        let (is_started, logs) = (self.all_started(), self.logs.lock());
+        let logs = logs.range((partition, ReplicaId(0))..=(partition, ReplicaId(u64::MAX)));
+        is_started
+            .then(|| logs.map(|((_, log), replica)| (self.environment.replica_directory(*log), *replica)).collect())
     }
 
     /// Records that each replica found at startup has been opened or has failed to start.
@@ -198,6 +217,7 @@ impl Replicas {
             return Slot::Refused(StartFailure { reason, in_doubt: false });
         };
         self.change(record.replica, |slots| slots.insert(record.replica, (partition, Slot::Starting)));
+        self.note_log(record);
         let slot = match PartitionReplica::open(&self.environment, record).await {
             Ok(replica) => Slot::Running(Arc::new(replica)),
             Err(error) => {
@@ -277,15 +297,21 @@ impl Replicas {
     /// Stops a replica and deletes its files and its record. Only for replicas with a committed tombstone.
     pub(crate) async fn delete(&self, record: &ReplicaRecord) -> Result<(), String> {
         self.stop(record.replica).await?;
+        let (group, log) = (record.group, record.log);
         let (environment, records, record) = (self.environment.clone(), self.records.clone(), record.clone());
         let delete = move || {
             let directory = environment.replica_directory(record.log);
             if environment.vfs.directory_exists(&directory) {
                 environment.vfs.remove_directory(&directory).map_err(|error| error.to_string())?;
             }
+            environment.engine.note_removal(&directory);
             records.remove(record.replica).map_err(|error| error.to_string())
         };
-        tokio::task::spawn_blocking(delete).await.map_err(|error| error.to_string())?
+        tokio::task::spawn_blocking(delete).await.map_err(|error| error.to_string())??;
+        if let GroupId::Partition(partition) = group {
+            self.logs.lock().remove(&(partition, log));
+        }
+        Ok(())
     }
 
     /// Stops a replica permanently and keeps its files. Only for replicas with a committed tombstone.

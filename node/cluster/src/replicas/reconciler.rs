@@ -42,6 +42,7 @@ pub(crate) async fn reconcile(member: Arc<Member>) {
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     };
+    records.iter().for_each(|record| member.replicas.note_log(record));
     let state = member.metadata.state();
     let is_started = |record: &ReplicaRecord| match record.group {
         GroupId::Partition(partition) => {

@@ -1,0 +1,117 @@
+//! Requests for a compaction pass, and its progress up to the erasure of the old files on all nodes.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_node_cluster::{Member, Unerased};
+use quorate_protocol::{
+    ApiError, CompactionInfo, CompactionRequest, CompactionTicket, ErasureInfo, ErasureRequest, ErrorCode, PassProgress,
+};
+use quorate_raft::{CompactionStatus, PartitionReplica};
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    access::{self, Access, PendingAudit},
+    errors,
+    locate::{find, find_to_change},
+};
+
+/// The longest wait for current metadata before a topic is reported as not compacted.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Requests a pass over all records of a partition, and records that in the audit log.
+pub async fn compact(
+    member: &Arc<Member>,
+    access: &Access,
+    request: CompactionRequest,
+    deadline: Instant,
+) -> Result<CompactionTicket, ApiError> {
+    let id = PartitionId { topic: request.topic, index: request.partition };
+    let replica = leading(find_to_change(member, id)?, id)?;
+    check_compacted(member, id.topic).await?;
+    let audit = PendingAudit::new(|outcome| access.audit_compaction(&member.metadata.state(), id, outcome));
+    let requested = match timeout_at(deadline, replica.request_compaction()).await {
+        Ok(Ok((index, end_offset))) => Ok(CompactionTicket { index, end_offset }),
+        Ok(Err(error)) => Err(errors::of_append(id, &error)),
+        Err(_) => Err(errors::timeout("the request for compaction")),
+    };
+    audit.finish(access::outcome(&requested));
+    member.cleaner.check_now();
+    requested
+}
+
+/// Returns the state of compaction in a partition that this node leads.
+pub fn compaction_info(member: &Member, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
+    let id = PartitionId { topic: request.topic, index: request.partition };
+    Ok(info(member, leading(find(member, id)?, id)?.compaction_status()))
+}
+
+/// Returns the progress of a requested pass. Once it is complete, also makes all nodes erase the old entries.
+pub async fn erasure(
+    member: &Arc<Member>,
+    request: ErasureRequest,
+    deadline: Instant,
+) -> Result<ErasureInfo, ApiError> {
+    let (id, index) = (PartitionId { topic: request.topic, index: request.partition }, request.ticket.index);
+    let replica = leading(find(member, id)?, id)?;
+    let is_known = |status: &CompactionStatus| status.is_requested || status.served_index >= index;
+    let mut status = replica.compaction_status();
+    if !is_known(&status) {
+        // A new leader may not have applied the request yet.
+        let confirmed = timeout_at(deadline, replica.linearizable_end_offset()).await;
+        confirmed.map_err(|_| errors::catching_up(id))?.map_err(|error| errors::of_proposal(id, &error))?;
+        status = replica.compaction_status();
+    }
+    if !is_known(&status) {
+        let message = format!("partition {} does not know this request for compaction; request it again", id.index);
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let is_compacted = status.served_index >= index;
+    let Unerased { pending, unreachable } = if is_compacted {
+        member.erase(id, index).await
+    } else {
+        // After a change of the policy, the request would never be served.
+        check_compacted(member, id.topic).await?;
+        member.all_unerased()
+    };
+    if is_compacted && pending.len() > unreachable.len() {
+        // In an idle partition, a follower may not know yet that the pass is committed.
+        replica.raft().heartbeat().await;
+    }
+    Ok(ErasureInfo { compaction: info(member, status), is_compacted, pending, unreachable })
+}
+
+fn leading(replica: Arc<PartitionReplica>, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    Ok(replica)
+}
+
+async fn check_compacted(member: &Arc<Member>, topic: TopicId) -> Result<(), ApiError> {
+    if !member.metadata.state().topic_options(topic).is_compacted() {
+        // The client may have changed the policy a moment ago, through another node.
+        member.refresh_metadata(METADATA_TIMEOUT).await;
+    }
+    let state = member.metadata.state();
+    if state.topic_options(topic).is_compacted() {
+        return Ok(());
+    }
+    let name = state.topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string());
+    let message = format!(
+        "topic {name} is not compacted; to keep only the last record of each key, run `quorate topic alter {name} \
+         --config cleanup.policy=compact`"
+    );
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+fn info(member: &Member, status: CompactionStatus) -> CompactionInfo {
+    CompactionInfo {
+        clean_to: status.clean_to,
+        clean_bytes: status.clean_bytes,
+        dirty_bytes: status.dirty_bytes,
+        last_pass_ms: status.last_pass_ms,
+        pass: status.progress.map(|(read_bytes, total_bytes)| PassProgress { read_bytes, total_bytes }),
+        is_due: status.is_requested || status.due_for.is_some(),
+        is_overdue: member.is_compaction_overdue(&status),
+        failure: status.failure,
+    }
+}

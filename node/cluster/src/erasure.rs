@@ -1,0 +1,112 @@
+//! Deleting records for good: finds the nodes that may still have entries of a partition before a log index.
+//!
+//! Every node is asked, because a former replica may have left its directory or its bytes in the journal. The check
+//! keeps no state between requests. Each request also starts the work that is still needed on that node.
+
+use std::{io, path::Path, sync::Arc, time::Duration};
+
+use futures::future::join_all;
+use quorate_cluster_config::{NodeId, PartitionId};
+use quorate_log_engine::Vfs;
+use tokio::{task::spawn_blocking, time::timeout};
+
+use crate::{Member, log_limit, peers::within};
+
+/// The first version of the peer protocol that has the request.
+const SINCE: u16 = 13;
+/// The time after which a node responds that it is not done, although its check continues.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time after which another node counts as unreachable.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The nodes that may still have a removed record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unerased {
+    /// All of them, ascending.
+    pub pending: Vec<NodeId>,
+    /// Those that do not respond.
+    pub unreachable: Vec<NodeId>,
+}
+
+impl Member {
+    /// Returns all nodes as pending, without asking them. This is the state until the pass is complete.
+    pub fn all_unerased(&self) -> Unerased {
+        let pending: Vec<NodeId> = self.metadata.state().nodes().map(|row| row.id).collect();
+        let is_down = |node: &NodeId| *node != self.identity.node && !self.peer_statuses.is_up(*node);
+        Unerased { unreachable: pending.iter().copied().filter(is_down).collect(), pending }
+    }
+
+    /// Asks all nodes to erase the obsolete entries of a partition before `index`, and returns those that are not done.
+    pub async fn erase(self: &Arc<Self>, partition: PartitionId, index: u64) -> Unerased {
+        // The leader goes first: until it has purged, it could send old entries to a node that has already responded.
+        let is_done_here = here(self, partition, index).await;
+        let Unerased { pending: nodes, unreachable: down } = self.all_unerased();
+        let ask = async |node: NodeId| match node {
+            _ if node == self.identity.node => Some(is_done_here),
+            _ if down.contains(&node) => None,
+            _ => timeout(CALL_TIMEOUT, self.ask_to_erase(node, partition, index)).await.ok().flatten(),
+        };
+        let mut unerased = Unerased::default();
+        for (node, is_done) in nodes.iter().zip(join_all(nodes.iter().map(|node| ask(*node))).await) {
+            unerased.pending.extend((is_done != Some(true)).then_some(node));
+            unerased.unreachable.extend(is_done.is_none().then_some(node));
+        }
+        unerased
+    }
+
+    /// Returns `None` if the node does not respond.
+    async fn ask_to_erase(&self, node: NodeId, partition: PartitionId, index: u64) -> Option<bool> {
+        let peer = self.rpc.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
+        peer.erase(within(CALL_TIMEOUT), partition, index).await.ok()
+    }
+}
+
+/// Returns true if no file of this node has an entry of the partition before `index`.
+pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u64) -> bool {
+    let checked = async {
+        let (member, permit) = (member.clone(), member.erasure_checks.clone().acquire_owned().await.ok()?);
+        // In its own task, because rebuilding a checkpoint may take longer than any request.
+        let task = tokio::spawn(async move {
+            let checked = check(member, partition, index).await;
+            drop(permit);
+            checked.inspect_err(|error| log_limit::CANNOT_ERASE.count(format_args!("partition {partition}: {error}")))
+        });
+        task.await.ok()?.ok()
+    };
+    timeout(CHECK_TIMEOUT, checked).await == Ok(Some(true))
+}
+
+async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::Result<bool> {
+    let Some(logs) = member.replicas.logs_of(partition) else { return Ok(false) };
+    let (mut directories, mut unused) = (Vec::new(), Vec::new());
+    for (directory, replica) in logs {
+        match member.replicas.running(replica) {
+            Some(replica) if replica.erase_before(index).await? => {}
+            Some(_) => return Ok(false),
+            None => unused.push((directory.clone(), member.replicas.slot(replica).is_none())),
+        }
+        directories.push(directory);
+    }
+    // The journal comes last, so that it gets no more of these entries after it has been replaced.
+    let rest = move || {
+        let environment = member.replicas.environment();
+        for (directory, is_removed) in unused {
+            if has_log_files(&*environment.vfs, &directory)? {
+                if is_removed {
+                    log_limit::UNERASED_LOG.count(directory.display());
+                }
+                return Ok(false);
+            }
+        }
+        environment.engine.erase_journal(&member.journal, &directories, index)
+    };
+    spawn_blocking(rest).await?
+}
+
+/// Returns true if the directory of a log that is not open has any file.
+fn has_log_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<bool> {
+    match vfs.list(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        names => Ok(!names?.is_empty()),
+    }
+}
