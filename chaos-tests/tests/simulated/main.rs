@@ -6,6 +6,7 @@
 
 mod damage;
 mod drain;
+mod erasure;
 mod groups;
 mod hand_over;
 mod held_sync;

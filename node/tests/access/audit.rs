@@ -173,7 +173,7 @@ async fn nobody_writes_to_the_audit_or_deletes_it_and_an_open_cluster_without_us
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_trim_is_audited_although_its_client_cancels_it() {
+async fn a_trim_and_a_compaction_are_audited_although_their_client_cancels_them() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let client = cluster.client().await.unwrap();
     first_user(&client).await;
@@ -181,9 +181,13 @@ async fn a_trim_is_audited_although_its_client_cancels_it() {
     let orders = TopicName::parse("orders").unwrap();
     client.create_topic(&orders, TopicConfig::default()).await.unwrap();
     client.append(&orders).records([Record::new("one cup", 0)]).await.unwrap();
-    // The leader accepts the trim, but cannot commit it. The client gives up long before its own timeout.
+    client.alter_topic(&orders, &TopicAlteration::default().option("cleanup.policy", "compact,delete")).await.unwrap();
+    client.compact(&orders).await.unwrap();
+    // The leader accepts both, but cannot commit them. The client gives up long before its own timeout.
     (1..=3).for_each(|node| cluster.isolate(node).unwrap());
-    tokio::time::timeout(Duration::from_secs(1), client.trim(&orders, 0, 1)).await.unwrap_err();
+    let both = async { tokio::join!(client.trim(&orders, 0, 1), client.compact(&orders)) };
+    tokio::time::timeout(Duration::from_secs(1), both).await.unwrap_err();
     cluster.heal();
-    audit.wait_for(&[["anonymous", "topic.trim", "topic:orders", "unknown"]]).await;
+    let events = [("topic.compact", "done"), ("topic.compact", "unknown"), ("topic.trim", "unknown")];
+    audit.wait_for(&events.map(|(action, outcome)| ["anonymous", action, "topic:orders", outcome])).await;
 }
