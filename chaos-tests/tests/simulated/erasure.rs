@@ -135,7 +135,7 @@ async fn a_node_that_is_down_is_named_and_erases_the_value_when_it_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_has_lost_the_checkpoint_of_the_request_rebuilds_it() {
+async fn a_follower_that_has_lost_the_checkpoint_of_the_pass_rebuilds_it() {
     let mut people = People::start(1, &[]).await;
     // The second round begins at the checkpoint that the first has rebuilt.
     for _ in 0..2 {

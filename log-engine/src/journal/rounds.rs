@@ -72,8 +72,10 @@ pub(crate) struct Journal {
     settle_interval: Duration,
     /// The time of the next check for old rounds.
     look_at: Instant,
-    /// True while the journal accepts no writes, because its file is about to be replaced.
-    is_draining: bool,
+    /// The start of the running replacement of the file. The journal accepts no writes during one.
+    draining_since: Option<Instant>,
+    /// The earliest start of the next replacement.
+    next_replacement: Instant,
 }
 
 /// Creates an empty journal file and syncs it, but not its directory entry.
@@ -113,7 +115,8 @@ impl Journal {
             round_interval: options.round_interval,
             settle_interval: options.settle_interval,
             look_at: Instant::now(),
-            is_draining: false,
+            draining_since: None,
+            next_replacement: Instant::now(),
         })
     }
 
@@ -154,7 +157,9 @@ impl Journal {
 
     fn try_write(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<usize> {
         let sizes: Vec<u64> = pieces.iter().map(|piece| self.size(piece)).collect();
-        let Some(first) = sizes.first().filter(|_| !self.has_failed() && !self.is_draining) else { return Ok(0) };
+        let Some(first) = sizes.first().filter(|_| !self.has_failed() && self.draining_since.is_none()) else {
+            return Ok(0);
+        };
         if !self.make_room(ROUND_HEAD_SIZE as u64 + first, counters)? {
             return Ok(0);
         }

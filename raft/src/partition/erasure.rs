@@ -1,5 +1,5 @@
-//! The last steps of deleting records for good: after a requested pass, each replica purges the entries before the
-//! request and checks that their files are gone.
+//! The last steps of deleting records for good: after a requested pass, each replica purges the entries before that
+//! pass and checks that their files are gone.
 //!
 //! A log can begin only at a checkpoint. Checkpoints are written in the background, and one is lost if the node crashes
 //! first, the write fails or the queue is full. Retention can wait for the next one, but an idle partition has none.

@@ -12,7 +12,7 @@ impl Journal {
     /// Returns how long the thread may sleep before it calls [`Journal::settle_old`] or
     /// [`Journal::finish_replacement`]; `None` if neither has any work.
     pub(crate) fn pause(&self) -> Option<Duration> {
-        if self.is_draining {
+        if self.draining_since.is_some() {
             return Some(self.replacement_pause());
         }
         let is_needed = self.recorded_needed_from <= self.filled && !self.has_failed();

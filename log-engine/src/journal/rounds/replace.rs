@@ -18,13 +18,22 @@ use crate::{
 /// The interval between checks whether the segments are synced, and the interval while one of them cannot be.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const STUCK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a replacement, as a multiple of its duration, and its limit. The passes of a busy topic end one by
+/// one, and each needs another replacement.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 impl Journal {
-    /// Stops accepting writes, and schedules a sync of the segments of all rounds.
+    /// Stops accepting writes, and schedules a sync of the segments of all rounds. Ignores a request that comes too
+    /// soon after the last replacement: the caller repeats it.
     pub(crate) fn begin_replacement(&mut self) {
-        self.is_draining = true;
+        let now = Instant::now();
+        if now < self.next_replacement {
+            return self.status().end_replacement();
+        }
+        self.draining_since = Some(now);
         // No pacing: appends are slower until the file is replaced.
-        self.handed_at = Instant::now();
+        self.handed_at = now;
         self.hand_over();
         self.turn += 1;
     }
@@ -36,14 +45,13 @@ impl Journal {
 
     /// Replaces the file if a replacement has begun and no round is needed. After a failure, the next request retries.
     pub(crate) fn finish_replacement(&mut self) {
-        if !self.is_draining || self.status().needed_from() < self.next {
-            return;
-        }
+        let Some(began) = self.draining_since.filter(|_| self.status().needed_from() >= self.next) else { return };
         match self.replace_file() {
             Ok(()) => tracing::info!(path = %self.path.display(), "replaced a journal file to erase deleted records"),
             Err(error) => tracing::warn!(%error, "cannot replace a journal file; it still has deleted records"),
         }
-        self.is_draining = false;
+        self.draining_since = None;
+        self.next_replacement = Instant::now() + (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
         self.status().end_replacement();
     }
 

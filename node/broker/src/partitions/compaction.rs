@@ -68,7 +68,7 @@ pub async fn erasure(
     }
     let is_compacted = status.served_index >= index;
     let Unerased { pending, unreachable } = if is_compacted {
-        member.erase(id, index).await
+        member.erase(id, status.purge_index).await
     } else {
         // After a change of the policy, the request would never be served.
         check_compacted(member, id.topic).await?;
