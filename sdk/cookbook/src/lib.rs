@@ -7,6 +7,7 @@
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | fan-out to live subscribers over WebSocket | [`fan_out`] | `… --example fan_out` |
 //! | a bridge between two topics, exactly once | [`bridge`] | `… --example bridge` |
+//! | feature flags: a table of a compacted topic, read from memory | [`feature_flags`] | `… --example feature_flags` |
 //! | a test under seeded faults, which finds the bug of a naive consumer | [`balances`] | `… --example balances` |
 //!
 //! The last example is a simulation. The others use the cluster in `QUORATE_SERVER`, or start an in-process cluster if it is not set.
@@ -16,6 +17,7 @@ pub mod balances;
 pub mod bridge;
 pub mod event_sourcing;
 pub mod fan_out;
+pub mod feature_flags;
 pub mod pipeline;
 
 mod setup;

@@ -57,6 +57,11 @@ fn the_bridge_copies_everything_once() {
 }
 
 #[test]
+fn the_feature_flag_reaches_the_other_service() {
+    assert_eq!(printed("feature_flags"), "dark-mode is on: true\nafter its removal: false\n");
+}
+
+#[test]
 fn the_simulation_finds_the_bug_of_the_naive_consumer_and_replays_it() {
     let run = |variables: &str| {
         let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());

@@ -12,6 +12,7 @@ use quorate_cookbook::{
     create_topic,
     event_sourcing::{Accounts, Refused},
     fan_out,
+    feature_flags::Flags,
     pipeline::Pipeline,
 };
 use quorate_testing::Cluster;
@@ -206,4 +207,21 @@ async fn a_bridge_copies_each_record_once_also_if_there_are_two() {
         expected += 1;
     }
     assert_eq!(expected, 2_600);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_instances_agree_on_the_flags_after_a_leader_fails() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    let (client, name) = (cluster.client().await.unwrap(), topic("flags"));
+    let (admin, service) = (Flags::open(&client, &name).await.unwrap(), Flags::open(&client, &name).await.unwrap());
+    for flag in ["kept", "disabled", "removed"] {
+        admin.set(flag, true).await.unwrap();
+    }
+    kill_leader(&mut cluster, &client, &name).await;
+    admin.set("disabled", false).await.unwrap();
+    admin.remove("removed").await.unwrap();
+    service.sync().await.unwrap();
+    for flags in [admin, service, Flags::open(&client, &name).await.unwrap()] {
+        assert_eq!(["kept", "disabled", "removed"].map(|flag| flags.is_on(flag)), [true, false, false]);
+    }
 }

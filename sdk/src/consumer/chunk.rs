@@ -231,6 +231,37 @@ mod tests {
     }
 
     #[test]
+    fn gaps_are_accepted_only_in_ascending_batches_within_the_compacted_range() {
+        let check = |bases: &[i64], end| {
+            let batches = bases.iter().flat_map(|base| batch(*base, 2)).collect();
+            let range = CompactedRange { end, clean_to: 0, dropped_to: 0 };
+            Chunk::check(Box::default(), 10, batches, Some(range)).map(decode)
+        };
+        let read = |bases, end| check(bases, end).map(|decoded| (offsets(&decoded), decoded.next_offset));
+        assert_eq!(read(&[12, 20], 22), Ok((vec![12, 13, 20, 21], 22)));
+        assert_eq!(read(&[9], 11), Ok((vec![10], 11)));
+        assert_eq!(read(&[], 30), Ok((vec![], 30)));
+        for (bases, end) in [(&[12, 20][..], 21), (&[20, 12], 22), (&[12, 13], 22), (&[8], 22), (&[], 10)] {
+            assert!(matches!(check(bases, end), Err(Error::OffsetsNotDense { .. })), "{bases:?} to {end}");
+        }
+    }
+
+    #[test]
+    fn decoding_stops_at_unreadable_records_and_not_at_the_gap_before_them() {
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.push(&Record::new("x", 0).with_header("AAAAA", ""));
+        let built = builder.build(ProducerStamp::NONE).unwrap();
+        let mut bad = [&stamp(&built, 15, 1)[..], &built[UNPROTECTED_SIZE..]].concat();
+        let key = bad.windows(5).position(|bytes| bytes == b"AAAAA").unwrap();
+        // Adding the polynomial of CRC-32C keeps the checksum, and makes the key invalid UTF-8.
+        bad[key..].iter_mut().zip([0xf1, 0x76, 0xec, 0x05, 0x01]).for_each(|(byte, term)| *byte ^= term);
+        let range = CompactedRange { end: 16, clean_to: 0, dropped_to: 0 };
+        let decoded = decode(Chunk::check(Box::default(), 10, bad.into(), Some(range)).unwrap());
+        assert_eq!(decoded.next_offset, 15);
+        assert!(matches!(decoded.stop, Some(Stop::Unreadable(found)) if found.offsets == (15..16)));
+    }
+
+    #[test]
     fn damage_is_found_and_the_records_before_it_are_kept() {
         let mut batches = [batch(0, 2), batch(2, 2)].concat();
         *batches.last_mut().unwrap() ^= 1;

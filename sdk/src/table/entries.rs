@@ -91,3 +91,30 @@ pub(super) fn size(ConsumedRecord { record, .. }: &ConsumedRecord) -> usize {
     // The map keeps the key of the first record.
     ENTRY_OVERHEAD_BYTES + 2 * length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::sync::Arc;
+
+    use quorate_cluster_config::{PartitionId, TopicId};
+    use quorate_record::Record;
+
+    use super::*;
+
+    #[test]
+    fn an_entry_does_not_keep_its_response_and_a_delete_releases_its_memory() {
+        let response = Bytes::from(vec![7; 100]);
+        let part = |at: usize| response.slice(at..at + 4);
+        let consumed = |record| {
+            let (topic, id) = (Arc::new("orders".parse().unwrap()), PartitionId { topic: TopicId(1), index: 0 });
+            ConsumedRecord { topic, partition: 0, offset: 0, record, id }
+        };
+        let mut entries = Entries::default();
+        entries.apply(consumed(Record::new(part(0), 0).with_key(part(4)).with_header("header", part(8))));
+        assert!(response.is_unique());
+        assert!(entries.bytes() > 12);
+        entries.apply(consumed(crate::tombstone(part(4))));
+        assert_eq!((entries.len(), entries.bytes()), (0, 0));
+    }
+}

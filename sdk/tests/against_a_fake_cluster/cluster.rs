@@ -15,8 +15,8 @@ use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest,
     DrainRequest, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, MessageTransport,
     OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, TasksResponse, TopicSelector, TopicsRequest, TopicsResponse,
-    TrimRequest, TrimResponse, accept_client,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SparseFetchResponse, TasksResponse, TopicSelector,
+    TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, accept_client,
 };
 use tarpc::{
     context::Context,
@@ -398,6 +398,10 @@ impl QuorateApi for Node {
 
     async fn fetch(self, _: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
         fetching::fetch(&self.cluster, self.id, request).await
+    }
+
+    async fn fetch_sparse(self, _: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
+        fetching::fetch_sparse(&self.cluster, self.id, request).await
     }
 
     async fn fetch_any(self, _: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {

@@ -2,11 +2,17 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate::{ErrorCode, NodeId, ServeFrom};
-use quorate_protocol::{ApiError, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, ParkedFetch};
+use quorate::{ErrorCode, NodeId, ServeFrom, split_batches};
+use quorate_protocol::{
+    ApiError, CompactedRange, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, ParkedFetch,
+    SparseFetchResponse,
+};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cluster::{FakeCluster, State};
+use crate::{
+    cluster::{FakeCluster, State},
+    partition::next_offset,
+};
 
 /// The parked fetches of one connection, and the number of its latest request.
 pub(crate) type Parked = Mutex<(u64, Vec<ParkedFetch>)>;
@@ -28,6 +34,11 @@ impl FakeCluster {
 }
 
 impl State {
+    /// The compacted part of the partition, if the fetch begins in it.
+    fn compacted(&self, request: &FetchRequest) -> Option<CompactedRange> {
+        self.partitions.get(request.partition as usize)?.compacted.filter(|range| request.offset < range.end)
+    }
+
     fn answer(&mut self, node: NodeId, request: &FetchRequest) -> Result<FetchResponse, ApiError> {
         if self.fetches_refused.contains(&node) {
             return Err(ApiError::new(ErrorCode::NotReady, "this replica catches up"));
@@ -59,10 +70,23 @@ pub(crate) async fn fetch(
     loop {
         let changed = cluster.changed.notified();
         let response = cluster.state().answer(node, &request)?;
-        if !response.batches.is_empty() || timeout_at(deadline, changed).await.is_err() {
+        let is_compacted = cluster.state().compacted(&request).is_some();
+        if !response.batches.is_empty() || is_compacted || timeout_at(deadline, changed).await.is_err() {
             return Ok(response);
         }
     }
+}
+
+pub(crate) async fn fetch_sparse(
+    cluster: &FakeCluster,
+    node: NodeId,
+    request: FetchRequest,
+) -> Result<SparseFetchResponse, ApiError> {
+    let response = fetch(cluster, node, request.clone()).await?;
+    let end = split_batches(response.batches.clone().into_bytes()).last().map(|batch| next_offset(&batch.unwrap()));
+    let compacted = cluster.state().compacted(&request);
+    let compacted = compacted.map(|range| CompactedRange { end: end.unwrap_or(range.end), ..range });
+    Ok(SparseFetchResponse { response, compacted })
 }
 
 pub(crate) async fn fetch_any(
@@ -105,7 +129,7 @@ fn end_some(state: &mut State, node: NodeId, parked: &mut Vec<ParkedFetch>) -> F
             return true;
         }
         let mut ended = FetchAnyResponse::without_batches([*fetch]).answers;
-        if let Ok(found) = found {
+        if let (Ok(found), None) = (found, state.compacted(&request)) {
             (ended[0].size, ended[0].high_watermark) = (found.batches.len() as u32, found.high_watermark);
             batches.push(found.batches.into_bytes());
         }

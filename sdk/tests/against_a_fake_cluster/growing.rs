@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl FakeCluster {
-    fn grow(&self, partitions: u32) {
+    pub(crate) fn grow(&self, partitions: u32) {
         let mut state = self.state();
         state.metadata_index += 1;
         state.partitions.resize_with(partitions as usize, Partition::default);

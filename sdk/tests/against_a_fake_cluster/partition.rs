@@ -4,8 +4,10 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use quorate::limits::RECOVERY_TERMS_SKIPPED;
-use quorate_protocol::{ErrorCode, is_key};
-use quorate_record::{BatchHeader, BatchLimits, DecodeLimits, UNPROTECTED_SIZE, decode_batch, stamp, validate};
+use quorate_protocol::{CompactedRange, ErrorCode, is_key};
+use quorate_record::{
+    BatchHeader, BatchLimits, DecodeLimits, UNPROTECTED_SIZE, decode_batch, retain_records, stamp, validate,
+};
 
 const LIMITS: BatchLimits = BatchLimits { batch_bytes_max: 8 << 20, record_count_max: i32::MAX };
 
@@ -14,6 +16,8 @@ pub(crate) struct Partition {
     pub(crate) batches: Vec<Bytes>,
     /// The first offset retained. Whole batches before it are gone.
     pub(crate) log_start: u64,
+    /// The compacted part, if there is one.
+    pub(crate) compacted: Option<CompactedRange>,
     /// The number of recoveries. Each recovery skips many leader epochs.
     recovered: i32,
     /// The end offset.
@@ -117,6 +121,19 @@ impl Partition {
         self.times.drain(..gone);
     }
 
+    /// Compacts the whole partition, with the result that these offsets are gone. `dropped_to` is one past the last
+    /// tombstone among them.
+    pub(crate) fn compact(&mut self, removed: &[u64], dropped_to: u64) {
+        let keep = |_, offset: i64| !removed.contains(&offset.cast_unsigned());
+        let kept = self
+            .batches
+            .iter()
+            .zip(&self.times)
+            .flat_map(|(batch, time)| retain_records(batch, keep).unwrap().into_iter().map(|batch| (batch, *time)));
+        (self.batches, self.times) = kept.unzip();
+        self.compacted = Some(CompactedRange { end: self.end, clean_to: self.end, dropped_to });
+    }
+
     /// The first offset of the first batch of this time or later.
     pub(crate) fn offset_at(&self, ms: i64) -> u64 {
         let batch = self.times.iter().position(|time| *time >= ms).map(|index| &self.batches[index]);
@@ -142,6 +159,6 @@ impl Partition {
     }
 }
 
-fn next_offset(batch: &Bytes) -> u64 {
+pub(crate) fn next_offset(batch: &Bytes) -> u64 {
     BatchHeader::parse(batch).unwrap().next_offset() as u64
 }

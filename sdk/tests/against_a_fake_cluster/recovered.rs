@@ -131,3 +131,23 @@ async fn a_member_does_not_commit_what_it_has_read_of_lost_records() {
     member.close().await.unwrap();
     assert!(client.group(&billing).await.unwrap().committed.is_empty());
 }
+
+#[tokio::test]
+async fn a_recovery_is_judged_correctly_after_compaction_has_removed_the_last_record_that_was_read() {
+    for end in [10, 6] {
+        let (cluster, client, _old) = filled(10, 1).await;
+        let mut consumer = client.consumer(&orders()).build().await.unwrap();
+        assert_eq!(read(&mut consumer, 10).await.len(), 10);
+        consumer.pause(0).unwrap();
+        recover(&cluster, end, 4);
+        fill(&client.producer(&orders()).build().await.unwrap(), end as u32..14, 1).await;
+        cluster.state().partitions[0].compact(&[5, 9, 10], 0);
+        consumer.resume(0).unwrap();
+        if end == 10 {
+            assert_eq!(read(&mut consumer, 3).await, [11, 12, 13]);
+        } else {
+            let error = told(&mut consumer).await;
+            assert!(error.to_string().contains("records from offset 4 onward may differ"), "{error}");
+        }
+    }
+}

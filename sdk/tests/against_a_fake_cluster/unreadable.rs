@@ -65,3 +65,10 @@ async fn a_group_commits_the_unreadable_records_that_it_skips() {
     let committed = client.group(&group).await.unwrap().committed;
     assert_eq!(committed.iter().map(|(_, committed)| committed.offset).collect::<Vec<_>>(), [4]);
 }
+
+#[tokio::test]
+async fn unreadable_records_stop_a_table_unless_it_skips_them() {
+    let (_cluster, client) = with_unreadable().await;
+    check(&client.table(&orders()).await.unwrap_err(), "build the table with skip_unreadable");
+    assert_eq!(client.table(&orders()).skip_unreadable(true).await.unwrap().error(), None);
+}

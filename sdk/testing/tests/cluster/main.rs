@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod compaction;
+
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
