@@ -148,6 +148,7 @@ async fn a_follower_that_has_lost_the_checkpoint_of_the_pass_rebuilds_it() {
         people.cluster.nodes[follower].kill_9();
         people.cluster.nodes[follower].start();
         people.assert_erased(&job).await;
+        assert!(crate::is_real_time() || people.cluster.nodes[follower].log().contains("rebuilt a missing checkpoint"));
         // It must be able to start from that checkpoint.
         people.cluster.nodes[follower].kill_9();
         people.cluster.nodes[follower].start();
@@ -163,7 +164,8 @@ async fn the_files_of_a_replica_that_was_set_aside_count_until_they_are_deleted(
     let follower = people.follower().await;
     let node = &mut people.cluster.nodes[follower];
     node.stop().await;
-    let segment = files_with(node, SECRET).remove(0);
+    let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    let segment = files_with(node, SECRET).into_iter().find(is_segment).unwrap();
     node.alter_file(&segment, |bytes| bytes[8] ^= 1).unwrap();
     node.start();
     let job = people.delete().await;
