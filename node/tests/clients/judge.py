@@ -12,6 +12,9 @@ A script prints lines of these kinds. A RECORD is `PARTITION OFFSET KEY HEADERS 
     shared PARTITIONS PARTITIONS    those of each member, such as `0,1 2,3`
     later RECORD                sent when both members had committed their offsets and left
     resumed RECORD              read by the member that came after that
+
+With READ_ONLY in its environment, a script only reads an existing topic, until its position is the end offset in every partition. It
+prints `first`, `last` and `read`.
 """
 
 import re

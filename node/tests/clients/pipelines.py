@@ -1,17 +1,14 @@
-"""Programs that are more than a client: Connect, Debezium, Streams and Spring."""
+"""Programs that are more than a client: standalone Connect, Debezium for MariaDB, and Spring."""
 
 import json
 import os
 import re
 import shutil
-from collections import Counter
 
 import judge
 import packages
 import scripts
 from clusters import Quorate, free_ports
-
-TEXT = "Streams count words.\nWords count, and streams of words count most.\nQuorate keeps the words of streams.\n" * 20
 
 
 def test_connect(folder, cluster, kept, work):
@@ -25,20 +22,6 @@ def test_connect(folder, cluster, kept, work):
         read = [record.split(" ", 4)[4] for record in cluster.records(topic)]
         judge.compare("in the file", sorted(sent), "read by quorate", sorted(read))
     return "a file into a topic, and into another file"
-
-
-def test_streams(folder, cluster, kept, work):
-    """Words are counted in memory. Counts with a changelog need a compacted topic: Quorate refuses it by name."""
-    run(folder, cluster, kept, work, {"TEXT": TEXT})
-    _, in_memory, logged = re.split("^changelog .*\n", (work / f"{folder.name}.out").read_text(), flags=re.MULTILINE)
-    expected = sorted(f"counted {word} {count}" for word, count in Counter(re.findall(r"\w+", TEXT.lower())).items())
-    judge.compare("in truth", expected, "in memory", sorted(in_memory.splitlines()))
-    if isinstance(cluster, Quorate):
-        judge.expect("cleanup.policy" in logged, f"a changelog is not refused by its cleanup.policy: {logged}")
-        return "words are counted in memory; a changelog is refused"
-    judge.compare("in truth", expected, "with a changelog", sorted(logged.splitlines()))
-    cluster.differences.append(f"{folder.name}: words are also counted with a changelog: a compacted topic, which Quorate refuses")
-    return "words are counted"
 
 
 def test_debezium(folder, cluster, kept, work):

@@ -6,7 +6,7 @@ import os
 import judge
 import packages
 from clusters import Quorate
-from kafka_tools import Tools
+from commands import Tools
 from logins import Kcat
 
 PASSWORD = "correct-horse"

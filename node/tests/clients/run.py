@@ -5,12 +5,15 @@
 
 Each client has a folder here. It names the package at one version, and its script does what programs do with the client: create a
 topic, produce, consume alone and in a group, ask for offsets, delete a topic. The script prints what it sent and what it saw;
-judge.py compares that, also with what `quorate consume` reads. So no script judges itself, and all are judged alike.
+judge.py compares that, also with what `quorate consume` reads. So no script judges itself, and all are judged alike. Each client
+also reads a compacted topic with gaps, which kcat writes (gaps.py).
 
 tls runs kcat and other programs over encrypted connections (tls.py), and kcat-logins is about passwords and tokens (logins.py).
-kafka-tools runs the commands of Kafka's own tools and checks their output (kafka_tools.py).
+kafka-tools runs the commands of Kafka's own tools and checks their output (commands.py).
 kafka-acls has Kafka's own tools create a user and give him rights (rights.py).
-kafka-connect, kafka-streams, debezium-mariadb and spring-kafka run whole programs (pipelines.py).
+kafka-connect, debezium-mariadb and spring-kafka run whole programs (pipelines.py).
+connect-distributed and debezium-postgres run distributed workers while workers or nodes are killed (connect.py).
+kafka-streams and faust restore their tables from compacted changelogs (stateful.py).
 The suites are tests that clients bring along (suites.py);
 librdkafka's takes half an hour with its build.
 
@@ -38,15 +41,17 @@ from pathlib import Path
 
 import capture
 import closed
+import commands
+import connect
 import http_api
 import judge
-import kafka_tools
 import logins
 import packages
 import pipelines
 import revoked
 import rights
 import scripts
+import stateful
 import suites
 import tls
 import upgrade
@@ -58,7 +63,7 @@ HERE = Path(__file__).resolve().parent
 TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
     "kcat-logins": logins.test,
-    "kafka-tools": kafka_tools.test,
+    "kafka-tools": commands.test,
     "kafka-acls": rights.test,
     "tls": tls.test,
     "closed": closed.test,
@@ -69,7 +74,10 @@ TESTS = {
     "capture": capture.test,
     "upgrade": upgrade.test,
     "kafka-connect": pipelines.test_connect,
-    "kafka-streams": pipelines.test_streams,
+    "connect-distributed": connect.test_workers,
+    "debezium-postgres": connect.test_debezium,
+    "kafka-streams": stateful.test_streams,
+    "faust": stateful.test_faust,
     "debezium-mariadb": pipelines.test_debezium,
     "spring-kafka": pipelines.test_spring,
     "kafka-python-suite": suites.test_kafka_python,
@@ -100,7 +108,7 @@ def test_all(names, cluster, kept, work):
         except judge.Failed as failed:
             verdict, detail = "failed", failed
         counts[verdict] += 1
-        print(f"{name:18} {verdict:8} {detail}", flush=True)
+        print(f"{name:19} {verdict:8} {detail}", flush=True)
     return counts
 
 

@@ -3,13 +3,13 @@
 import os
 import re
 
+import gaps
 import judge
 import packages
 import processes
 from clusters import Quorate
 
 CLIENTS = ["kcat", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "java", "franz-go", "sarama"]
-CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 # kafkajs has no other codecs of its own.
 FEWER_CODECS = {"kafkajs": ["none", "gzip"]}
 SCRIPT_SECONDS = 60
@@ -33,7 +33,7 @@ def test(folder, cluster, kept, work, name=None, further=None):
     """Runs a client's script and returns the client's version. `further` are more variables for it."""
     name = name or folder.name
     command, found = packages.prepare(folder, kept)
-    codecs = FEWER_CODECS.get(folder.name, CODECS)
+    codecs = FEWER_CODECS.get(folder.name, gaps.CODECS)
     script = {
         "KAFKA": cluster.servers,
         # Another name each time, for a broker that runs on.
@@ -45,7 +45,8 @@ def test(folder, cluster, kept, work, name=None, further=None):
         # Longer than a batch of 16 KiB in all, and not only ASCII.
         "VALUE": "Größe → 大小, " * 20,
     }
-    wrong = run_script(command, {**os.environ, **found, **script, **(further or {})}, work, name)
+    environment = {**os.environ, **found, **script, **(further or {})}
+    wrong = run_script(command, environment, work, name)
     seen = judge.Seen(work / f"{name}.out", script)
     try:
         if wrong:
@@ -54,6 +55,16 @@ def test(folder, cluster, kept, work, name=None, further=None):
         if isinstance(cluster, Quorate):
             topic = script["TOPIC"]
             seen.check_quorate(cluster.records(topic), cluster.stored_bytes(topic), cluster.topics())
+            read_gaps(command, environment, cluster, work, name)
     except judge.Failed as failed:
         raise judge.Failed(f"{seen.version}: {failed}") from None
     return seen.version
+
+
+def read_gaps(command, environment, cluster, work, name):
+    """The script reads a compacted topic with a partition for each of its codecs."""
+    fixture = gaps.fixture(cluster, tuple(environment["CODECS"].split()))
+    environment = {**environment, "READ_ONLY": "1", "TOPIC": fixture.topic, "PARTITIONS": str(fixture.partitions)}
+    wrong = run_script(command, environment, work, f"{name}-gaps")
+    judge.expect(not wrong, f"reading a compacted topic: {wrong}")
+    fixture.check(judge.Seen(work / f"{name}-gaps.out", environment))

@@ -98,4 +98,4 @@ async def main():
     await read_as_group(len(codecs) * 2 * RECORDS)
 
 
-asyncio.run(main())
+asyncio.run(consume() if "READ_ONLY" in os.environ else main())

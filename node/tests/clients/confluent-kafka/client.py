@@ -1,7 +1,8 @@
 import os
+import sys
 
 import confluent_kafka
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 SERVERS, TOPIC, VALUE = os.environ["KAFKA"], os.environ["TOPIC"], os.environ["VALUE"]
@@ -30,16 +31,23 @@ def produce(kind, codec, idempotent):
 
 
 def consume():
-    consumer = Consumer({"bootstrap.servers": SERVERS, "group.id": "none", "enable.auto.commit": False})
-    count = 0
+    consumer = Consumer({"bootstrap.servers": SERVERS, "group.id": "none", "enable.auto.commit": False, "enable.partition.eof": True})
+    ends = {}
     for partition in range(PARTITIONS):
         first, last = consumer.get_watermark_offsets(TopicPartition(TOPIC, partition), cached=False)
         print("first", partition, first)
         print("last", partition, last)
-        count += last - first
+        ends[partition] = last
     consumer.assign([TopicPartition(TOPIC, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
-    while count > 0:
-        count -= poll("read", consumer)
+    reached = {}
+    while reached != ends:
+        message = consumer.poll()
+        if not message.error():
+            show("read", message)
+        elif message.error().code() == KafkaError._PARTITION_EOF:
+            reached[message.partition()] = message.offset()
+        else:
+            raise KafkaException(message.error())
     consumer.close()
 
 
@@ -91,6 +99,9 @@ def read_as_group(count):
     two.close()
 
 
+if "READ_ONLY" in os.environ:
+    consume()
+    sys.exit()
 print("version", confluent_kafka.__version__)
 admin = AdminClient({"bootstrap.servers": SERVERS})
 for created in admin.create_topics([NewTopic(name, PARTITIONS, REPLICAS) for name in (TOPIC, f"{TOPIC}-deleted")]).values():

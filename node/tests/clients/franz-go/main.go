@@ -84,16 +84,26 @@ func consume(admin *kadm.Client) {
 	last, err := admin.ListEndOffsets(context.Background(), topic)
 	must(err)
 	first.Each(func(place kadm.ListedOffset) { fmt.Println("first", place.Partition, place.Offset) })
-	count, starts := 0, map[int32]kgo.Offset{}
+	starts, ends := map[int32]kgo.Offset{}, map[int32]int64{}
 	last.Each(func(place kadm.ListedOffset) {
 		fmt.Println("last", place.Partition, place.Offset)
-		count += int(place.Offset)
+		ends[place.Partition] = place.Offset
 		starts[place.Partition] = kgo.NewOffset().AtStart()
 	})
-	client := connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}))
+	// The client does not report its position. Control records show that it has reached the end.
+	client := connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}), kgo.KeepControlRecords())
 	defer client.Close()
-	for count > 0 {
-		count -= poll("read", client)
+	for len(ends) > 0 {
+		fetches := client.PollFetches(context.Background())
+		must(fetches.Err())
+		fetches.EachRecord(func(record *kgo.Record) {
+			if !record.Attrs.IsControl() {
+				show("read", record)
+			}
+			if record.Offset+1 == ends[record.Partition] {
+				delete(ends, record.Partition)
+			}
+		})
 	}
 }
 
@@ -181,6 +191,10 @@ func main() {
 	client := connect()
 	defer client.Close()
 	admin := kadm.NewClient(client)
+	if os.Getenv("READ_ONLY") != "" {
+		consume(admin)
+		return
+	}
 	created, err := admin.CreateTopics(context.Background(), int32(partitions), int16(replicas), nil, topic, topic+"-deleted")
 	must(err)
 	must(created.Error())

@@ -139,6 +139,11 @@ class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
+        if (System.getenv("READ_ONLY") != null) {
+            consume();
+            OUT.flush();
+            return;
+        }
         var build = new Properties();
         build.load(KafkaProducer.class.getResourceAsStream("/kafka/kafka-version.properties"));
         OUT.println("version " + build.getProperty("version"));

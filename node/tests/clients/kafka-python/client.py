@@ -1,4 +1,5 @@
 import os
+import sys
 
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
@@ -73,6 +74,9 @@ def read_as_group(count):
     next_one.close()
 
 
+if "READ_ONLY" in os.environ:
+    consume()
+    sys.exit()
 print("version", kafka.__version__)
 admin = KafkaAdminClient(bootstrap_servers=SERVERS)
 admin.create_topics([NewTopic(name, PARTITIONS, REPLICAS) for name in (TOPIC, f"{TOPIC}-deleted")])

@@ -34,7 +34,8 @@ async function produce(kind, codec, idempotent) {
 async function join(groupId, kind) {
   // A member that leaves waits for its last request to fetch.
   const settings = { groupId, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500 }
-  const member = { consumer: kafka.consumer(settings), count: 0, partitions: [] }
+  const member = { consumer: kafka.consumer(settings), count: 0, partitions: [], positions: {} }
+  member.consumer.on('consumer.end_batch_process', ({ payload }) => { member.positions[payload.partition] = Number(payload.lastOffset) + 1 })
   member.consumer.on('consumer.group_join', ({ payload }) => { member.partitions = payload.memberAssignment[TOPIC] || [] })
   await member.consumer.connect()
   await member.consumer.subscribe({ topic: TOPIC, fromBeginning: true })
@@ -45,6 +46,19 @@ async function join(groupId, kind) {
     },
   })
   return member
+}
+
+async function consume() {
+  const admin = kafka.admin()
+  await admin.connect()
+  const reader = await join(`${TOPIC}-reader`, 'read')
+  for (const { partition, low, high } of await admin.fetchTopicOffsets(TOPIC)) {
+    console.log('first', partition, low)
+    console.log('last', partition, high)
+    await until(() => reader.positions[partition] === Number(high))
+  }
+  await reader.consumer.disconnect()
+  await admin.disconnect()
 }
 
 async function readAsGroup(count) {
@@ -76,13 +90,7 @@ async function main() {
     await produce('sent', codec, false)
     await produce('sent', codec, true)
   }
-  const reader = await join(`${TOPIC}-reader`, 'read')
-  await until(() => reader.count >= CODECS.length * 2 * RECORDS)
-  await reader.consumer.disconnect()
-  for (const { partition, low, high } of await admin.fetchTopicOffsets(TOPIC)) {
-    console.log('first', partition, low)
-    console.log('last', partition, high)
-  }
+  await consume()
 
   await admin.deleteTopics({ topics: [`${TOPIC}-deleted`] })
   await admin.deleteTopics({ topics: [`${TOPIC}-deleted`] }).catch(({ cause }) => console.log('unknown', cause.type))
@@ -91,7 +99,8 @@ async function main() {
   await readAsGroup(CODECS.length * 2 * RECORDS)
 }
 
-main().catch((error) => {
+const run = process.env.READ_ONLY ? consume : main
+run().catch((error) => {
   console.error(error)
   process.exit(1)
 })

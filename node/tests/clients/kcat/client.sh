@@ -19,6 +19,15 @@ produce() {
     done
 }
 
+# With -e, the client exits when its position is the end offset in every partition.
+consume() {
+    kcat -b "$KAFKA" -C -t "$TOPIC" -o beginning -e -q -f "read $record"
+    for partition in $partitions; do
+        kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-2" | sed 's/.*\[\(.*\)\] offset/first \1/'
+        kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-1" | sed 's/.*\[\(.*\)\] offset/last \1/'
+    done
+}
+
 # share FILE: the partitions that a member was given last, such as `0,1`. It reports them as `assigned: TOPIC [0], TOPIC [1]`.
 share() { sed -n 's/.*assigned: //p' "$1" | tail -n 1 | grep -o '\[[0-9]*\]' | tr -d '[]' | paste -s -d , -; }
 
@@ -39,16 +48,17 @@ read_as_group() {
     "${member[@]}" -c "$RECORDS" -q -f "resumed $record"
 }
 
+if [ -n "${READ_ONLY:-}" ]; then
+    consume
+    exit
+fi
+
 # The client cannot create topics: the first record does.
 kcat -V | sed -n 's/^Version \([^ ]*\).*/version \1/p'
 for codec in $CODECS; do
     produce sent "$codec" false
     produce sent "$codec" true
 done
-kcat -b "$KAFKA" -C -t "$TOPIC" -o beginning -e -q -f "read $record"
-for partition in $partitions; do
-    kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-2" | sed 's/.*\[\(.*\)\] offset/first \1/'
-    kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-1" | sed 's/.*\[\(.*\)\] offset/last \1/'
-done
+consume
 ! kcat -b "$KAFKA" -C -t "$TOPIC-deleted" -e 2>&1 | sed -n 's/.*error: Broker: /unknown /p'
 read_as_group $(($(wc -w <<<"$CODECS") * 2 * RECORDS))

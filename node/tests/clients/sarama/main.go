@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -95,8 +96,15 @@ func consume() {
 		fmt.Println("last", partition, last)
 		messages, err := consumer.ConsumePartition(topic, partition, sarama.OffsetOldest)
 		must(err)
-		for range last - first {
-			showRead("read", <-messages.Messages())
+		for next, fetched := first, first; next < last; {
+			select {
+			case message := <-messages.Messages():
+				showRead("read", message)
+				next = message.Offset + 1
+			case <-time.After(200 * time.Millisecond):
+				// The client's position is private. It moves before the records are delivered, so it counts one interval later.
+				next, fetched = fetched, reflect.ValueOf(messages).Elem().FieldByName("offset").Int()
+			}
 		}
 		must(messages.Close())
 	}
@@ -179,6 +187,10 @@ func readAsGroup(count int) {
 }
 
 func main() {
+	if os.Getenv("READ_ONLY") != "" {
+		consume()
+		return
+	}
 	build, _ := debug.ReadBuildInfo()
 	for _, module := range build.Deps {
 		if module.Path == "github.com/IBM/sarama" {

@@ -1,0 +1,53 @@
+"""Writes and reads topics with kcat, and compacts them, for tests in which another program is the subject."""
+
+import json
+import subprocess
+
+import judge
+from clusters import Quorate
+from own import need
+
+KCAT_SECONDS = 60
+
+
+def kcat(cluster, *arguments, text=""):
+    need("kcat")
+    try:
+        command = ["kcat", "-b", cluster.servers, *arguments]
+        return subprocess.run(command, input=text, capture_output=True, text=True, timeout=KCAT_SECONDS)
+    except subprocess.TimeoutExpired:
+        raise judge.Failed(f"kcat {' '.join(arguments)} has not ended after {KCAT_SECONDS} s") from None
+
+
+def write(cluster, topic, records, *options):
+    """Appends pairs of a key and a value. An empty value is a tombstone."""
+    text = "".join(f"{key}:{value}\n" for key, value in records)
+    done = kcat(cluster, "-P", "-t", topic, "-K", ":", "-Z", "-X", "enable.idempotence=true", *options, text=text)
+    judge.expect(done.returncode == 0, f"kcat cannot write to {topic}: {done.stderr.strip()}")
+
+
+def lines(cluster, topic, *options):
+    done = kcat(cluster, "-C", "-t", topic, "-o", "beginning", "-e", "-q", "-X", "fetch.wait.max.ms=10", *options)
+    judge.expect(done.returncode == 0 or "Unknown topic" in done.stderr, f"kcat cannot read {topic}: {done.stderr.strip()}")
+    return done.stdout.splitlines()
+
+
+def read(cluster, topic):
+    """Returns the keys and values of a topic, or none if it does not exist yet. The value of a tombstone is None."""
+    return [(record["key"], record["payload"]) for record in map(json.loads, lines(cluster, topic, "-J"))]
+
+
+def count(cluster, topic):
+    return len(lines(cluster, topic, "-f", r"%o\n"))
+
+
+def compact(cluster, topic):
+    """Removes all superseded records and all tombstones. Other brokers cannot be asked to, so their topics stay as they are."""
+    if not isinstance(cluster, Quorate):
+        return
+    before = count(cluster, topic)
+    cluster.run("topic", "alter", topic, "--config", "delete.retention.ms=0")
+    # A tombstone is removed by the pass after the one that removes the older records of its key.
+    for _ in range(2):
+        cluster.run("topic", "compact", topic, "--wait")
+    judge.expect(count(cluster, topic) < before, f"compaction has removed none of the {before} records of {topic}")
