@@ -41,11 +41,14 @@ def test_librdkafka(folder, cluster, kept, work):
         # Without the tests that need no broker. Never with -Q: many tests then do nothing and pass.
         run(["./test-runner", "-L", *arguments], built, environment, work / f"{folder.name}-{name}.out", report)
         tests = json.loads(report.read_text())["tests"]
-        states.update({test: found["state"].lower() for test, found in tests.items() if name == "most" or test[:4] in BREAKING})
+        states.update({test: found["state"].lower() for test, found in tests.items() if "TESTS" not in chosen or test[:4] in chosen["TESTS"]})
 
     # 0139 and 0150 take minutes, and bring their own broker.
-    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0139,0150"})
+    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0077,0139,0150"})
     some("breaking", ["-p1"], {"TESTS": ",".join(BREAKING)})
+    # Only this test gets KAFKA_PATH: with it, others expect a whole distribution of Kafka.
+    tools = {"KAFKA_PATH": str(folder), "BROKERS": cluster.servers, "CLASSES": packages.classes(folder.with_name("apache-kafka"), kept)}
+    some("compaction", ["-p1"], {"TESTS": "0077", **tools})
     return verdict(folder, cluster, states)
 
 
