@@ -102,6 +102,9 @@ class Bench:
             ours = self.one_pass(quorate, records)
         with self.fresh(lambda work: KafkaSystem(self.programs.parent / "kafka-clients", work, map_bytes)) as kafka:
             theirs = self.one_pass(kafka, records)
+        # Kafka does not preallocate, so its disk use is the size of the records that are kept.
+        for figures in (ours, theirs):
+            figures["copies"] = figures["written"] / theirs["disk"]
         return {f"{part} {name}": (ours[name], theirs[name]) for name in ours}
 
     def one_pass(self, system: System, records: Records) -> dict[str, float]:
@@ -124,14 +127,15 @@ class Bench:
         # Kafka has one more record, in its active segment.
         left = system.count("measured")
         judge.expect(left - records.keys in (0, 1), f"compaction has left {left} records of {records.keys} keys")
-        return {**figures, "copies": figures["written"] / figures["disk"]}
+        return figures
 
     def half_dead(self) -> Figures:
         return self.beside_kafka("pass", self.records, MAP_BYTES)
 
     def many_keys(self) -> Figures:
         records = Records.write(self.work / "keys", self.keys, 16)
-        return self.beside_kafka("keys", records, MAP_BYTES * self.keys // KEYS)
+        # Kafka needs a map of more than 1 MiB.
+        return self.beside_kafka("keys", records, max(2 * MIB, MAP_BYTES * self.keys // KEYS))
 
     def rates(self) -> Figures:
         figures: Figures = {}
