@@ -1,9 +1,16 @@
 //! Data directories of released builds open completely and unchanged: one node directory per release.
-//! `tests/fixtures/make-node.sh` created them with the binaries of that release.
+//! `tests/fixtures/make-node.sh` created them with the binaries of that release. Another directory, from
+//! `tests/fixtures/make-compacted.sh`, has compacted runs.
 
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-use quorate::TopicName;
+use futures::TryStreamExt;
+use quorate::{Client, ConsumedRecord, Position, TopicName, tombstone};
 use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, connect, free_ports, wait_until_healthy};
 
 const CONNECT_MAX: Duration = Duration::from_secs(30);
@@ -27,23 +34,33 @@ fn partition(read: &str, partition: u32) -> Vec<(u64, &str)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_data_directory_of_each_release_opens_whole() {
     let _alone = alone().await;
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
-    let archives = fs::read_dir(fixtures).unwrap().map(|entry| entry.unwrap().path());
-    let archives: Vec<_> = archives.filter(|path| path.extension().is_some_and(|end| end == "gz")).collect();
+    let archives = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
+    let archives: Vec<_> =
+        archives.filter(|path| path.file_name().unwrap().to_str().unwrap().starts_with("node-")).collect();
     assert!(!archives.is_empty());
     for archive in archives {
         opens_whole(&archive).await;
     }
 }
 
-async fn opens_whole(archive: &Path) {
-    let directory = tempfile::tempdir().unwrap();
+fn fixtures() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
+}
+
+/// Returns a node that is not running yet, and has the contents of the archive as its data.
+async fn unpacked(archive: &Path, directory: &Path) -> Node {
     let ports = free_ports(2);
     let way_in = WayIn::Seeds(format!("127.0.0.1:{}", ports[1]));
-    let mut node = Node::new(NodeKind::Shipped, directory.path(), (ports[0], ports[1]), way_in);
+    let node = Node::new(NodeKind::Shipped, directory, (ports[0], ports[1]), way_in);
     fs::create_dir_all(&node.data_dir).unwrap();
     let unpack = ["-xzf", archive.to_str().unwrap(), "-C", node.data_dir.to_str().unwrap()];
     Cli::of(Path::new("tar")).ok(&unpack, b"").await;
+    node
+}
+
+async fn opens_whole(archive: &Path) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = unpacked(archive, directory.path()).await;
     let cli = Cli::new(&node.client_address());
     // The second round also reads data that this build has written.
     for round in 0..2_usize {
@@ -80,4 +97,41 @@ async fn opens_whole(archive: &Path) {
         cli.ok(&["produce", "shop/audit"], b"new\n").await;
         node.stop().await;
     }
+}
+
+/// Returns the offset, the key and the value of each record of a topic.
+async fn contents(client: &Client, topic: &TopicName) -> Vec<String> {
+    let consumer = client.consumer(topic).until(Position::Last).build().await.unwrap();
+    let describe = |ConsumedRecord { offset, record, .. }| {
+        let [key, value] = [record.key, record.value].map(|bytes| bytes.unwrap_or("null".into()));
+        format!("{offset} {}={}", key.escape_ascii(), value.escape_ascii())
+    };
+    tokio::time::timeout(CONNECT_MAX, consumer.map_ok(describe).try_collect()).await.unwrap().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_directory_with_compacted_runs_is_read_and_compacted_again() {
+    let _alone = alone().await;
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = unpacked(&fixtures().join("compacted.tar.gz"), directory.path()).await;
+    node.start();
+    let (client, topic) = (connect(&node.client_address(), CONNECT_MAX).await, "prices".parse().unwrap());
+    wait_until_healthy(&client).await;
+    let mut expected = vec![
+        "2 none-a=new",
+        "4 lz4-b=kept",
+        "5 lz4-a=new",
+        "7 zstd-b=kept",
+        "8 zstd-a=new",
+        "9 none-b=null",
+        "10 later=dirty",
+    ];
+    assert_eq!(contents(&client, &topic).await, expected);
+
+    client.append(&topic).records([tombstone("lz4-b")]).await.unwrap();
+    client.compact(&topic).await.unwrap().wait(CONNECT_MAX).await.unwrap();
+    expected.remove(1);
+    expected.push("11 lz4-b=null");
+    assert_eq!(contents(&client, &topic).await, expected);
+    node.stop().await;
 }
