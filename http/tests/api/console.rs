@@ -156,7 +156,7 @@ async fn users_are_offered_only_permitted_actions() {
     create_orders(&api.client, 1, 1).await;
     let (nodes, settings) = ("/console/nodes", "/console/topics/shop:orders/settings");
     assert!(api.get(nodes).await.text().contains("/console/nodes/1/drain"));
-    assert!(api.get(settings).await.text().contains("Delete"));
+    assert!(api.get(settings).await.text().contains("Delete this topic"));
     assert_eq!(post(&api, "/console/nodes/1/drain", "").await.status, StatusCode::SEE_OTHER);
     until(&api, nodes, "drained").await;
     assert_eq!(post(&api, "/console/nodes/1/undrain", "").await.status, StatusCode::SEE_OTHER);
@@ -167,7 +167,7 @@ async fn users_are_offered_only_permitted_actions() {
     assert!(!api.get(nodes).await.text().contains("/drain"));
     assert!(!api.get("/console/topics").await.text().contains("Create a topic"));
     let page = api.get(settings).await;
-    assert!(!page.text().contains("<form class=\"fields\"") && !page.text().contains("Delete"), "{}", page.text());
+    assert!(!page.text().contains("<form class=\"fields\"") && !page.text().contains("/delete"), "{}", page.text());
     assert_eq!(post(&api, "/console/nodes/1/drain", "").await.status, StatusCode::FORBIDDEN);
     assert_eq!(confirm(&api, "/console/topics/shop:orders/delete", "shop/orders").await.status, StatusCode::FORBIDDEN);
     let info = api.client.cluster_info().await.unwrap();

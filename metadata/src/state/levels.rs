@@ -36,7 +36,7 @@ pub struct Levels {
 /// | 7 | partitions that are pinned to named nodes |
 /// | 7 | free-form group names, also in permissions; negative committed offsets; topic UUIDs that differ between clusters |
 /// | 7 | topic options, each of which names its own level (see [`MetadataState::topic_creation`]) |
-/// | 7 | batches with a log-append time, which only a topic option enables |
+/// | 7 | batches with a log-append time, and the log entries of compaction, both of which only a topic option enables |
 /// | 7 | ending a rebalance only if no node has joined meanwhile |
 pub const LEVELS: Levels = Levels { min: 1, max: 7 };
 

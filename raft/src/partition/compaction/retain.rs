@@ -38,10 +38,10 @@ impl PartitionReplica {
             if retention.time.is_none() || self.leader_time_from(keep_from).await?.is_none_or(is_kept) {
                 return Ok(keep_from);
             }
-            Ok(self.leader_time_in_runs(committed, keep_from, is_kept).await?.end_of_earlier)
+            Ok::<_, FetchError>(self.leader_time_in_runs(committed, keep_from, is_kept).await?.end_of_earlier)
         };
         // The log reports its own damage. A run that cannot be read expires as a whole.
-        within_run.await.unwrap_or_else(|_: FetchError| keep_from)
+        within_run.await.unwrap_or(keep_from)
     }
 
     /// Makes the missing ranges gaps, and returns true if there were any. A leader that has applied its whole log
