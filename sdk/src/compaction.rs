@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{NodeId, PartitionIndex, TopicId, TopicName};
 use quorate_protocol::{
     ApiError, COMPACTION_SINCE, CompactionInfo, CompactionRequest, CompactionTicket, ErasureInfo, ErasureRequest,
-    ErrorCode,
+    ErrorCode, TopicInfo,
 };
 use quorate_record::Record;
 use tarpc::client::RpcError;
@@ -62,15 +62,27 @@ impl Client {
         &self,
         topic: &TopicName,
     ) -> Result<Vec<(PartitionIndex, Result<CompactionInfo, Error>)>, Error> {
-        let info = self.topic(topic).await?;
-        let states = stream::iter(0..info.config.partitions).map(|partition| async move {
-            let call = self.call(format!("read the compaction state of partition {partition} of topic {topic}"));
-            let request = CompactionRequest { topic: info.id, partition };
-            let ask =
-                |api: NodeApi, context| async move { if_supported(&api, api.compaction_info(context, request)).await };
-            (partition, self.router().call_leader(info.id, partition, call, ask).await)
-        });
+        let info = &self.topic(topic).await?;
+        let states = stream::iter(0..info.config.partitions)
+            .map(|partition| async move { (partition, self.partition_compaction(info, partition).await) });
         Ok(states.buffered(OFFSETS_IN_FLIGHT_MAX).collect().await)
+    }
+
+    /// Returns the state of compaction in one partition.
+    ///
+    /// # Errors
+    /// [`Error::TimedOut`] if the partition has no leader before the timeout; [`Error::Refused`] with
+    /// [`ErrorCode::NotUpgraded`] if its leader does not support compaction.
+    pub async fn partition_compaction(
+        &self,
+        topic: &TopicInfo,
+        partition: PartitionIndex,
+    ) -> Result<CompactionInfo, Error> {
+        let call = self.call(format!("read the compaction state of partition {partition} of topic {}", topic.name));
+        let request = CompactionRequest { topic: topic.id, partition };
+        let ask =
+            |api: NodeApi, context| async move { if_supported(&api, api.compaction_info(context, request)).await };
+        self.router().call_leader(topic.id, partition, call, ask).await
     }
 }
 
@@ -127,11 +139,12 @@ impl CompactionJob {
         states.buffered(OFFSETS_IN_FLIGHT_MAX).try_collect().await
     }
 
-    /// Waits until all partitions are finished.
+    /// Waits until all partitions are finished. If the topic has a `min.compaction.lag.ms`, check
+    /// [`ErasureInfo::young_from`] in the [status](Self::status) afterward.
     ///
     /// # Errors
     /// [`Error::TimedOut`] with the reason for the delay, such as a node that is down; the passes continue.
-    /// [`Error::Refused`] if the topic was deleted.
+    /// [`Error::Refused`] if the topic was deleted, or has a batch that compaction cannot rewrite.
     pub async fn wait(&self, timeout: Duration) -> Result<(), Error> {
         let (mut backoff, deadline) = (Backoff::default(), Instant::now() + bounded(timeout));
         let mut reason = "the leaders have not responded yet".to_owned();

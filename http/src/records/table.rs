@@ -1,7 +1,7 @@
 //! The endpoint that returns the current value of each key. The SDK's table reads the topic, and reloads a partition
 //! whose deletes it may have missed.
 
-use std::mem::take;
+use std::{cmp::Reverse, mem::take};
 
 use axum::{
     body::{Body, Bytes},
@@ -9,7 +9,7 @@ use axum::{
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
-use quorate::{Client, ConsumedRecord, ErrorCode, PartitionIndex, Table, TopicName};
+use quorate::{Client, ConsumedRecord, ErrorCode, PartitionIndex, TopicName};
 use quorate_views::RecordView;
 
 use super::{encode::PIECE_BYTES, position, stream};
@@ -55,16 +55,13 @@ pub(super) async fn table(
 ) -> Result<Response, Problem> {
     let (topic, query) = (query::topic(&topic)?, Query::read(&uri, &["partition", "key"])?);
     let only = query.parsed("partition", "a partition number, starting at 0")?;
-    position::partitions(&caller.client.topic(&topic).await?, only)?;
-    let (table, mut claim) = load(&shared.read_bytes, &caller.client, &topic, only).await?;
-    let no_key =
-        || Problem::new(StatusCode::NOT_FOUND, "unknown-record", format!("topic {topic} has no value for this key"));
-    let records = match query.bytes("key") {
-        Some(key) => vec![table.get(key).ok_or_else(no_key)?],
-        None => table.snapshot(),
-    };
-    claim.shrink(table.bytes() + 4 * PIECE_BYTES);
-    drop(table);
+    let partitions = position::partitions(&caller.client.topic(&topic).await?, only)?;
+    let key = query.bytes("key");
+    let (records, claim) = load(&shared.read_bytes, &caller.client, &topic, &partitions, key).await?;
+    if key.is_some() && records.is_empty() {
+        let detail = format!("topic {topic} has no value for this key");
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail));
+    }
     let name = topic.to_string();
     let measure = move || (records.iter().map(|record| view(&name, record).json_size() + 1).sum::<usize>(), records);
     let (size, records) = shared.read_bytes.decode(measure).await?;
@@ -82,28 +79,40 @@ async fn load(
     budget: &ReadersBudget,
     client: &Client,
     topic: &TopicName,
-    only: Option<PartitionIndex>,
-) -> Result<(Table, ReadersClaim), Problem> {
+    partitions: &[PartitionIndex],
+    key: Option<&[u8]>,
+) -> Result<(Vec<ConsumedRecord>, ReadersClaim), Problem> {
     let attempt = async |bytes_max: usize| {
         // A reload needs as much again.
-        let claim = budget.claim(2 * bytes_max).await?;
-        let mut builder = client.table(topic).bytes_max(bytes_max).fetch_bytes(FETCH_BYTES);
-        if let Some(partition) = only {
-            builder = builder.partitions(vec![partition]);
+        let mut claim = budget.claim(2 * bytes_max).await?;
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        // One at a time: a consumer holds whole batches of each of its partitions.
+        for partition in partitions {
+            let builder = client.table(topic).partitions(vec![*partition]).fetch_bytes(FETCH_BYTES);
+            let table = match builder.bytes_max(bytes_max.saturating_sub(bytes)).await {
+                Err(error) if error.code() == Some(ErrorCode::LimitReached) => return Ok(None),
+                loaded => loaded?,
+            };
+            bytes += table.bytes();
+            records.extend(key.map_or_else(|| table.snapshot(), |key| table.get(key).into_iter().collect()));
         }
-        match builder.await {
-            Ok(table) => Ok(Ok((table, claim))),
-            Err(error) if error.code() == Some(ErrorCode::LimitReached) => Ok(Err(error)),
-            Err(error) => Err(Problem::from(error)),
-        }
+        // Of several partitions with a key, the latest record counts, as in a table of all partitions.
+        records.sort_by(|left, right| {
+            let age = |entry: &ConsumedRecord| Reverse((entry.record.timestamp_ms, entry.partition));
+            (&left.record.key, age(left)).cmp(&(&right.record.key, age(right)))
+        });
+        records.dedup_by(|older, latest| older.record.key == latest.record.key);
+        claim.shrink(bytes + 4 * PIECE_BYTES);
+        Ok::<_, Problem>(Some((records, claim)))
     };
-    if let Ok(loaded) = attempt(budget.bytes_max() / SMALL_TABLES_MAX / 2).await? {
+    if let Some(loaded) = attempt(budget.bytes_max() / SMALL_TABLES_MAX / 2).await? {
         return Ok(loaded);
     }
-    attempt(budget.bytes_max()).await?.map_err(|error| {
+    attempt(budget.bytes_max()).await?.ok_or_else(|| {
         let detail = format!(
-            "{error}; over HTTP, a table may use half of limits.http_bytes_in_flight: raise that setting, request one \
-             partition with ?partition=, or use quorate table"
+            "the table of topic {topic} needs more than {} bytes, which is half of limits.http_bytes_in_flight; raise that \
+             setting, request one partition with ?partition=, or use quorate table",
+            budget.bytes_max()
         );
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "table-too-large", detail)
     })

@@ -212,6 +212,12 @@ async fn the_table_has_the_last_value_of_each_key_and_records_need_keys() {
         assert!(answer.status == 400 && answer.text().contains(part), "{}", answer.text());
     }
     assert_eq!(field(&table("").await, "key"), ["a", "c"]);
+
+    for (partition, time) in [(0, 1), (1, 3), (2, 2)] {
+        let record = Record::new(format!("at {time}"), time).with_key("b");
+        api.client.append(&name("orders")).partition(partition).records([record]).await.unwrap();
+    }
+    assert_eq!(field(&table("").await, "value"), ["4", "at 3", "1"], "of several partitions, the latest record counts");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -246,6 +252,11 @@ async fn a_requested_pass_is_not_done_while_a_node_with_old_files_is_down() {
     compact(&api).await;
     let state = state(&api).await;
     assert_eq!((&state["clean_to"], &state["dirty_ratio"]), (&json!(2), &json!(0.0)), "{state}");
+
+    api.call("PATCH", TOPIC, &[], r#"{"options": {"min.compaction.lag.ms": 3600000}}"#).await;
+    api.post(&format!("{RECORDS}?key=a&tombstone"), &[], "").await;
+    let answer = api.post(&format!("{TOPIC}/compact?wait=2m"), &[], "").await.json();
+    assert_eq!(answer["partitions"][0]["young_from"], 2, "{answer}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -47,6 +47,8 @@ pub(super) async fn fetch(
             let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
             session.access.check(&member.metadata.state(), requirement)?;
             session.count_fetched(bytes);
+            // A pass may have removed records for later ones since the wait. A table must read on to those.
+            let high_watermark = if compacted.is_some() { reader.visible_end() } else { high_watermark };
             let log_start_offset = reader.log_start_offset();
             let batches = attach_claim(batches.parts, claim).into();
             let response = FetchResponse { batches, high_watermark, log_start_offset };

@@ -225,6 +225,7 @@ async fn no_tombstone_is_removed_behind_a_batch_that_cannot_be_decoded() {
     let index = topic.force().await;
     topic.expect(index, &[2]).await;
     assert_eq!(topic.replica().read(0, 1).await.unwrap()[0].next_offset, 2, "the batch is kept");
+    assert_eq!(topic.replica().compaction_status().undecodable_at, Some(1));
     assert_eq!(topic.pass().await.unwrap(), None);
 }
 

@@ -107,6 +107,9 @@ pub struct ErasureInfo {
     pub compaction: CompactionInfo,
     /// True if the pass is complete.
     pub is_compacted: bool,
+    /// The offset from which the complete pass has left records alone, because they were younger than
+    /// `min.compaction.lag.ms`. The values that they replace or delete are still stored.
+    pub young_from: Option<u64>,
     /// The nodes that may still have a removed record in a segment or in their journal.
     pub pending: Vec<NodeId>,
     /// Those of them that do not respond.

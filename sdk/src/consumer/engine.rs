@@ -386,7 +386,7 @@ impl Engine {
                 }
                 assigned.compacted.note(chunk, fetched.high_watermark);
                 (assigned.at_first, assigned.was_read) = (false, true);
-                assigned.read_epoch = chunk.epochs().map(|(_, last)| last);
+                assigned.read_epoch = chunk.epochs().map(|(_, last)| last).or(assigned.read_epoch);
             }
         }
         Some(fetched.outcome.map(|chunk| (fetched.partition, chunk)))

@@ -104,7 +104,9 @@ impl FetchTask {
             if let Ok(chunk) = &outcome {
                 self.offset = chunk.next_offset();
                 self.at_first &= chunk.is_empty();
-                self.read_epoch = chunk.epochs().map(|(_, last)| last);
+                // A gap has no epoch, so the last one stays.
+                self.read_epoch =
+                    chunk.epochs().map(|(_, last)| last).or(self.read_epoch.filter(|_| !chunk.is_empty()));
                 self.was_read = !chunk.is_empty();
             }
             let Self { partition, generation, .. } = self;

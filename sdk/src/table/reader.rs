@@ -170,7 +170,7 @@ impl Reader {
         if catch_up.setbacks <= SETBACKS_MAX {
             return Ok(());
         }
-        Err(self.limit_reached(format!(
+        Err(self.refused(ErrorCode::OffsetOutOfRange, format!(
             "partition {partition} was compacted or trimmed ahead of the reader {SETBACKS_MAX} times in a row; increase \
              delete.retention.ms, min.compaction.lag.ms or the retention of the topic"
         )))
@@ -181,15 +181,18 @@ impl Reader {
         if bytes <= bytes_max {
             return Ok(());
         }
-        Err(self.limit_reached(format!(
-            "its entries need more than the limit of {bytes_max} bytes of memory; raise the limit, or select fewer \
+        Err(self.refused(
+            ErrorCode::LimitReached,
+            format!(
+                "its entries need more than the limit of {bytes_max} bytes of memory; raise the limit, or select fewer \
              partitions"
-        )))
+            ),
+        ))
     }
 
-    fn limit_reached(&self, message: String) -> Error {
+    fn refused(&self, code: ErrorCode, message: String) -> Error {
         let topic = &self.state.borrow().topic;
         let (action, place) = (format!("load the table of topic {topic}"), Place::of_topic(topic));
-        Error::Refused { action, place, code: ErrorCode::LimitReached, message, outcome_unknown: false }
+        Error::Refused { action, place, code, message, outcome_unknown: false }
     }
 }

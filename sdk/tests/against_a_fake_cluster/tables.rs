@@ -155,7 +155,7 @@ async fn a_load_that_compaction_always_overtakes_fails() {
     cluster.state().partitions[0].compact(&[], 3);
     cluster.state().partitions[0].compacted.as_mut().unwrap().clean_to = 0;
     let error = client.table(&orders()).fetch_bytes(1).await.unwrap_err();
-    assert_eq!(error.code(), Some(ErrorCode::LimitReached));
+    assert_eq!(error.code(), Some(ErrorCode::OffsetOutOfRange));
     assert!(error.to_string().contains("increase delete.retention.ms"), "{error}");
 }
 

@@ -47,6 +47,9 @@ pub struct ErasureView {
     pub is_compacted: bool,
     /// True if the pass is complete and the removed records are in no file of any node.
     pub is_erased: bool,
+    /// The offset from which the complete pass has left records alone, because they were younger than
+    /// `min.compaction.lag.ms`. The values that they replace or delete are still stored.
+    pub young_from: Option<u64>,
     /// The nodes that may still have a removed record in a file.
     pub pending: Vec<u64>,
     /// Those of them that do not respond.
@@ -83,6 +86,7 @@ impl ErasureView {
             partition,
             is_compacted: info.is_compacted,
             is_erased: info.is_compacted && info.pending.is_empty(),
+            young_from: info.young_from,
             pending: ids(&info.pending),
             unreachable: ids(&info.unreachable),
             compaction: CompactionView::new(partition, &info.compaction),

@@ -3,7 +3,7 @@
 //! The views are pure functions of SDK responses; the CLI and the console render them as text or HTML. Applications
 //! read these fields, so field names must not change.
 //!
-//! The functions for resetting a consumer group are the only ones here that send requests.
+//! Only the functions that reset a consumer group or find the last records of a topic send requests.
 
 mod cluster;
 mod compaction;
@@ -36,7 +36,7 @@ pub use group::{
 pub use health::{ConditionView, Health, LastResort, Trouble};
 pub use lag::RetainedOffsets;
 pub use misread::Misread;
-pub use newest::{NewestError, newest_offsets};
+pub use newest::{NewestError, Stamps, last_records, newest_records};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use record::RecordView;
 pub use record_parser::{RecordJsonError, parse_record};

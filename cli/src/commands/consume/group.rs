@@ -65,7 +65,7 @@ impl GroupRead<'_> {
         let is_endless = self.is_endless;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
-            let mut before = positions(member);
+            let (mut before, epoch) = (positions(member), member.epoch());
             let records = match member.poll(POLL_INTERVAL).await {
                 Ok(records) => records,
                 Err(error) => {
@@ -85,6 +85,10 @@ impl GroupRead<'_> {
                 writer.write(record)?;
             }
             // Positions also advance across gaps. Unless that is committed, the group never reaches the end.
+            if member.epoch() != epoch {
+                // Another member may have advanced a partition meanwhile.
+                before.clear();
+            }
             if let Some(first) = records.first() {
                 let start = before.entry(first.id()).or_insert(first.offset);
                 *start = first.offset.min(*start);

@@ -61,14 +61,8 @@ struct RequestView {
     partition: u32,
     /// The end offset at the time of the request.
     end_offset: u64,
-    /// The offset up to which the records are compacted; known only with `--wait`.
-    clean_to: Option<u64>,
-}
-
-impl RequestView {
-    fn has_young_records(&self) -> bool {
-        self.clean_to.is_some_and(|clean_to| clean_to < self.end_offset)
-    }
+    /// The offset from which the records were too young to be compacted; known only with `--wait`.
+    young_from: Option<u64>,
 }
 
 pub(crate) async fn run(context: &Context, args: CompactArgs) -> Result<(), Failure> {
@@ -90,13 +84,13 @@ pub(crate) async fn run(context: &Context, args: CompactArgs) -> Result<(), Fail
     let requests = job.tickets().iter().enumerate().map(|(at, (partition, ticket))| RequestView {
         partition: *partition,
         end_offset: ticket.end_offset,
-        clean_to: status.get(at).map(|view| view.compaction.clean_to),
+        young_from: status.get(at).and_then(|view| view.young_from),
     });
     let view = CompactedView { topic: name.to_string(), done: args.wait, partitions: requests.collect() };
-    let young: Vec<_> = view.partitions.iter().filter(|request| request.has_young_records()).collect();
-    if let Some(RequestView { partition, clean_to: Some(clean_to), .. }) = young.first() {
+    let young: Vec<_> = view.partitions.iter().filter(|request| request.young_from.is_some()).collect();
+    if let Some(RequestView { partition, young_from: Some(offset), .. }) = young.first() {
         warn(&format!(
-            "records younger than min.compaction.lag.ms were not compacted in {}, such as those from offset {clean_to} \
+            "records younger than min.compaction.lag.ms were not compacted in {}, such as those from offset {offset} \
              in partition {partition}; they and the values that they replace or delete are still stored, so run the \
              command again later, or lower that option",
             count(young.len() as u64, "partition")
@@ -193,7 +187,7 @@ impl View for CompactedView {
                 "requested compaction of {partitions} of topic {topic}, see `quorate topic describe {topic}`"
             );
         }
-        let has_young_records = self.partitions.iter().any(RequestView::has_young_records);
+        let has_young_records = self.partitions.iter().any(|request| request.young_from.is_some());
         let except = if has_young_records { ", except for recent records" } else { "" };
         format!("compacted {partitions} of topic {topic}{except}; the removed records are in no file of any node")
     }
@@ -207,7 +201,13 @@ mod tests {
 
     fn views(failure: Option<&str>, pass: Option<PassProgress>) -> [ErasureView; 1] {
         let compaction = CompactionInfo { failure: failure.map(str::to_owned), pass, ..CompactionInfo::default() };
-        let info = ErasureInfo { compaction, is_compacted: false, pending: Vec::new(), unreachable: Vec::new() };
+        let info = ErasureInfo {
+            compaction,
+            is_compacted: false,
+            young_from: None,
+            pending: Vec::new(),
+            unreachable: Vec::new(),
+        };
         [ErasureView::new(2, &info)]
     }
 

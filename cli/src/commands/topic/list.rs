@@ -2,10 +2,10 @@
 
 use bytesize::ByteSize;
 use clap::Args;
-use futures::{StreamExt, TryStreamExt, stream};
-use quorate::ErrorCode;
+use futures::{StreamExt, stream};
 use quorate_views::TopicSummaryView;
 use serde::Serialize;
+use tokio::time::timeout_at;
 
 use super::options;
 use crate::context::Context;
@@ -33,23 +33,21 @@ struct TopicsView {
 struct ListedView {
     #[serde(flatten)]
     topic: TopicSummaryView,
-    cleanup_policy: String,
+    /// `None` if the options of the topic could not be read in time.
+    cleanup_policy: Option<String>,
 }
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
     let topics = context.within("fetching the topics", client.topics()).await?;
     let shown = topics.iter().filter(|topic| args.all || !topic.name.is_system());
-    let listed = stream::iter(shown).map(async |topic| match client.topic_options(topic).await {
-        Ok(options) => {
-            let cleanup_policy = options::policy(&options).to_owned();
-            Ok(Some(ListedView { topic: TopicSummaryView::new(topic), cleanup_policy }))
-        }
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
-        Err(error) => Err(error),
+    let deadline = context.deadline();
+    let listed = stream::iter(shown).map(async |topic| {
+        let options = timeout_at(deadline, client.topic_options(topic)).await.ok().and_then(Result::ok);
+        let cleanup_policy = options.map(|options| options::policy(&options).to_owned());
+        ListedView { topic: TopicSummaryView::new(topic), cleanup_policy }
     });
-    let listed = listed.buffered(TOPICS_ASKED_MAX).try_collect::<Vec<_>>();
-    let topics = context.within("fetching the topics", listed).await?.into_iter().flatten().collect();
+    let topics = listed.buffered(TOPICS_ASKED_MAX).collect().await;
     context.show(&TopicsView { topics })
 }
 
@@ -64,7 +62,7 @@ impl View for TopicsView {
                 topic.replication_factor.to_string(),
                 ByteSize(topic.segment_bytes).to_string(),
                 topic.leaderless_partitions.to_string(),
-                options::policy_text(cleanup_policy),
+                cleanup_policy.as_deref().map_or_else(|| "unknown".to_owned(), options::policy_text),
             ]);
         }
         columns.text()

@@ -67,6 +67,16 @@ pub async fn erasure(
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let is_compacted = status.served_index >= index;
+    if let Some(offset) = status.undecodable_at.filter(|_| is_compacted) {
+        let (name, partition, next) = (topic_name(member, id.topic), id.index, offset + 1);
+        let message = format!(
+            "compaction cannot rewrite the batch that ends at offset {offset}, so deleted values may remain in it; copy the \
+             records up to there that you need, run `quorate topic trim {name} --partition {partition} --before {next}`, \
+             and compact again"
+        );
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let young_from = Some(status.clean_to).filter(|clean_to| is_compacted && *clean_to < request.ticket.end_offset);
     let Unerased { pending, unreachable } = if is_compacted {
         member.erase(id, status.purge_index).await
     } else {
@@ -78,7 +88,7 @@ pub async fn erasure(
         // In an idle partition, a follower may not know yet that the pass is committed.
         replica.raft().heartbeat().await;
     }
-    Ok(ErasureInfo { compaction: info(member, status), is_compacted, pending, unreachable })
+    Ok(ErasureInfo { compaction: info(member, status), is_compacted, young_from, pending, unreachable })
 }
 
 fn leading(replica: Arc<PartitionReplica>, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
@@ -91,16 +101,19 @@ async fn check_compacted(member: &Arc<Member>, topic: TopicId) -> Result<(), Api
         // The client may have changed the policy a moment ago, through another node.
         member.refresh_metadata(METADATA_TIMEOUT).await;
     }
-    let state = member.metadata.state();
-    if state.topic_options(topic).is_compacted() {
+    if member.metadata.state().topic_options(topic).is_compacted() {
         return Ok(());
     }
-    let name = state.topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string());
+    let name = topic_name(member, topic);
     let message = format!(
         "topic {name} is not compacted; to keep only the last record of each key, run `quorate topic alter {name} \
          --config cleanup.policy=compact`"
     );
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+fn topic_name(member: &Member, topic: TopicId) -> String {
+    member.metadata.state().topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string())
 }
 
 fn info(member: &Member, status: CompactionStatus) -> CompactionInfo {

@@ -230,8 +230,8 @@ impl PartitionReplica {
         #[cfg(feature = "planted-bugs")]
         let dirty_from = if PlantedBug::CleanAfterPartialPass.is_planted() { first_original } else { dirty_from };
         let expired_to = |now_ms| compaction.expired_to(ms(policy.delete_retention), now_ms);
-        let undecodable_at =
-            compaction.last_pass.and_then(|pass| pass.undecodable_at).filter(|offset| *offset >= start);
+        // This counts even if that batch has been trimmed: only this pass finds out whether another one follows.
+        let undecodable_at = compaction.last_pass.and_then(|pass| pass.undecodable_at);
         let rules = Rules {
             dirty: dirty_from..clean_to,
             expired_to: self.clock.agreed().map_or(0, |time| expired_to(time.now_ms)),
@@ -247,7 +247,10 @@ impl PartitionReplica {
             generation: compaction.generation,
             run_bytes: usize::try_from(run_bytes).unwrap_or(usize::MAX),
             rules,
-            findings: Findings { has_tombstones: false, undecodable_at },
+            findings: Findings {
+                has_tombstones: false,
+                undecodable_at: undecodable_at.filter(|offset| *offset >= start),
+            },
             summary: PassSummary {
                 reason: plan.reason,
                 clean_to,

@@ -61,6 +61,8 @@ pub struct CompactionStatus {
     pub served_index: u64,
     /// The log index before which entries may have records that this pass has removed. Every replica purges them.
     pub purge_index: u64,
+    /// The last offset of the first retained batch that a pass could not rewrite. It may hold superseded records.
+    pub undecodable_at: Option<u64>,
     /// True if a request has not been served yet.
     pub is_requested: bool,
     /// On the leader: the time for which a pass has been due.
@@ -80,7 +82,8 @@ impl PartitionReplica {
         let committed = self.machine.now();
         let (sizes, compaction, cleaner) =
             (Sizes::new(&committed, &segments), &committed.compaction, self.cleaner.lock());
-        let clean_to = compaction.clean_to();
+        let (clean_to, undecodable_at) =
+            (compaction.clean_to(), compaction.last_pass.and_then(|pass| pass.undecodable_at));
         CompactionStatus {
             clean_to,
             clean_bytes: sizes.bytes(0..clean_to),
@@ -88,6 +91,7 @@ impl PartitionReplica {
             last_pass_ms: compaction.last_pass.map(|pass| pass.time_ms),
             served_index: compaction.served.index,
             purge_index: compaction.served.purge_index,
+            undecodable_at: undecodable_at.filter(|offset| *offset >= committed.log_start_offset),
             is_requested: compaction.pending.is_some(),
             due_for: cleaner.due_since.map(|since| self.clock.instant().saturating_duration_since(since)),
             progress: cleaner.progress,
