@@ -283,4 +283,5 @@ async fn the_console_sets_the_policy_writes_tombstones_and_requests_a_pass() {
             .await;
         assert_eq!(api.get(TOPIC).await.json()["options"]["cleanup.policy"], to);
     }
+    assert!(post(&api, &settings, "partitions=2").await.text().contains("Add partitions to orders"));
 }

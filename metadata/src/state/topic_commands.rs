@@ -112,7 +112,7 @@ impl MetadataState {
     }
 
     fn check_option_level(&self, name: &str) -> Result<(), TopicCommandError> {
-        let checked = self.kafka_from(TopicOption::named(name)?.level, "such topic options");
+        let checked = self.kafka_from(TopicOption::named(name)?.level, "topic options");
         checked.map(drop).map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })
     }
 }

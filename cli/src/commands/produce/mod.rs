@@ -45,7 +45,8 @@ headers, timestamp and partition are kept; only the value is required. --partiti
 headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
 
 With --tombstone, each line is a key, and its record has no value. Such a record, a tombstone, deletes the key from a \
-compacted topic. With --format json, a tombstone has \"value\":null.
+compacted topic. It must go to the partition that has the key: give --partition if the key's producer hashes keys \
+differently, as librdkafka does by default. With --format json, a tombstone has \"value\":null.
 
 The encoding is detected from the first bytes of the input: a byte-order mark is stripped, and UTF-16 is decoded. \
 Compressed input is rejected with an error that suggests a command to decompress it. --raw passes all bytes through \

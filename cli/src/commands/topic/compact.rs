@@ -30,8 +30,9 @@ younger than min.compaction.lag.ms are kept. The passes run in the background, a
 progress.
 
 With --wait, the command returns once the removed records are in no file of any node, including the journal. To erase \
-a value, produce a tombstone for its key and then run this command. The tombstone, which contains the key, stays for \
-delete.retention.ms. Backups and freed disk blocks are not covered.
+a value, produce a tombstone in its key's partition, check with `quorate table TOPIC KEY` that the key is gone, and \
+then run this command. The tombstone, which contains the key, stays for delete.retention.ms. Backups and \
+freed disk blocks are not covered.
 
 A node that is down may still have the records, so the command names it and waits for it. It fails after --timeout, or \
 if a pass keeps failing for 30 seconds. The request remains in effect in both cases, and also after Ctrl-C.

@@ -83,7 +83,8 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     alteration
 }
 
-/// Returns a confirmation with the amount of data affected if the change reduces retention or enables compaction.
+/// Returns a confirmation with the amount of data affected if the change reduces retention, enables compaction, or moves
+/// the keys of a compacted topic.
 async fn danger(
     caller: &Caller,
     (topic, options): (&TopicInfo, &TopicOptions),
@@ -99,7 +100,8 @@ async fn danger(
     let smaller = bytes.filter(|bytes| bytes_before.is_none_or(|before| *bytes < before));
     let (reduces, compacts) =
         (shorter.is_some() || smaller.is_some(), wanted_options.is_compacted() && !options.is_compacted());
-    if !reduces && !compacts {
+    let moves_keys = wanted.partitions > topic.config.partitions && (options.is_compacted() || compacts);
+    if !reduces && !compacts && !moves_keys {
         return Ok(None);
     }
     let (too_old, silent) = match shorter {
@@ -112,9 +114,17 @@ async fn danger(
         sizes.map(|size| size.saturating_sub(bytes)).sum()
     });
     let keep = fields.iter().filter(|(name, _)| !name.starts_with("confirm_"));
+    let action = match (compacts, reduces) {
+        (true, _) => "Enable compaction of",
+        (false, true) => "Reduce retention of",
+        (false, false) => "Add partitions to",
+    };
     Ok(Some(Danger {
-        action: format!("{} of {}", if compacts { "Enable compaction" } else { "Reduce retention" }, topic.name),
+        action: format!("{action} {}", topic.name),
         consequences: html! {
+            @if moves_keys {
+                p { "Keys move to other partitions. Their earlier records stay in the old partition, where neither a new record nor a tombstone removes them." }
+            }
             @if compacts {
                 p { "Compaction permanently deletes all but the last record of each key. New records without a key will be rejected." }
             }

@@ -153,7 +153,8 @@ impl PartitionReplica {
             Ok(None) => (cleaner.due_since, cleaner.failure) = (None, None),
             // A new leader has not applied its log yet.
             Err(FetchError::Missing(_)) => {}
-            Err(error) => cleaner.failure = Some(PassError::Read(error).to_string()),
+            // The pass plans again. If the error persists, it fails, and is reported and retried like any other.
+            Err(_) => return Some(PassReason::DirtyRatio),
         }
         None
     }
