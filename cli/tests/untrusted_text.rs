@@ -71,7 +71,7 @@ fn headers_are_bold_and_logs_readable_on_a_terminal() {
     let local = local();
     local.ok(&["topic", "create", "orders"], b"");
     let topics = local.on_terminal(&["topic", "list"]);
-    assert!(topics.starts_with("\x1b[1mTOPIC ") && topics.contains("LEADERLESS\x1b[0m\norders "), "{topics:?}");
+    assert!(topics.starts_with("\x1b[1mTOPIC ") && topics.contains("POLICY\x1b[0m\norders "), "{topics:?}");
     let logs = ["local", "logs", "1", "--dir"];
     let log = String::from_utf8(local.ok(&logs, b"")).unwrap();
     assert!(log.ends_with(&format!("{SAYS}\n")), "{log:?}");

@@ -111,6 +111,11 @@ standby = false
         [retention]
         check_interval = '1s'
         producer_expiry = '1day'
+        [compaction]
+        check_interval = '2s'
+        bytes_per_second = '1MiB'
+        memory = '16MiB'
+        overdue_after = '2h'
         [kafka]
         create_topics = true
         [tls]
@@ -161,6 +166,10 @@ standby = false
         ("limits.http_connections", "20"),
         ("retention.check_interval", "1s"),
         ("retention.producer_expiry", "1day"),
+        ("compaction.check_interval", "2s"),
+        ("compaction.bytes_per_second", "1MiB"),
+        ("compaction.memory", "16MiB"),
+        ("compaction.overdue_after", "2h"),
         ("kafka.create_topics", "true"),
         ("tls.cert", "/etc/node.pem"),
         ("tls.key", "/etc/node.key"),

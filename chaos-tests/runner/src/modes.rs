@@ -39,7 +39,7 @@ const RULES: &[(&str, Mode)] = &[
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/moves ", Punctual),
     // The trim must reach the leader before that notices its isolation.
-    ("node/tests/access audit::a_trim_is_audited", Punctual),
+    ("node/tests/access audit::a_trim_and_a_compaction_are_audited", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),

@@ -1,10 +1,10 @@
 //! The checks of the compacted topic after all faults and writes: the last passes, erasure, and the final scans.
 
-use std::{io, path::Path, time::Duration};
+use std::{io, os::unix::fs::FileTypeExt, path::Path, time::Duration};
 
 use quorate::{OffsetQuery, ServeFrom, TopicInfo};
 use quorate_log_engine::Vfs;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Compacted, key_of, scans::Source, table};
 use crate::{
@@ -15,12 +15,18 @@ use crate::{
 
 /// The time after which a record is certainly older than `min.compaction.lag.ms`, in addition to that.
 const LAG_MARGIN: Duration = Duration::from_millis(500);
+/// A part of the log line that names the directory of a damaged replica after it was replaced.
+const SET_ASIDE: &str = "a replica was set aside";
+const SET_ASIDE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Compacted {
     /// Forces a pass, and then searches the files of all running nodes for values. The writer must have stopped.
     pub(in crate::chaos) async fn erase(&mut self, cluster: &ChaosCluster) {
         let (recorder, invoked_ns) = (&self.sdk.process.recorder, self.sdk.process.recorder.now_ns());
-        let passes = self.wait_for_passes().await;
+        let passes = tokio::select! {
+            passes = self.wait_for_passes() => passes,
+            error = delete_set_aside(cluster) => Err(format!("a replica that was set aside cannot be deleted: {error}")),
+        };
         let outcome = passes.clone().map_or_else(Outcome::Fail, Outcome::Ok);
         recorder.record(self.sdk.process.number, key_of(0), invoked_ns, Call::Keyed(KeyedCall::Pass { outcome }));
         if passes.is_err() {
@@ -91,10 +97,33 @@ impl Compacted {
     }
 }
 
+/// Deletes the replicas that nodes set aside, as an operator must to complete an erasure. Returns only after an error.
+async fn delete_set_aside(cluster: &ChaosCluster) -> io::Error {
+    loop {
+        sleep(SET_ASIDE_INTERVAL).await;
+        for node in cluster.nodes.iter().filter(|node| node.is_running()) {
+            let (log, vfs) = (node.log(), node.files());
+            let named =
+                log.lines().filter(|line| line.contains(SET_ASIDE)).filter_map(|line| line.split_once("directory="));
+            for directory in named.map(|(_, name)| Path::new(name)).filter(|directory| vfs.directory_exists(directory))
+            {
+                let delete =
+                    |names: Vec<String>| names.iter().try_for_each(|name| vfs.remove_file(&directory.join(name)));
+                if let Err(error) = vfs.list(directory).and_then(delete).and_then(|()| vfs.remove_directory(directory))
+                {
+                    return error;
+                }
+            }
+        }
+    }
+}
+
 /// Calls `found` for each file at or below `path` that contains values, with the numbers of their records.
 fn search(vfs: &dyn Vfs, path: &Path, found: &mut dyn FnMut(&Path, Vec<u64>)) -> io::Result<()> {
     let searched = if vfs.directory_exists(path) {
         vfs.list(path).and_then(|names| names.iter().try_for_each(|name| search(vfs, &path.join(name), found)))
+    } else if path.metadata().is_ok_and(|metadata| metadata.file_type().is_socket()) {
+        Ok(())
     } else {
         vfs.open_read_only(path).and_then(|file| {
             let (mut bytes, mut size) = (vec![0; file.size()? as usize], 0);
