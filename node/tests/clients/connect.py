@@ -126,11 +126,11 @@ def test_workers(folder, cluster, kept, work):
         killed, other = (one, two) if one.runs_on("source") == [one.address] else (two, one)
         killed.kill()
         copy(other)
-        # Its tombstones are the last records of the config topic, which then ends with a gap.
+        # Its tombstones are the last records of the config topic, and a worker waits for the last one.
         other.call("DELETE", "/connectors/deleted")
         other.wait("the connector is deleted", lambda: "deleted" not in other.call("GET", "/connectors"))
         for store in STORES:
-            topics.compact(cluster, f"{name}-{store}")
+            topics.compact(cluster, f"{name}-{store}", keeps_last=True)
 
         killed.start()
         other.kill()

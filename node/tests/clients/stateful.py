@@ -27,18 +27,18 @@ def test_streams(folder, cluster, kept, work):
 
 
 def test_faust(folder, cluster, kept, work):
-    restore(folder, cluster, kept, work, ["counts"], "worker", "--without-web", "--loglevel", "info")
+    restore(folder, cluster, kept, work, ["counts"], "worker", "--without-web", "--loglevel", "info", keeps_last=True)
     return "a table is restored from its compacted changelog"
 
 
-def restore(folder, cluster, kept, work, stores, *arguments):
+def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
     """Runs the application twice. The second run has no local state, and must continue every count of the first."""
     command, found = packages.prepare(folder, kept)
     topic, state = f"{folder.name}-{os.getpid()}", work / f"{folder.name}-state"
     script = {"KAFKA": cluster.servers, "TOPIC": topic, "REPLICAS": str(cluster.replicas), "STATE": str(state), "WINDOW_MS": str(WINDOW_MS)}
     start_ms = int(time.time() * 1000) - 5 * WINDOW_MS
     adds = [(key, start_ms + step * WINDOW_MS // 4, "add") for step in range(12) for key in KEYS]
-    # The changelogs end with tombstones, and so with gaps once those are removed.
+    # The changelogs end with tombstones, and so with gaps if those are removed. Faust would wait for them.
     events = adds + [(key, start_ms, "delete") for key in KEYS[::2]]
     sent = []
 
@@ -67,7 +67,7 @@ def restore(folder, cluster, kept, work, stores, *arguments):
 
     run()
     for store in stores:
-        topics.compact(cluster, f"{topic}-{store}-changelog")
+        topics.compact(cluster, f"{topic}-{store}-changelog", keeps_last)
     shutil.rmtree(state)
     run()
 

@@ -5,7 +5,7 @@ import subprocess
 
 import judge
 from clusters import Quorate
-from own import need
+from own import eventually, need
 
 KCAT_SECONDS = 60
 
@@ -41,13 +41,26 @@ def count(cluster, topic):
     return len(lines(cluster, topic, "-f", r"%o\n"))
 
 
-def compact(cluster, topic):
-    """Removes all superseded records and all tombstones. Other brokers cannot be asked to, so their topics stay as they are."""
+def compact(cluster, topic, keeps_last=False):
+    """Removes all superseded records and all tombstones. Other brokers cannot be asked to, so their topics stay as they are.
+
+    With `keeps_last`, the tombstones expire in an automatic pass, which keeps the last record of each partition.
+    """
     if not isinstance(cluster, Quorate):
         return
     before = count(cluster, topic)
+    cluster.run("topic", "compact", topic, "--wait")
     cluster.run("topic", "alter", topic, "--config", "delete.retention.ms=0")
     # A tombstone is removed by the pass after the one that removes the older records of its key.
-    for _ in range(2):
+    if keeps_last:
+        eventually(f"the tombstones of {topic} expire", lambda: not has_inner_tombstones(cluster, topic), KCAT_SECONDS)
+    else:
         cluster.run("topic", "compact", topic, "--wait")
     judge.expect(count(cluster, topic) < before, f"compaction has removed none of the {before} records of {topic}")
+
+
+def has_inner_tombstones(cluster, topic):
+    """Returns true if a record follows a tombstone in its partition."""
+    records = [json.loads(line) for line in lines(cluster, topic, "-J")]
+    last = {record["partition"]: record["offset"] for record in records}
+    return any(record["payload"] is None and record["offset"] < last[record["partition"]] for record in records)

@@ -201,7 +201,10 @@ async fn tombstones_stay_for_their_retention_and_then_go_without_new_writes() {
     topic.expect(index, &[1, 3, 5]).await;
     topic.wait(1);
     assert_eq!(topic.pass().await.unwrap().unwrap().reason, PassReason::Tombstones);
-    topic.expect(index + 1, &[1]).await;
+    topic.expect(index + 1, &[1, 5]).await;
+    assert_eq!(topic.pass().await.unwrap(), None, "the last record goes only on request");
+    let index = topic.force().await;
+    topic.expect(index, &[1]).await;
     let gap = topic.replica().read_sparse(2, 1).await.unwrap();
     assert_eq!((gap.frames.len(), gap.compacted.map(|range| (range.end, range.dropped_to))), (0, Some((6, 6))));
     assert_eq!(topic.pass().await.unwrap(), None);

@@ -233,10 +233,14 @@ impl PartitionReplica {
         let expired_to = |now_ms| compaction.expired_to(ms(policy.delete_retention), now_ms);
         // This counts even if that batch has been trimmed: only this pass finds out whether another one follows.
         let undecodable_at = compaction.last_pass.and_then(|pass| pass.undecodable_at);
+        // Kafka never removes the last record of a partition. Kafka Connect and Faust rely on that: they wait for a record at
+        // the offset before the end. It is removed only if the user has asked for removal.
+        let keeps_last = plan.reason != PassReason::Requested && policy.max_lag.is_none();
+        let last = keeps_last.then(|| committed.high_watermark.saturating_sub(1));
         let rules = Rules {
             dirty: dirty_from..clean_to,
             expired_to: self.clock.agreed().map_or(0, |time| expired_to(time.now_ms)),
-            keeps_tombstones_from: undecodable_at.unwrap_or(u64::MAX),
+            keeps_tombstones_from: undecodable_at.into_iter().chain(last).min().unwrap_or(u64::MAX),
         };
         let copied_bytes = sizes.bytes(0..if plan.seals { u64::MAX } else { first_original.max(plan.clean_to) });
         let run_bytes =

@@ -2,7 +2,7 @@
 
 use std::{io, os::unix::fs::FileTypeExt, path::Path, time::Duration};
 
-use quorate::{OffsetQuery, ServeFrom, TopicInfo};
+use quorate::{CompactionJob, OffsetQuery, ServeFrom, TopicInfo};
 use quorate_log_engine::Vfs;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -64,9 +64,12 @@ impl Compacted {
         if !ages.min_lag.is_zero() {
             sleep_until(self.written_at + ages.min_lag + LAG_MARGIN).await;
         }
-        let request = async || client.compact(topic).await.map_err(|error| error.to_string());
-        let (job, _) = eventually("a pass is requested", within, request).await?;
-        job.wait(within).await.map_err(|error| format!("a forced pass did not end: {error}"))
+        self.request_pass().await?.wait(within).await.map_err(|error| format!("a forced pass did not end: {error}"))
+    }
+
+    async fn request_pass(&self) -> Result<CompactionJob, String> {
+        let request = async || self.sdk.client.compact(&self.sdk.topic).await.map_err(|error| error.to_string());
+        Ok(eventually("a pass is requested", self.sdk.process.defects.heal_timeout(), request).await?.0)
     }
 
     /// Waits until the tombstones are gone, and reads each partition with all kinds of clients and from all of its
@@ -76,6 +79,10 @@ impl Compacted {
         let mut deadline = Instant::now();
         if let Some(compacted_at) = self.compacted_at.filter(|_| !ages.has_clock_faults) {
             sleep_until(compacted_at + ages.delete_retention).await;
+            if self.choices.max_lag.is_none() {
+                // Otherwise a tombstone stays if it is the last record.
+                self.request_pass().await?;
+            }
             deadline = Instant::now() + defects.heal_timeout();
         }
         for partition in &info.partitions {
