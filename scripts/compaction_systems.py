@@ -124,7 +124,7 @@ class QuorateSystem(System):
         return [node["pid"] for node in self.json("local", "status", "--dir", self.cluster.directory)["nodes"]]
 
     def clean_to(self, topic: str) -> int:
-        return int(self.json("topic", "describe", topic)["partitions"][0]["compaction"]["clean_to"])
+        return max((int(state["clean_to"]) for state in self.json("topic", "describe", topic).get("compaction", [])), default=0)
 
     def finish_segment(self, topic: str) -> None:
         """A pass that is due by max.compaction.lag.ms includes the active segment."""
