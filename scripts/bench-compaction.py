@@ -41,6 +41,7 @@ MAP_BYTES = 48 * MIB
 KEYS = 20_000_000
 APPENDS_PER_SECOND = 200
 BASELINE_SECONDS = 10
+READS = 5
 # The time for replicas to catch up after a load, and to delete their files after a pass.
 SETTLE_SECONDS = 3
 
@@ -147,10 +148,9 @@ class Bench:
                 figures[f"produce {codec}"] = produce_rate(system, "compacted", configs, self.records, codec), plain
                 system.compact("compacted", 2 * self.records.keys)
                 time.sleep(SETTLE_SECONDS)
-                compacted, plain = (
-                    system.json("bench", "consume", "--topic", topic, "--messages", str(self.records.keys))["mb_per_s"]
-                    for topic in ("compacted", "plain")
-                )
+                # A read takes less than a second, and the first one also warms up the nodes.
+                reads = [[read_rate(system, topic, self.records) for topic in ("compacted", "plain")] for _ in range(READS)]
+                compacted, plain = map(statistics.median, zip(*reads, strict=True))
                 figures[f"consume {codec}"] = compacted, plain
         return figures
 
@@ -180,6 +180,10 @@ def produce_rate(system: QuorateSystem, topic: str, configs: dict[str, object], 
     began = time.monotonic()
     system.json("produce", topic, "--file", str(records.file), "--key-separator", ":", "--compression", codec)
     return records.file.stat().st_size / 1e6 / (time.monotonic() - began)
+
+
+def read_rate(system: QuorateSystem, topic: str, records: Records) -> float:
+    return float(system.json("bench", "consume", "--topic", topic, "--messages", str(records.keys))["mb_per_s"])
 
 
 def p99_ms(seconds: list[float]) -> float:

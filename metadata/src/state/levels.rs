@@ -36,9 +36,10 @@ pub struct Levels {
 /// | 7 | partitions that are pinned to named nodes |
 /// | 7 | free-form group names, also in permissions; negative committed offsets; topic UUIDs that differ between clusters |
 /// | 7 | topic options, each of which names its own level (see [`MetadataState::topic_creation`]) |
-/// | 7 | batches with a log-append time, and the log entries of compaction, both of which only a topic option enables |
+/// | 7 | batches with a log-append time, which only a topic option enables |
 /// | 7 | ending a rebalance only if no node has joined meanwhile |
-pub const LEVELS: Levels = Levels { min: 1, max: 7 };
+/// | 8 | `cleanup.policy=compact`, and with it the log entries and checkpoints of compaction |
+pub const LEVELS: Levels = Levels { min: 1, max: 8 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;
@@ -57,6 +58,8 @@ const NEGATIVE_OFFSETS: u32 = 7;
 const CLUSTER_UUIDS: u32 = 7;
 /// The level that introduces the conditional end of a rebalance.
 pub(super) const END_REBALANCE: u32 = 7;
+/// The level that introduces compacted topics.
+pub(super) const COMPACTION: u32 = 8;
 
 /// Proof that all nodes of the cluster support batches from Kafka clients.
 ///

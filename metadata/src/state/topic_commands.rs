@@ -8,10 +8,10 @@
 
 use quorate_cluster_config::{
     NodeId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions,
-    topic_options::{RETENTION_BYTES, RETENTION_MS, TopicOption, TopicOptionError},
+    topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicOption, TopicOptionError},
 };
 
-use super::{MetadataState, NoKafkaBatches, TopicAlteration, topics::TOPIC_OPTIONS};
+use super::{MetadataState, NoKafkaBatches, TopicAlteration, levels::COMPACTION, topics::TOPIC_OPTIONS};
 use crate::command::MetadataCommand;
 
 /// The reason why there is no command for a request.
@@ -64,7 +64,7 @@ impl MetadataState {
         let options = options.checked()?;
         TopicOptions::default().apply(&options, &mut config)?;
         if self.stores(&options) {
-            options.iter().try_for_each(|(name, _)| self.check_option_level(name))?;
+            self.check_option_levels(&options)?;
             return Ok(MetadataCommand::CreateTopicWithOptions { name, config, options, live });
         }
         TopicOptions::EMPTY.first_difference(&options, &config).map_or(Ok(()), |name| self.check_option_level(name))?;
@@ -88,7 +88,7 @@ impl MetadataState {
             return Err(TopicOptionError::Repeated(repeated.to_owned()).into());
         }
         if self.stores(&options) {
-            options.iter().try_for_each(|(name, _)| self.check_option_level(name))?;
+            self.check_option_levels(&options)?;
             return Ok(MetadataCommand::AlterTopicWithOptions { topic, name, alteration, options, live });
         }
         if let Some(row) = self.topic(topic) {
@@ -101,14 +101,27 @@ impl MetadataState {
         Ok(MetadataCommand::AlterTopic { topic, name, alteration, live })
     }
 
-    /// Returns true if the cluster cannot store options yet, although all of its nodes support them.
+    /// Returns true if the cluster cannot store all options yet, although all of its nodes support them.
     #[must_use]
     pub fn awaits_topic_options(&self) -> bool {
-        self.level() < TOPIC_OPTIONS && self.level_within_reach() >= Some(TOPIC_OPTIONS)
+        [TOPIC_OPTIONS, COMPACTION]
+            .into_iter()
+            .any(|level| self.level() < level && self.level_within_reach() >= Some(level))
     }
 
     fn stores(&self, options: &TopicOptionChanges) -> bool {
         !options.is_empty() && self.level() >= TOPIC_OPTIONS
+    }
+
+    fn check_option_levels(&self, options: &TopicOptionChanges) -> Result<(), TopicCommandError> {
+        for (name, value) in options.iter() {
+            self.check_option_level(name)?;
+            if name == CLEANUP_POLICY && value.is_some_and(|policy| policy.contains("compact")) {
+                let checked = self.kafka_from(COMPACTION, "compacted topics");
+                checked.map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })?;
+            }
+        }
+        Ok(())
     }
 
     fn check_option_level(&self, name: &str) -> Result<(), TopicCommandError> {

@@ -13,7 +13,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use crate::{Member, log_limit, peers::within};
 
 /// The first version of the peer protocol that has the request.
-const SINCE: u16 = 13;
+const SINCE: u16 = 14;
 /// The time after which a node responds that it is not done, although its check continues.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time after which another node counts as unreachable.

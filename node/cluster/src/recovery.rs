@@ -21,7 +21,7 @@ use crate::{
 /// The timeout for another node to list its replicas.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first version of the peer protocol whose replicas may be incomplete, because it supports compaction.
-const INCOMPLETE_SINCE: u16 = 13;
+const INCOMPLETE_SINCE: u16 = 14;
 
 /// The remaining replicas of a partition, and whether it needs recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::FetchResponse;
 
 /// The first protocol version that supports compacted topics.
-pub const COMPACTION_SINCE: u16 = 12;
+pub const COMPACTION_SINCE: u16 = 13;
 
 /// The response to a fetch of a client that can read across gaps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

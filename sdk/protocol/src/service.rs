@@ -202,22 +202,22 @@ service! {
             let TopicOptionsRequest { .. } = request;
             Ok(TopicOptions::default())
         }
-        /// Since version 12: like `fetch`, which fails at the first gap that compaction has left, but reads across gaps.
+        /// Since version 13: like `fetch`, which fails at the first gap that compaction has left, but reads across gaps.
         fn fetch_sparse(api, context, request: FetchRequest) -> SparseFetchResponse {
             Ok(SparseFetchResponse { response: api.fetch(context, request).await?, compacted: None })
         }
-        /// Since version 12: requests a compaction pass over all records of a partition. Responds once the request is
+        /// Since version 13: requests a compaction pass over all records of a partition. Responds once the request is
         /// durable on a majority of replicas; the pass runs later.
         fn compact(_api, _context, request: CompactionRequest) -> CompactionTicket {
             let CompactionRequest { .. } = request;
             Err(no_compaction())
         }
-        /// Since version 12: the state of compaction in a partition, as its leader sees it.
+        /// Since version 13: the state of compaction in a partition, as its leader sees it.
         fn compaction_info(_api, _context, request: CompactionRequest) -> CompactionInfo {
             let CompactionRequest { .. } = request;
             Err(no_compaction())
         }
-        /// Since version 12: asks the leader whether a requested pass is complete, and which nodes still have files with
+        /// Since version 13: asks the leader whether a requested pass is complete, and which nodes still have files with
         /// the records that it has removed.
         fn erasure(_api, _context, request: ErasureRequest) -> ErasureInfo {
             let ErasureRequest { .. } = request;

@@ -108,7 +108,7 @@ fn a_compacted_topic_has_a_size_limit_only_if_one_was_chosen() {
         (&set("retention.bytes", "10737418240"), &compact, default),
         (&compact, &set("cleanup.policy", "delete"), None),
     ] {
-        let mut state = at_level(7);
+        let mut state = at_level(8);
         create_with(&mut state, at_creation).unwrap();
         alter(&mut state, unchanged(), later).unwrap();
         assert_eq!(limit(&state), expected, "{at_creation:?}, then {later:?}");
@@ -117,4 +117,5 @@ fn a_compacted_topic_has_a_size_limit_only_if_one_was_chosen() {
         assert_eq!(limit(&state), default);
     }
     assert!(create_with(&mut at_level(6), &compact).unwrap_err().contains("need metadata level 7"));
+    assert!(create_with(&mut at_level(7), &compact).unwrap_err().contains("need metadata level 8"));
 }

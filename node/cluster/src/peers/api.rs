@@ -299,10 +299,10 @@ pub(crate) trait PeerApi {
     async fn hand_over(successors: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure>;
     /// Since version 13: returns the peer addresses that the node knows for these nodes.
     async fn peer_addresses(nodes: Vec<NodeId>) -> Vec<Address>;
-    /// Since version 13: erases the obsolete entries of a partition before a log index. Returns true once no file of
+    /// Since version 14: erases the obsolete entries of a partition before a log index. Returns true once no file of
     /// the node has one.
     async fn erase(partition: PartitionId, index: u64) -> bool;
-    /// Since version 13: returns those of the node's replicas that lack retained records after a snapshot.
+    /// Since version 14: returns those of the node's replicas that lack retained records after a snapshot.
     async fn incomplete_replicas(replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure>;
 }
 

@@ -18,8 +18,6 @@ use crate::replica::ProposalResult;
 
 /// The size of a `Survivors` entry. Four fit into a default fetch, and into a request to a follower.
 pub(super) const ENTRY_BYTES_MAX: usize = 255 << 10;
-/// The entries that a pass has in flight. More would delay the appends of producers.
-const IN_FLIGHT_MAX: usize = 4;
 
 /// Assembles the entries of a run. It moves to a blocking thread for each read.
 #[derive(Debug, Default)]
@@ -91,7 +89,8 @@ fn renumbered(bytes: bytes::Bytes, original: &StoredBatch) -> bytes::Bytes {
 #[derive(Default)]
 struct NewRun {
     packer: Packer,
-    in_flight: VecDeque<(ProposalResult, Contents)>,
+    /// The entry that is not committed yet. More than one would delay the appends of producers.
+    in_flight: Option<(ProposalResult, Contents)>,
     table: Vec<Row>,
     read_bytes: usize,
     read_records: u64,
@@ -133,30 +132,35 @@ impl Pass<'_> {
         let (dead, start) = (dead.clone(), self.replica.log_start_offset());
         let add = move |packer: &mut Packer| batches.iter().for_each(|batch| packer.add(batch, &dead, start));
         new.packer = off_thread(std::mem::take(&mut new.packer), add).await?;
-        self.propose_entries(new, 1, IN_FLIGHT_MAX).await
+        self.propose_entries(new, 1).await
     }
 
-    /// Proposes all but the last `held` entries, and waits until at most `in_flight_max` are not committed.
-    async fn propose_entries(&self, new: &mut NewRun, held: usize, in_flight_max: usize) -> Result<(), PassError> {
-        loop {
-            let has_more = new.packer.entries.len() > held;
-            let limit = if has_more { IN_FLIGHT_MAX - 1 } else { in_flight_max };
-            while new.in_flight.len() > limit
-                && let Some((result, contents)) = new.in_flight.pop_front()
-            {
-                new.table.push(Row { index: self.committed(result).await?, contents });
-            }
-            let Some((payload, contents)) = new.packer.entries.pop_front_if(|_| has_more) else { return Ok(()) };
+    /// Proposes all but the last `held` entries.
+    async fn propose_entries(&self, new: &mut NewRun, held: usize) -> Result<(), PassError> {
+        while new.packer.entries.len() > held
+            && let Some((payload, contents)) = new.packer.entries.pop_front()
+        {
+            self.wait_for_entry(new).await?;
             self.reserve_space(payload.len() as u64)?;
             // The tail cache counts the length of a payload, not its capacity.
             let is_full = payload.len() > payload.capacity() / 2;
             let payload = if is_full { payload.freeze() } else { bytes::Bytes::copy_from_slice(&payload) };
-            new.in_flight.push_back((self.propose(FrameKind::Survivors, payload).await?, contents));
+            new.in_flight = Some((self.propose(FrameKind::Survivors, payload).await?, contents));
         }
+        Ok(())
+    }
+
+    /// Waits until the entry in flight is committed, and adds it to the table.
+    async fn wait_for_entry(&self, new: &mut NewRun) -> Result<(), PassError> {
+        if let Some((result, contents)) = new.in_flight.take() {
+            new.table.push(Row { index: self.committed(result).await?, contents });
+        }
+        Ok(())
     }
 
     async fn replace(&mut self, mut new: NewRun, offsets: Range<u64>) -> Result<(), PassError> {
-        self.propose_entries(&mut new, 0, 0).await?;
+        self.propose_entries(&mut new, 0).await?;
+        self.wait_for_entry(&mut new).await?;
         let NewRun { packer: Packer { bytes, record_count, kept_whole_at, .. }, table, dropped_to, .. } = new;
         // Like an undecodable batch, it has older records of keys whose tombstones must stay.
         self.findings.undecodable_at = self.findings.undecodable_at.into_iter().chain(kept_whole_at).min();

@@ -1,6 +1,6 @@
 //! The checks of the compacted topic after all faults and writes: the last passes, erasure, and the final scans.
 
-use std::{io, os::unix::fs::FileTypeExt, path::Path, time::Duration};
+use std::{fs, io, os::unix::fs::FileTypeExt, path::Path, time::Duration};
 
 use quorate::{CompactionJob, OffsetQuery, ServeFrom, TopicInfo};
 use quorate_log_engine::Vfs;
@@ -109,14 +109,14 @@ async fn delete_set_aside(cluster: &ChaosCluster) -> io::Error {
     loop {
         sleep(SET_ASIDE_INTERVAL).await;
         for node in cluster.nodes.iter().filter(|node| node.is_running()) {
-            let (log, vfs) = (node.log(), node.files());
+            let log = node.log();
             let named =
                 log.lines().filter(|line| line.contains(SET_ASIDE)).filter_map(|line| line.split_once("directory="));
-            for directory in named.map(|(_, name)| Path::new(name)).filter(|directory| vfs.directory_exists(directory))
-            {
-                let delete =
-                    |names: Vec<String>| names.iter().try_for_each(|name| vfs.remove_file(&directory.join(name)));
-                if let Err(error) = vfs.list(directory).and_then(delete).and_then(|()| vfs.remove_directory(directory))
+            for directory in named.map(|(_, name)| Path::new(name)) {
+                if let Some(disk) = node.disk() {
+                    disk.paths().iter().filter(|path| path.starts_with(directory)).for_each(|path| disk.lose(path));
+                } else if let Err(error) = fs::remove_dir_all(directory)
+                    && error.kind() != io::ErrorKind::NotFound
                 {
                     return error;
                 }
