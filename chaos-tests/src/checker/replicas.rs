@@ -84,7 +84,7 @@ fn difference(one: Log<'_>, other: Log<'_>, kept_from: u64) -> Option<String> {
     let begin = begins(late.1)?;
     let given_up = early.1.partition_point(|entry| entry.index < begin);
     if let Some(last) = early.1[..given_up].last()
-        && (kept_from == 0 || last.end_offset > kept_from)
+        && last.end_offset > kept_from
     {
         let ((early, _), (late, _)) = (early, late);
         return Some(format!("node {late} has nothing before log index {begin}, where node {early} has {last:?}"));

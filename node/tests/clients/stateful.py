@@ -4,6 +4,7 @@ Each application counts the records of each key in TOPIC, and writes every new c
 milliseconds and `add` or `delete`. `delete` removes the key from the table.
 """
 
+import json
 import os
 import shutil
 import subprocess
@@ -14,6 +15,7 @@ import judge
 import packages
 import processes
 import topics
+from clusters import Quorate
 from own import eventually
 
 RUN_SECONDS = 180
@@ -55,7 +57,8 @@ def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
                 return all(topics.count(cluster, f"{topic}-{store}") >= len(expected[store]) for store in stores)
 
             eventually(f"the application writes all counts, see {log}", has_written_all, RUN_SECONDS)
-            # It commits its offsets when it stops.
+            # Faust does not commit all offsets when it stops, and would count those records again.
+            eventually("the application commits", lambda: has_committed(cluster, topic, len(sent)), RUN_SECONDS)
             app.terminate()
             try:
                 app.wait(RUN_SECONDS)
@@ -70,6 +73,14 @@ def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
         topics.compact(cluster, f"{topic}-{store}-changelog", keeps_last)
     shutil.rmtree(state)
     run()
+
+
+def has_committed(cluster, group, count):
+    """Returns true if the group has committed `count` records of its input topic. Only Quorate is asked."""
+    if not isinstance(cluster, Quorate):
+        return True
+    partitions = json.loads(cluster.run("group", "describe", group, "--output", "json"))["partitions"]
+    return sum(partition["committed"] or 0 for partition in partitions if partition["topic"] == group) == count
 
 
 def updates(events, has_windows):

@@ -426,7 +426,8 @@ impl History {
     }
 
     pub(super) fn leave_out_a_replicas_entry(&mut self) {
-        let at = self.random.below(1_000) as usize;
+        // The first entry has no records, so it may be purged.
+        let at = 1 + self.random.below(999) as usize;
         self.log().remove(at);
     }
 

@@ -38,6 +38,7 @@ class Client {
         settings.put("replication.factor", System.getenv("REPLICAS"));
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
+        settings.put("commit.interval.ms", 1_000);
         // Without a cache, every update is written.
         settings.put("statestore.cache.max.bytes", 0);
         // Streams does not leave its group when it stops, so the next run waits for this timeout.
