@@ -29,11 +29,11 @@ def test_streams(folder, cluster, kept, work):
 
 
 def test_faust(folder, cluster, kept, work):
-    restore(folder, cluster, kept, work, ["counts"], "worker", "--without-web", "--loglevel", "info", keeps_last=True)
+    restore(folder, cluster, kept, work, ["counts"], "worker", "--without-web", "--loglevel", "info", keeps_last=True, ready=": Ready")
     return "a table is restored from its compacted changelog"
 
 
-def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
+def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False, ready=""):
     """Runs the application twice. The second run has no local state, and must continue every count of the first."""
     command, found = packages.prepare(folder, kept)
     topic, state = f"{folder.name}-{os.getpid()}", work / f"{folder.name}-state"
@@ -44,11 +44,13 @@ def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
     events = adds + [(key, start_ms, "delete") for key in KEYS[::2]]
     sent = []
 
-    def run():
+    def write():
         topics.write(cluster, topic, [(key, f"{time_ms} {action}") for key, time_ms, action in events])
+
+    def run(is_restart):
         sent.extend(events)
         expected = {store: updates(sent, store == "windows") for store in stores}
-        log = work / f"{folder.name}.log"
+        log = work / f"{folder.name}-{len(sent)}.log"
         environment = {**os.environ, **found, **script}
         with open(log, "a") as out, processes.started([*command, *arguments], env=environment, cwd=work, stdout=out, stderr=out) as app:
 
@@ -56,6 +58,10 @@ def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
                 judge.expect(app.poll() is None, f"the application has exited: {log}")
                 return all(topics.count(cluster, f"{topic}-{store}") >= len(expected[store]) for store in stores)
 
+            if is_restart:
+                # Faust can skip records that it fetches between restoring its tables and seeking to its committed offsets.
+                eventually(f"the application starts, see {log}", lambda: ready in log.read_text(), RUN_SECONDS)
+                write()
             eventually(f"the application writes all counts, see {log}", has_written_all, RUN_SECONDS)
             # Faust does not commit all offsets when it stops, and would count those records again.
             eventually("the application commits", lambda: has_committed(cluster, topic, len(sent)), RUN_SECONDS)
@@ -68,11 +74,12 @@ def restore(folder, cluster, kept, work, stores, *arguments, keeps_last=False):
             written = [f"{key} {value}" for key, value in topics.read(cluster, f"{topic}-{store}")]
             judge.compare(f"expected in {store}", sorted(expected[store]), "written", sorted(written))
 
-    run()
+    write()
+    run(is_restart=False)
     for store in stores:
         topics.compact(cluster, f"{topic}-{store}-changelog", keeps_last)
     shutil.rmtree(state)
-    run()
+    run(is_restart=True)
 
 
 def has_committed(cluster, group, count):
