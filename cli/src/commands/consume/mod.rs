@@ -95,8 +95,11 @@ pub(crate) struct ConsumeArgs {
     /// Output format of each record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
-    /// The text that %v prints for a tombstone [default: <null> on a terminal, otherwise nothing]
-    #[arg(long, value_name = "TEXT")]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        help = "The text that %v prints for a tombstone [default: <null> on a terminal, otherwise nothing]"
+    )]
     null: Option<String>,
 }
 
