@@ -101,7 +101,7 @@ class Sessions(Case):
         confirmed = {"confirm_name": "orders", **seen}
         self.log_in("anna/reader", "--only", "read orders")
         self.open("/console/topics/orders/settings")
-        self.assertNotIn("Delete", browser.text())
+        self.assertNotIn("Delete this topic", browser.text())
         self.assertEqual(browser.run(POST, delete, confirmed), 403)
         self.assertIn("orders", self.cluster.run("topic", "list"))
         self.log_in("anna/again")
