@@ -11,5 +11,8 @@ def filter_case(context, case):
     # Without the replicas of this topic, nodes could be removed, and with them the one under test.
     if case.method.upper() in ("DELETE", "PATCH") and (case.path_parameters or {}).get("topic") == "kept":
         return False
+    # The response never ends if the topic exists.
+    if (case.query or {}).get("follow") in (True, "true"):
+        return False
     partitions = case.body.get("partitions") if isinstance(case.body, dict) else None
     return not (isinstance(partitions, int) and PARTITIONS_MAX < partitions <= 1000)
