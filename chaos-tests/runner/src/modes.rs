@@ -40,6 +40,8 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/moves ", Punctual),
     // The trim must reach the leader before that notices its isolation.
     ("node/tests/access audit::a_trim_and_a_compaction_are_audited", Punctual),
+    // Only passes that end together share one replacement of the journal.
+    ("chaos-tests/tests/simulated erasure::a_deleted_value_leaves_all", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),
