@@ -14,7 +14,7 @@ A script prints lines of these kinds. A RECORD is `PARTITION OFFSET KEY HEADERS 
     resumed RECORD              read by the member that came after that
 
 With READ_ONLY in its environment, a script only reads an existing topic, until its position is the end offset in every partition. It
-prints `first`, `last` and `read`.
+prints `first`, `last` and `read`. ISOLATION, if set, is the isolation level.
 """
 
 import re

@@ -19,30 +19,34 @@ class Missing(Exception):
     """The client, or the program that fetches it, is not to be had."""
 
 
-def prepare(folder, kept):
-    """The command that runs the script in `folder`, and the variables it needs to find its client."""
+def prepare(folder, kept, script="client"):
+    """The command that runs the script in `folder`, and the variables it needs to find its client. Go has one program for all scripts."""
     if (folder / "requirements.txt").exists():
         packages = fetch(folder / "requirements.txt", kept, [
             sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--root-user-action=ignore",
             "--target", "packages", "--requirement", "requirements.txt"])
-        return [sys.executable, str(folder / "client.py")], {"PYTHONPATH": str(packages / "packages")}
+        return [sys.executable, str(folder / f"{script}.py")], {"PYTHONPATH": str(packages / "packages")}
     if (folder / "package.json").exists():
         packages = fetch(folder / "package.json", kept, ["npm", "install", "--loglevel=error", "--no-package-lock"])
-        return ["node", str(folder / "client.js")], {"NODE_PATH": str(packages / "node_modules")}
+        return ["node", str(folder / f"{script}.js")], {"NODE_PATH": str(packages / "node_modules")}
     if (folder / "pom.xml").exists():
         found = classes(folder, kept)
-        if (folder / "client.sh").exists():
-            return ["bash", str(folder / "client.sh")], {"CLASSES": found}
-        return ["java", "-cp", found, str(folder / "Client.java")], {}
+        if (folder / f"{script}.sh").exists():
+            return ["bash", str(folder / f"{script}.sh")], {"CLASSES": found}
+        return ["java", "-cp", found, str(folder / f"{script.title()}.java")], {}
     if (folder / "go.mod").exists():
-        # Go compiles and downloads only what is new.
         program = kept / folder.name
-        caches = {"GOMODCACHE": str(kept / "go" / "modules"), "GOCACHE": str(kept / "go" / "build"), "GOFLAGS": "-modcacherw"}
-        run(["go", "build", "-o", str(program), "."], folder, caches)
+        go(["build", "-o", str(program), "."], folder, kept)
         return [str(program)], {}
     if not shutil.which(folder.name):
         raise Missing(f"{folder.name} is not installed: apt-get install {folder.name}")
-    return ["bash", str(folder / "client.sh")], {}
+    return ["bash", str(folder / f"{script}.sh")], {}
+
+
+def go(arguments, folder, kept):
+    """Go compiles and downloads only what is new."""
+    caches = {"GOMODCACHE": str(kept / "go" / "modules"), "GOCACHE": str(kept / "go" / "build"), "GOFLAGS": "-modcacherw"}
+    run(["go", *arguments], folder, caches)
 
 
 def classes(folder, kept):

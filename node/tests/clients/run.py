@@ -14,6 +14,8 @@ kafka-acls has Kafka's own tools create a user and give him rights (rights.py).
 kafka-connect, debezium-mariadb and spring-kafka run whole programs (pipelines.py).
 connect-distributed and debezium-postgres run distributed workers while workers or nodes are killed (connect.py).
 kafka-streams and faust restore their tables from compacted changelogs (stateful.py).
+CLIENT-transactions runs each client's transactional producer, and kafka-transactions Kafka's tool for them (transactions.py).
+streams-exactly-once, flink, spring-exactly-once and message-copier process records while they and the nodes are killed (exactly_once.py).
 The suites are tests that clients bring along (suites.py);
 librdkafka's takes half an hour with its build.
 
@@ -43,6 +45,7 @@ import capture
 import closed
 import commands
 import connect
+import exactly_once
 import http_api
 import judge
 import logins
@@ -54,6 +57,7 @@ import scripts
 import stateful
 import suites
 import tls
+import transactions
 import upgrade
 from apache_kafka import ApacheKafka
 from clusters import Quorate, Running
@@ -62,6 +66,8 @@ from recorder import Recorder
 HERE = Path(__file__).resolve().parent
 TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
+    **{f"{name}-transactions": transactions.test for name in scripts.CLIENTS},
+    "kafka-transactions": transactions.test_tool,
     "kcat-logins": logins.test,
     "kafka-tools": commands.test,
     "kafka-acls": rights.test,
@@ -80,6 +86,11 @@ TESTS = {
     "faust": stateful.test_faust,
     "debezium-mariadb": pipelines.test_debezium,
     "spring-kafka": pipelines.test_spring,
+    "streams-exactly-once": exactly_once.test_streams,
+    "flink": exactly_once.test_flink,
+    "spring-exactly-once": exactly_once.test_spring,
+    "message-copier": exactly_once.test_copier,
+    "franz-go-suite": suites.test_franz_go,
     "kafka-python-suite": suites.test_kafka_python,
     "librdkafka-suite": suites.test_librdkafka,
     "http-api": http_api.test,
@@ -108,7 +119,7 @@ def test_all(names, cluster, kept, work):
         except judge.Failed as failed:
             verdict, detail = "failed", failed
         counts[verdict] += 1
-        print(f"{name:19} {verdict:8} {detail}", flush=True)
+        print(f"{name:28} {verdict:8} {detail}", flush=True)
     return counts
 
 

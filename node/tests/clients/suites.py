@@ -9,6 +9,7 @@ With other brokers, the listed tests that end in another way than with Quorate a
 
 import json
 import os
+import re
 import xml.etree.ElementTree as ElementTree
 
 import judge
@@ -44,11 +45,11 @@ def test_librdkafka(folder, cluster, kept, work):
         states.update({test: found["state"].lower() for test, found in tests.items() if "TESTS" not in chosen or test[:4] in chosen["TESTS"]})
 
     # 0139 and 0150 take minutes, and bring their own broker.
-    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0077,0139,0150"})
+    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0077,0098,0139,0150"})
     some("breaking", ["-p1"], {"TESTS": ",".join(BREAKING)})
-    # Only this test gets KAFKA_PATH: with it, others expect a whole distribution of Kafka.
+    # Only these tests get KAFKA_PATH: with it, others expect a whole distribution of Kafka.
     tools = {"KAFKA_PATH": str(folder), "BROKERS": cluster.servers, "CLASSES": packages.classes(folder.with_name("apache-kafka"), kept)}
-    some("compaction", ["-p1"], {"TESTS": "0077", **tools})
+    some("java", ["-p1"], {"TESTS": "0077,0098", "KAFKA_JARS": os.path.dirname(tools["CLASSES"]), **tools})
     return verdict(folder, cluster, states)
 
 
@@ -69,6 +70,17 @@ def test_kafka_python(folder, cluster, kept, work):
         outcomes = {child.tag for child in test}
         states[test.get("name")] = "failed" if outcomes & {"failure", "error"} else "skipped" if outcomes else "passed"
     return verdict(folder, cluster, states)
+
+
+def test_franz_go(folder, cluster, kept, work):
+    """Chains of transactional consumers and producers whose members join and leave, with each group protocol."""
+    program, output = kept / folder.name, work / f"{folder.name}.out"
+    packages.go(["test", "-c", "-o", str(program), "github.com/twmb/franz-go/pkg/kgo"], folder.with_name("franz-go"), kept)
+    environment = {"KGO_SEEDS": cluster.servers, "KGO_TEST_RF": str(cluster.replicas), "KGO_TEST_RECORDS": "30000", "KGO_TEST_MAX_TOPIC_PARTS": "7"}
+    run([program, "-test.v", "-test.run", "^TestTxnEtl$"], work, environment, output, output)
+    results = re.findall(r"^ *--- (\w+): (\S+)", output.read_text(errors="replace"), re.MULTILINE)
+    judge.expect(("PASS", "TestTxnEtl") in results, f"TestTxnEtl has failed: {output}")
+    return f"TestTxnEtl: {sum(state == 'PASS' for state, _ in results) - 1} of {len(results) - 1} variants passed"
 
 
 def run(command, directory, environment, output, report):

@@ -19,6 +19,11 @@ def kcat(cluster, *arguments, text=""):
         raise judge.Failed(f"kcat {' '.join(arguments)} has not ended after {KCAT_SECONDS} s") from None
 
 
+def create(cluster, topic):
+    """Creates a topic with four partitions by asking for its metadata."""
+    eventually(f"{topic} is created", lambda: "with 4 partitions" in kcat(cluster, "-L", "-t", topic).stdout)
+
+
 def write(cluster, topic, records, *options):
     """Appends pairs of a key and a value. An empty value is a tombstone."""
     text = "".join(f"{key}:{value}\n" for key, value in records)
@@ -35,6 +40,10 @@ def lines(cluster, topic, *options):
 def read(cluster, topic):
     """Returns the keys and values of a topic, or none if it does not exist yet. The value of a tombstone is None."""
     return [(record["key"], record["payload"]) for record in map(json.loads, lines(cluster, topic, "-J"))]
+
+
+def values(cluster, topic, isolation="read_committed"):
+    return lines(cluster, topic, "-X", f"isolation.level={isolation}")
 
 
 def count(cluster, topic):

@@ -29,7 +29,7 @@ async def produce(kind, codec, idempotent):
 
 
 async def consume():
-    consumer = AIOKafkaConsumer(bootstrap_servers=SERVERS)
+    consumer = AIOKafkaConsumer(bootstrap_servers=SERVERS, isolation_level=os.environ.get("ISOLATION", "read_uncommitted"))
     await consumer.start()
     partitions = [TopicPartition(TOPIC, number) for number in range(PARTITIONS)]
     first, last = await consumer.beginning_offsets(partitions), await consumer.end_offsets(partitions)

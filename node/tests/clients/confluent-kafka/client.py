@@ -31,7 +31,8 @@ def produce(kind, codec, idempotent):
 
 
 def consume():
-    consumer = Consumer({"bootstrap.servers": SERVERS, "group.id": "none", "enable.auto.commit": False, "enable.partition.eof": True})
+    consumer = Consumer({"bootstrap.servers": SERVERS, "group.id": "none", "enable.auto.commit": False, "enable.partition.eof": True,
+                         "isolation.level": os.environ.get("ISOLATION", "read_committed")})
     ends = {}
     for partition in range(PARTITIONS):
         first, last = consumer.get_watermark_offsets(TopicPartition(TOPIC, partition), cached=False)

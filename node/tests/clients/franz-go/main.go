@@ -90,8 +90,12 @@ func consume(admin *kadm.Client) {
 		ends[place.Partition] = place.Offset
 		starts[place.Partition] = kgo.NewOffset().AtStart()
 	})
+	isolation := kgo.ReadUncommitted()
+	if os.Getenv("ISOLATION") == "read_committed" {
+		isolation = kgo.ReadCommitted()
+	}
 	// The client does not report its position. Control records show that it has reached the end.
-	client := connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}), kgo.KeepControlRecords())
+	client := connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(isolation))
 	defer client.Close()
 	for len(ends) > 0 {
 		fetches := client.PollFetches(context.Background())
@@ -182,6 +186,10 @@ func readAsGroup(count int) {
 }
 
 func main() {
+	if id := os.Getenv("TRANSACTIONAL_ID"); id != "" {
+		transact(id)
+		return
+	}
 	build, _ := debug.ReadBuildInfo()
 	for _, module := range build.Deps {
 		if module.Path == "github.com/twmb/franz-go" {

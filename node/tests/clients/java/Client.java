@@ -70,7 +70,7 @@ class Client {
     }
 
     static void consume() {
-        try (var consumer = consumer(Map.of())) {
+        try (var consumer = consumer(Map.of("isolation.level", System.getenv().getOrDefault("ISOLATION", "read_uncommitted")))) {
             var partitions = IntStream.range(0, PARTITIONS).mapToObj(number -> new TopicPartition(TOPIC, number)).toList();
             var last = consumer.endOffsets(partitions);
             var first = consumer.beginningOffsets(partitions);

@@ -28,7 +28,7 @@ def produce(kind, codec, idempotent):
 
 
 def consume():
-    consumer = KafkaConsumer(bootstrap_servers=SERVERS)
+    consumer = KafkaConsumer(bootstrap_servers=SERVERS, isolation_level=os.environ.get("ISOLATION", "read_uncommitted"))
     partitions = [TopicPartition(TOPIC, number) for number in range(PARTITIONS)]
     first, last = consumer.beginning_offsets(partitions), consumer.end_offsets(partitions)
     for partition in partitions:

@@ -1,6 +1,6 @@
 const { CompressionTypes, Kafka, logLevel } = require('kafkajs')
 
-const { TOPIC, VALUE } = process.env
+const { ISOLATION, TOPIC, VALUE } = process.env
 const [PARTITIONS, REPLICAS, RECORDS] = ['PARTITIONS', 'REPLICAS', 'RECORDS'].map((name) => Number(process.env[name]))
 const CODECS = process.env.CODECS.split(' ')
 const kafka = new Kafka({ brokers: process.env.KAFKA.split(','), logLevel: logLevel.ERROR })
@@ -33,7 +33,7 @@ async function produce(kind, codec, idempotent) {
 // This client consumes only as a member of a group.
 async function join(groupId, kind) {
   // A member that leaves waits for its last request to fetch.
-  const settings = { groupId, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500 }
+  const settings = { groupId, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500, readUncommitted: ISOLATION === 'read_uncommitted' }
   const member = { consumer: kafka.consumer(settings), count: 0, partitions: [], positions: {} }
   member.consumer.on('consumer.end_batch_process', ({ payload }) => { member.positions[payload.partition] = Number(payload.lastOffset) + 1 })
   member.consumer.on('consumer.group_join', ({ payload }) => { member.partitions = payload.memberAssignment[TOPIC] || [] })
@@ -51,7 +51,7 @@ async function join(groupId, kind) {
 async function consume() {
   const admin = kafka.admin()
   await admin.connect()
-  const reader = await join(`${TOPIC}-reader`, 'read')
+  const reader = await join(`${TOPIC}-reader-${process.pid}`, 'read')
   for (const { partition, low, high } of await admin.fetchTopicOffsets(TOPIC)) {
     console.log('first', partition, low)
     console.log('last', partition, high)

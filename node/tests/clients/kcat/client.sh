@@ -21,7 +21,7 @@ produce() {
 
 # With -e, the client exits when its position is the end offset in every partition.
 consume() {
-    kcat -b "$KAFKA" -C -t "$TOPIC" -o beginning -e -q -f "read $record"
+    kcat -b "$KAFKA" -C -t "$TOPIC" -o beginning -e -q -X "isolation.level=${ISOLATION:-read_committed}" -f "read $record"
     for partition in $partitions; do
         kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-2" | sed 's/.*\[\(.*\)\] offset/first \1/'
         kcat -b "$KAFKA" -Q -t "$TOPIC:$partition:-1" | sed 's/.*\[\(.*\)\] offset/last \1/'

@@ -82,7 +82,11 @@ func showRead(kind string, message *sarama.ConsumerMessage) {
 }
 
 func consume() {
-	client, err := sarama.NewClient(servers, sarama.NewConfig())
+	config := sarama.NewConfig()
+	if os.Getenv("ISOLATION") == "read_committed" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
+	client, err := sarama.NewClient(servers, config)
 	must(err)
 	defer client.Close()
 	consumer, err := sarama.NewConsumerFromClient(client)
@@ -187,6 +191,10 @@ func readAsGroup(count int) {
 }
 
 func main() {
+	if id := os.Getenv("TRANSACTIONAL_ID"); id != "" {
+		transact(id)
+		return
+	}
 	if os.Getenv("READ_ONLY") != "" {
 		consume()
 		return
