@@ -13,6 +13,7 @@ use crate::{
     producer::{Append, ProducerBuilder, SpareProducers},
     routing::{Call, Router},
     table::TableBuilder,
+    transaction::TransactionalProducerBuilder,
 };
 
 /// A client for one cluster. Cloning is cheap, and clones share connections.
@@ -80,6 +81,11 @@ impl Client {
     /// Returns a builder for a producer that writes to `topic`.
     pub fn producer(&self, topic: &TopicName) -> ProducerBuilder {
         ProducerBuilder::new(self.clone(), topic.clone())
+    }
+
+    /// Returns a builder for a producer of transactions. The transactional id is any text of 1 to 249 bytes.
+    pub fn transactional(&self, id: &str) -> TransactionalProducerBuilder {
+        TransactionalProducerBuilder::new(self.clone(), id.to_owned())
     }
 
     /// Appends a few records to `topic` in a single operation. For a stream of records, a [`producer`](Self::producer)

@@ -12,12 +12,12 @@ use std::{
 };
 
 use quorate_cluster_config::{
-    Address,
+    Address, TransactionalId,
     limits::{CLIENT_FRAME_BYTES_MAX, REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX},
 };
 use quorate_protocol::{
-    ApiError, COMPACTION_SINCE, ErrorCode, FetchRequest, MessageTransport, ParkedFetch, QuorateApiClient,
-    SparseFetchResponse,
+    ApiError, COMPACTION_SINCE, ErrorCode, FetchRequest, InTransaction, Isolation, MessageTransport, ParkedFetch,
+    ProduceRequest, ProduceResponse, QuorateApiClient, SparseFetchResponse, TRANSACTIONS_SINCE,
 };
 use tarpc::{
     client::{self, RpcError},
@@ -28,6 +28,7 @@ use tokio::time::timeout_at;
 use crate::{
     connector::Connector,
     routing::{Found, Parking},
+    transaction::not_upgraded,
 };
 
 /// The maximum number of requests per connection that wait to be written. They hold batches, so this bounds memory.
@@ -88,11 +89,36 @@ impl NodeApi {
         self,
         context: Context,
         request: FetchRequest,
+        isolation: Isolation,
     ) -> Result<Result<SparseFetchResponse, ApiError>, RpcError> {
+        if isolation == Isolation::Uncommitted && self.version >= TRANSACTIONS_SINCE {
+            return self.fetch_uncommitted(context, request).await;
+        }
         if self.version >= COMPACTION_SINCE {
-            return self.fetch_sparse(context, request).await;
+            let mut fetched = self.fetch_sparse(context, request).await?;
+            // An older node reports 0 during the first pass, which now means that only transactions left the gaps.
+            if let (Ok(SparseFetchResponse { compacted: Some(range), .. }), ..TRANSACTIONS_SINCE) =
+                (&mut fetched, self.version)
+            {
+                range.clean_to = range.clean_to.max(1);
+            }
+            return Ok(fetched);
         }
         Ok(self.fetch(context, request).await?.map(|response| SparseFetchResponse { response, compacted: None }))
+    }
+
+    /// Appends a batch, in the open transaction of `id` if there is one.
+    pub(crate) async fn produce_in(
+        self,
+        id: Option<TransactionalId>,
+        context: Context,
+        request: ProduceRequest,
+    ) -> Result<Result<ProduceResponse, ApiError>, RpcError> {
+        match id {
+            None => self.produce(context, request).await,
+            Some(_) if self.version < TRANSACTIONS_SINCE => Ok(Err(not_upgraded())),
+            Some(id) => self.produce_in_transaction(context, InTransaction { id, request }).await,
+        }
     }
 }
 

@@ -28,6 +28,7 @@ mod table;
 mod test_node;
 mod time;
 mod topology;
+mod transaction;
 
 pub use alteration::TopicAlteration;
 pub use builder::ClientBuilder;
@@ -42,10 +43,13 @@ pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceE
 pub use login::Login;
 pub use place::Place;
 pub use producer::{
-    Append, Appended, Delivery, ProduceError, Producer, ProducerBuilder, ProducerRecord, RecordMetadata,
+    Append, Appended, Delivery, ProduceError, Producer, ProducerBuilder, ProducerRecord, RecordMetadata, Written,
     partition_of_key, record_bytes_max,
 };
 pub use table::{Table, TableBuilder, TableChange, TableChanges};
+pub use transaction::{
+    AbortCause, Transaction, TransactionError, TransactionalProducer, TransactionalProducerBuilder, UnknownCommit,
+};
 
 #[doc(hidden)]
 pub use connector::{ByteStream, Dialer};
@@ -53,18 +57,20 @@ pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,
     ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, TopicConfig, TopicId, TopicName, TopicNameError,
-    TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, limits, topic_options,
+    TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, TransactionalId, TransactionalIdError, limits,
+    topic_options,
 };
 pub use quorate_protocol::scram::{Secret, SecretError};
 pub use quorate_protocol::tls::{CertificateProblem, client_key};
 pub use quorate_protocol::{
     AnonymousClient, AnonymousClients, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo,
     CommittedOffset, CompactionInfo, CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode,
-    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, LeavingInfo, MemberId, MemberInfo,
+    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, Isolation, LeavingInfo, MemberId, MemberInfo,
     MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery,
-    OutlookInfo, OwnRights, PartitionInfo, PassProgress, PeersInfo, PeersState, Problem, RecoveryInfo, ReplicaInfo,
-    ReplicaRole, SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, UserInfo,
-    coordinator_of,
+    OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress, PeersInfo, PeersState,
+    Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, SecurityInfo, ServeFrom, SurvivorInfo,
+    TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
+    transaction_coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{

@@ -336,6 +336,9 @@ async fn ask(
     request: SecurityRequest,
 ) -> Result<Result<SecurityResponse, ApiError>, RpcError> {
     let (since, subject) = match request {
+        _ if request.grants().iter().any(|grant| grant.transactional_ids().is_some()) => {
+            (quorate_protocol::TRANSACTIONS_SINCE, "does not support transactions")
+        }
         _ if request.grants().iter().any(Grant::is_free_form) => {
             (quorate_protocol::FREE_FORM_GROUPS_SINCE, "allows only A-Z a-z 0-9 . _ - in group names")
         }

@@ -5,6 +5,7 @@
 //! | event sourcing: an aggregate rebuilt by replay, with optimistic concurrency | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
 //! | audit trail: append-only, with a tamper-evident hash chain | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
+//! | a pipeline between topics with a dead-letter topic, exactly once in transactions | [`invoicing`] | `… --example invoicing` |
 //! | fan-out to live subscribers over WebSocket | [`fan_out`] | `… --example fan_out` |
 //! | a bridge between two topics, exactly once | [`bridge`] | `… --example bridge` |
 //! | feature flags: a table of a compacted topic, read from memory | [`feature_flags`] | `… --example feature_flags` |
@@ -18,6 +19,7 @@ pub mod bridge;
 pub mod event_sourcing;
 pub mod fan_out;
 pub mod feature_flags;
+pub mod invoicing;
 pub mod pipeline;
 
 mod setup;

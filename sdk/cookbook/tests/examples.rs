@@ -41,6 +41,11 @@ fn the_pipeline_counts() {
 }
 
 #[test]
+fn each_order_becomes_an_invoice_or_a_dead_letter() {
+    assert_eq!(printed("invoicing"), "invoices: 90\norders-dead-letters: 10\n");
+}
+
+#[test]
 fn both_subscribers_get_all() {
     let printed = printed("fan_out");
     assert_eq!(printed.matches("\"value\":\"102\"").count(), 2, "{printed}");

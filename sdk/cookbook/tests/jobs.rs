@@ -13,6 +13,7 @@ use quorate_cookbook::{
     event_sourcing::{Accounts, Refused},
     fan_out,
     feature_flags::Flags,
+    invoicing::{Invoicing, SOURCE, Topics},
     pipeline::Pipeline,
 };
 use quorate_testing::Cluster;
@@ -223,5 +224,44 @@ async fn all_instances_agree_on_the_flags_after_a_leader_fails() {
     service.sync().await.unwrap();
     for flags in [admin, service, Flags::open(&client, &name).await.unwrap()] {
         assert_eq!(["kept", "disabled", "removed"].map(|flag| flags.is_on(flag)), [true, false, false]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_order_has_one_result_although_workers_and_a_node_are_killed() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    let topics = Topics { orders: topic("orders"), invoices: topic("invoices"), dead_letters: topic("dead") };
+    for name in [&topics.orders, &topics.invoices, &topics.dead_letters] {
+        create_topic(&client, name, 2).await.unwrap();
+    }
+    let start = async || {
+        let mut worker = Invoicing::start(&client, "worker-1", topics.clone()).await.unwrap();
+        tokio::spawn(async move { while worker.step(Duration::from_millis(50)).await.is_ok() {} })
+    };
+    for round in 0..6 {
+        let worker = start().await;
+        client.append(&topics.orders).records([Record::new("no amount", 0)]).await.unwrap();
+        append(&client, &topics.orders, 20 * round..20 * round + 20).await;
+        if round == 3 {
+            kill_leader(&mut cluster, &client, &topics.invoices).await;
+        }
+        tokio::time::sleep(Duration::from_millis(3) * round).await;
+        worker.abort();
+    }
+    let _worker = start().await;
+    let read = async |topic, until, count| -> Vec<Record> {
+        let consumer = client.consumer(topic).until(until).build().await.unwrap();
+        let records = consumer.take(count).map(|found| found.unwrap().record).collect();
+        tokio::time::timeout(Duration::from_secs(120), records).await.unwrap()
+    };
+    for (topic, count) in [(&topics.invoices, 120), (&topics.dead_letters, 6)] {
+        read(topic, Position::Offset(u64::MAX), count).await;
+    }
+    for (topic, count) in [(&topics.invoices, 120), (&topics.dead_letters, 6)] {
+        let results = read(topic, Position::Last, usize::MAX).await;
+        let headers = results.iter().flat_map(|result| &result.headers).filter(|header| header.key == SOURCE);
+        let sources: std::collections::BTreeSet<_> = headers.map(|header| &header.value).collect();
+        assert_eq!((results.len(), sources.len()), (count, count), "{topic}");
     }
 }

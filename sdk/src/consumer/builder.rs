@@ -7,7 +7,7 @@ use quorate_cluster_config::{
     NodeId, PartitionId, PartitionIndex, TopicName,
     limits::{FETCH_BYTES_DEFAULT, FETCH_BYTES_MAX, FETCH_WAIT_MAX},
 };
-use quorate_protocol::ServeFrom;
+use quorate_protocol::{Isolation, ServeFrom};
 
 use super::{
     engine::{Engine, Start},
@@ -43,6 +43,7 @@ pub(crate) struct FetchSettings {
     pub(crate) on_truncated: OnTruncated,
     pub(crate) fail_on_missed_delete: bool,
     pub(crate) seek_by: TimeKind,
+    pub(crate) isolation: Isolation,
 }
 
 impl ConsumerBuilder {
@@ -76,6 +77,13 @@ impl ConsumerBuilder {
     /// [`until`](Self::until) and [`Consumer::seek`]. Default: [`TimeKind::Arrival`].
     pub fn seek_by(mut self, kind: TimeKind) -> Self {
         self.fetch.seek_by = kind;
+        self
+    }
+
+    /// Selects the records of transactions to read. Default: only committed ones, up to the last stable offset, which
+    /// is then also the end for [`Position::Last`] and for lag.
+    pub fn isolation(mut self, isolation: Isolation) -> Self {
+        self.fetch.isolation = isolation;
         self
     }
 
@@ -143,13 +151,13 @@ impl ConsumerBuilder {
         for partition in &partitions {
             require_partition(&topic, *partition)?;
         }
-        let (client, from, until, by) = (&self.client, self.from, self.until, self.fetch.seek_by);
+        let (client, from, until, fetch) = (&self.client, self.from, self.until, self.fetch);
         let starts: Vec<(PartitionId, Start)> = stream::iter(partitions)
             .map(|index| async move {
                 let partition = PartitionId { topic: topic.id, index };
-                let offset = from.resolve(client, partition, by).await?;
+                let offset = from.resolve(client, partition, fetch).await?;
                 let end = match until {
-                    Some(until) => Some(until.resolve(client, partition, by).await?),
+                    Some(until) => Some(until.resolve(client, partition, fetch).await?),
                     None => None,
                 };
                 Ok::<_, Error>((partition, Start { offset, at_first: from == Position::First, was_read: false, end }))
@@ -179,6 +187,7 @@ impl Default for FetchSettings {
             on_truncated: OnTruncated::Error,
             fail_on_missed_delete: false,
             seek_by: TimeKind::Arrival,
+            isolation: Isolation::Committed,
         }
     }
 }

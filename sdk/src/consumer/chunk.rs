@@ -21,11 +21,11 @@ pub(super) struct Chunk {
     /// The first offset wanted. The first batch may begin before it.
     offset: u64,
     batches: Bytes,
-    /// The offset after the last batch, or after the gap if there is no batch.
+    /// The offset after the last batch, or after the gap that ends the chunk.
     next_offset: u64,
     /// The leader epochs of the first and the last batch.
     epochs: Option<(i32, i32)>,
-    /// Present if compaction may have left gaps in these offsets.
+    /// Present if compaction or transactions may have left gaps in these offsets.
     compacted: Option<CompactedRange>,
 }
 
@@ -76,7 +76,8 @@ impl Chunk {
             next_offset = last + 1;
             epochs = Some((epochs.map_or(header.leader_epoch, |(first, _)| first), header.leader_epoch));
         }
-        if let Some(CompactedRange { end, .. }) = compacted.filter(|_| epochs.is_none()) {
+        // A marker follows the last batch of every transaction. Passing it now lets a group commit the true end.
+        if let Some(CompactedRange { end, .. }) = compacted {
             if end <= offset {
                 return Err(Error::OffsetsNotDense { place, expected: offset, first: end, last: end });
             }

@@ -28,7 +28,8 @@ impl CompactedReads {
     /// Adds a chunk, and the end offset of the partition in its response.
     pub(super) fn note(&mut self, chunk: &Chunk, high_watermark: u64) {
         self.clean_to = chunk.compacted().map_or(0, |range| range.clean_to.min(self.clean_to));
-        if chunk.compacted().is_some() {
+        // With a `clean_to` of 0, the gaps are only markers and aborted records, which hide no state.
+        if chunk.compacted().is_some_and(|range| range.clean_to > 0) {
             self.consistent_from = self.consistent_from.max(high_watermark);
         }
     }

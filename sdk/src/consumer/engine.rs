@@ -127,8 +127,8 @@ impl Engine {
         }
     }
 
-    pub(crate) fn seek_by(&self) -> super::TimeKind {
-        self.settings.seek_by
+    pub(crate) fn settings(&self) -> FetchSettings {
+        self.settings
     }
 
     /// Also reads partitions that the topic gets beyond the `known` ones, each from its beginning.
@@ -220,6 +220,12 @@ impl Engine {
         let assigned = self.partitions.get(&partition)?;
         let first = self.ready.as_slice().first().filter(|record| record.id == partition);
         Some(first.map_or(assigned.position, |record| record.offset))
+    }
+
+    /// Returns the offset to commit after the record that was taken last. It includes a gap at the end of its chunk.
+    pub(crate) fn offset_after(&self, record: &ConsumedRecord) -> u64 {
+        let position = if self.ready.as_slice().is_empty() { self.position(record.id) } else { None };
+        position.unwrap_or(record.offset + 1)
     }
 
     /// See [`CompactedReads::consistent_from`].

@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ParkedFetch, ServeFrom, SparseFetchResponse};
+use quorate_protocol::{ErrorCode, FetchRequest, Isolation, OffsetQuery, ParkedFetch, ServeFrom, SparseFetchResponse};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc},
     time::timeout,
@@ -119,7 +119,9 @@ impl FetchTask {
 
     /// The next chunk, and the end offset of the partition as far as the responding replica knows.
     async fn next_chunk(&mut self) -> Result<(Chunk, u64), Error> {
-        let parked = if self.is_at_end { self.park().await } else { None };
+        // Parked fetches read only committed records.
+        let parks = self.is_at_end && self.settings.isolation == Isolation::Committed;
+        let parked = if parks { self.park().await } else { None };
         let (batches, end, compacted) = match parked {
             Some(Found { batches, high_watermark }) => (batches, high_watermark, None),
             None => {
@@ -175,7 +177,7 @@ impl FetchTask {
             serve_from: if self.choice.is_some() { ServeFrom::AnyReplica } else { ServeFrom::Leader },
         };
         let router = self.client.router();
-        let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone());
+        let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone(), settings.isolation);
         match &mut self.choice {
             Some(choice) => router.call_replica(topic, partition, call, choice, fetch).await,
             None => router.call_leader(topic, partition, call, fetch).await,
@@ -229,8 +231,11 @@ impl FetchTask {
             }
             (Ok(_), Ok(last)) if offset > last && self.was_read => Some(self.handle_lost_records().await),
             (Ok(first), Ok(_)) if self.at_first && offset < first => Some(Ok(Chunk::moved(self.place(), first))),
-            (Ok(first), Ok(last)) if offset < first && self.settings.on_truncated != OnTruncated::Error => {
-                let go_on = if self.settings.on_truncated == OnTruncated::First { first } else { last };
+            (Ok(first), Ok(_)) if offset < first && self.settings.on_truncated != OnTruncated::Error => {
+                let go_on = match self.settings.on_truncated {
+                    OnTruncated::Last => self.client.end_offset(id, self.settings.isolation).await.ok()?.max(first),
+                    _ => first,
+                };
                 tracing::warn!(partition = %id, offset, go_on, "records were deleted before they were read");
                 Some(Ok(Chunk::moved(self.place(), go_on)))
             }

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use quorate_cluster_config::{PartitionId, PartitionIndex, TopicId, TopicName};
-use quorate_protocol::{ErrorCode, OffsetQuery};
+use quorate_protocol::ErrorCode;
 use quorate_record::Record;
 
 use super::{builder::OFFSETS_IN_FLIGHT_MAX, chunk::Chunk, engine::Engine, position::Position, unreadable::Unreadable};
@@ -48,14 +48,14 @@ pub struct RawBatches {
     pub partition: PartitionIndex,
     /// The concatenated batches, in the format that [`split_batches`](crate::split_batches) accepts. The first batch
     /// may start before the consumer's position, and the last may extend past its end position. Empty if
-    /// the position has only passed a gap that compaction left.
+    /// the position has only passed a gap that compaction or a transaction left.
     pub batches: Bytes,
     /// The offset at which reading continues.
     pub next_offset: u64,
 }
 
 /// A consumer that reads partitions of a topic, each in order. Offsets are consecutive, except where compaction has
-/// removed records.
+/// removed records, and where a transaction has ended or was aborted.
 ///
 /// Records are prefetched. Read them with [`poll`](Self::poll), or use the consumer as a [`Stream`] of records, which
 /// ends at the consumer's end position if it has one. An error affects a single partition; the next poll retries that
@@ -156,7 +156,7 @@ impl Consumer {
         if !self.engine.reads(id) {
             return Err(not_read("seek in", id));
         }
-        let offset = position.resolve(self.engine.client(), id, self.engine.seek_by()).await?;
+        let offset = position.resolve(self.engine.client(), id, self.engine.settings()).await?;
         self.engine.seek(id, offset, position == Position::First);
         Ok(())
     }
@@ -183,14 +183,15 @@ impl Consumer {
     }
 
     /// Returns the end offset of each partition that the consumer reads. Linearizable: each is greater than the offset
-    /// of every record acknowledged before the call.
+    /// of every record acknowledged before the call. While a transaction is open, a reader of committed records gets
+    /// the last stable offset instead.
     ///
     /// # Errors
     /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn end_offsets(&self) -> Result<BTreeMap<PartitionIndex, u64>, Error> {
-        let client = self.engine.client();
+        let (client, isolation) = (self.engine.client(), self.engine.settings().isolation);
         stream::iter(self.engine.partitions())
-            .map(|id| async move { Ok((id.index, client.partition_offset(id, OffsetQuery::Last).await?)) })
+            .map(|id| async move { Ok((id.index, client.end_offset(id, isolation).await?)) })
             .buffer_unordered(OFFSETS_IN_FLIGHT_MAX)
             .try_collect()
             .await

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::OffsetQuery;
+use quorate_protocol::{Isolation, OffsetQuery};
 
-use super::TimeKind;
+use super::FetchSettings;
 use crate::{client::Client, error::Error, time::unix_time_ms};
 
 /// A position in a partition.
@@ -14,7 +14,8 @@ pub enum Position {
     /// The first retained record.
     #[default]
     First,
-    /// The end of the partition: only records appended from now on.
+    /// The end of the partition: only records appended from now on. For a reader of committed records, the end is the
+    /// last stable offset.
     Last,
     /// A specific offset.
     Offset(u64),
@@ -46,17 +47,26 @@ pub enum OnTruncated {
 
 impl Position {
     /// Resolves this position to an offset.
-    pub(crate) async fn resolve(self, client: &Client, partition: PartitionId, by: TimeKind) -> Result<u64, Error> {
+    pub(crate) async fn resolve(
+        self,
+        client: &Client,
+        partition: PartitionId,
+        fetch: FetchSettings,
+    ) -> Result<u64, Error> {
         let query = match self {
             Self::Offset(offset) => return Ok(offset),
-            Self::First => OffsetQuery::First,
-            Self::Last => OffsetQuery::Last,
+            Self::First => return client.partition_offset(partition, OffsetQuery::First).await,
+            Self::Last => return client.end_offset(partition, fetch.isolation).await,
             Self::AtTime { ms } => OffsetQuery::AtTime { ms },
             Self::Ago(ago) => {
                 let ago_ms = i64::try_from(ago.as_millis()).unwrap_or(i64::MAX);
                 OffsetQuery::AtTime { ms: unix_time_ms().saturating_sub(ago_ms) }
             }
         };
-        client.partition_offset_by(partition, query, by).await
+        let offset = client.partition_offset_by(partition, query, fetch.seek_by).await?;
+        match fetch.isolation {
+            Isolation::Committed => Ok(offset.min(client.end_offset(partition, fetch.isolation).await?)),
+            Isolation::Uncommitted => Ok(offset),
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_cluster_config::{PartitionId, PartitionIndex};
-use quorate_protocol::{ErrorCode, FetchRequest, OffsetQuery, ServeFrom, SparseFetchResponse, TopicInfo};
+use quorate_protocol::{ErrorCode, FetchRequest, Isolation, OffsetQuery, ServeFrom, SparseFetchResponse, TopicInfo};
 
 use super::{
     builder::FetchSettings,
@@ -20,13 +20,14 @@ use crate::{
 /// The result of [`Client::read`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadRecords {
-    /// The first records at or after the requested offset. Their offsets are consecutive, except where compaction has
-    /// removed records. Empty only if no record follows; `next_offset` is then the end offset.
+    /// The first records at or after the requested offset. Their offsets are consecutive, except for the gaps of
+    /// compaction and transactions. Empty only if no record follows; `next_offset` is then the end offset.
     pub records: Vec<ConsumedRecord>,
     /// The offset at which the next read starts.
     pub next_offset: u64,
     /// A lower bound on the partition's end offset. If `next_offset` has reached it, it is the actual end offset,
-    /// greater than the offset of every record acknowledged before the call.
+    /// greater than the offset of every record acknowledged before the call. While a transaction is open, the end of
+    /// committed records is the last stable offset.
     pub end_offset: u64,
 }
 
@@ -41,7 +42,8 @@ pub struct ReadBatches {
 
 impl Client {
     /// Reads records from a partition starting at `offset`: about `bytes` bytes, but at least one batch. Never waits
-    /// for new records. For a stream of records, a [`consumer`](Self::consumer) is faster and can wait.
+    /// for new records, and of transactions reads only committed ones. For a stream of records, a [`consumer`](Self::consumer)
+    /// is faster and can wait.
     ///
     /// # Errors
     /// [`Error::OffsetOutOfRange`] if the record was deleted or the partition ends before the offset;
@@ -56,7 +58,22 @@ impl Client {
         offset: u64,
         bytes: usize,
     ) -> Result<ReadRecords, Error> {
-        let (chunk, end_offset) = self.read_chunk(topic, partition, offset, bytes).await?;
+        self.read_isolated(topic, partition, offset, bytes, Isolation::Committed).await
+    }
+
+    /// Like [`read`](Self::read), with a choice of the records of transactions.
+    ///
+    /// # Errors
+    /// Same as [`read`](Self::read).
+    pub async fn read_isolated(
+        &self,
+        topic: &TopicInfo,
+        partition: PartitionIndex,
+        offset: u64,
+        bytes: usize,
+        isolation: Isolation,
+    ) -> Result<ReadRecords, Error> {
+        let (chunk, end_offset) = self.read_chunk(topic, partition, offset, bytes, isolation).await?;
         let id = PartitionId { topic: topic.id, index: partition };
         let decoded = chunk.decode(id, &Arc::new(topic.name.clone()));
         // Return the records before a failure first; the next read reports it.
@@ -78,7 +95,22 @@ impl Client {
         offset: u64,
         bytes: usize,
     ) -> Result<ReadBatches, Error> {
-        let (chunk, end_offset) = self.read_chunk(topic, partition, offset, bytes).await?;
+        self.read_raw_isolated(topic, partition, offset, bytes, Isolation::Committed).await
+    }
+
+    /// Like [`read_raw`](Self::read_raw), with a choice of the records of transactions.
+    ///
+    /// # Errors
+    /// Same as [`read`](Self::read).
+    pub async fn read_raw_isolated(
+        &self,
+        topic: &TopicInfo,
+        partition: PartitionIndex,
+        offset: u64,
+        bytes: usize,
+        isolation: Isolation,
+    ) -> Result<ReadBatches, Error> {
+        let (chunk, end_offset) = self.read_chunk(topic, partition, offset, bytes, isolation).await?;
         let (batches, next_offset) = chunk.verified()?;
         Ok(ReadBatches { raw: RawBatches { partition, batches, next_offset }, end_offset })
     }
@@ -90,6 +122,7 @@ impl Client {
         partition: PartitionIndex,
         mut offset: u64,
         bytes: usize,
+        isolation: Isolation,
     ) -> Result<(Chunk, u64), Error> {
         FetchSettings { bytes, max_wait: Duration::ZERO, ..FetchSettings::default() }.check()?;
         require_partition(topic, partition)?;
@@ -106,7 +139,8 @@ impl Client {
         };
         let (mut backoff, deadline) = (Backoff::default(), Instant::now() + self.timeout());
         loop {
-            let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, FetchRequest { offset, ..request });
+            let fetch =
+                |api: NodeApi, context| api.fetch_across_gaps(context, FetchRequest { offset, ..request }, isolation);
             let call = self.call(format!("read {place} at offset {offset}")).about(place.clone());
             let was_refused = match self.router().call_leader(id.topic, partition, call, fetch).await {
                 Ok(SparseFetchResponse { response, compacted }) => {
@@ -115,20 +149,25 @@ impl Client {
                         let (next, high_watermark) = (chunk.next_offset(), response.high_watermark);
                         let end_offset = match high_watermark > next {
                             true => high_watermark,
-                            false => self.partition_offset(id, OffsetQuery::Last).await?.max(next),
+                            false => self.end_offset(id, isolation).await?.max(next),
                         };
                         return Ok((chunk, end_offset));
                     }
                     offset = chunk.next_offset();
+                    if !chunk.is_empty() && offset < response.high_watermark {
+                        continue;
+                    }
                     false
                 }
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => true,
                 Err(error) => return Err(error),
             };
             // A leader that was elected just now may not know yet what is committed. These responses are linearizable.
-            let end_offset = self.partition_offset(id, OffsetQuery::Last).await?;
-            if !was_refused && end_offset == offset {
-                return Ok((Chunk::moved(place, offset), end_offset));
+            let ends = self.transactions_of(id).await?;
+            let end_offset = ends.end_offset;
+            let readable_end = if isolation == Isolation::Committed { ends.last_stable_offset } else { end_offset };
+            if !was_refused && (readable_end..=end_offset).contains(&offset) {
+                return Ok((Chunk::moved(place, offset), offset));
             }
             let log_start_offset = self.partition_offset(id, OffsetQuery::First).await?;
             if !(log_start_offset..=end_offset).contains(&offset) {

@@ -34,11 +34,12 @@ impl FetchTask {
 
     /// Returns true unless a recovery has lost the last record that was read, whose leader epoch was `epoch`.
     async fn has_last_record(&self, epoch: i32) -> Result<bool, Error> {
-        let batch = self.client.batch_at(self.partition, self.offset.saturating_sub(1)).await?;
+        let batch =
+            self.client.batch_at(self.partition, self.offset.saturating_sub(1), self.settings.isolation).await?;
         match batch.filter(|batch| batch.base_offset < self.offset.cast_signed()) {
             // An epoch has one leader, which assigns each offset once: the same epoch means the same record.
             Some(batch) => Ok(batch.leader_epoch == epoch),
-            // Compaction has removed the record at that offset, so only the list of recoveries can tell.
+            // The offset is in a gap, so only the list of recoveries can tell.
             None => {
                 Ok(self.recoveries().await?.last().is_none_or(|(log_end_offset, _)| *log_end_offset >= self.offset))
             }
@@ -56,7 +57,10 @@ impl FetchTask {
             lost records that were already read");
         match self.settings.on_truncated {
             OnTruncated::First => Ok(Chunk::moved(place, same_until)),
-            OnTruncated::Last => Ok(Chunk::moved(place, end)),
+            OnTruncated::Last => {
+                let end = self.client.end_offset(self.partition, self.settings.isolation).await?;
+                Ok(Chunk::moved(place, end.max(first)))
+            }
             // Another member of the group has read the earlier records.
             OnTruncated::Error if self.read_epoch.is_none() => {
                 Err(Error::OffsetOutOfRange { place, offset, log_start_offset: first, end_offset: end })
@@ -95,7 +99,12 @@ impl FetchTask {
     async fn first_after_recovery(&self, before: i32, mut low: u64, mut high: u64) -> Result<u64, Error> {
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.client.batch_at(self.partition, middle).await?.map(|batch| batch.leader_epoch) {
+            match self
+                .client
+                .batch_at(self.partition, middle, self.settings.isolation)
+                .await?
+                .map(|batch| batch.leader_epoch)
+            {
                 Some(epoch) if epoch <= before || !is_recovered_between(before, epoch) => low = middle + 1,
                 _ => high = middle,
             }

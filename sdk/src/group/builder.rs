@@ -9,13 +9,18 @@ use quorate_cluster_config::{
         SESSION_TIMEOUT_DEFAULT, SUBSCRIPTIONS_MAX,
     },
 };
-use quorate_protocol::{MemberSettings, ServeFrom};
+use quorate_protocol::{Isolation, MemberSettings, ServeFrom};
 
-use super::{CommitMode, GroupConsumer, RebalanceEvent, handle::Settings, membership::Membership};
+use super::{
+    CommitMode, GroupConsumer, RebalanceEvent,
+    handle::{Binding, Settings},
+    membership::Membership,
+};
 use crate::{
     client::Client,
     consumer::{Engine, FetchSettings, OnTruncated, Position, TimeKind},
     error::Error,
+    transaction::TransactionalProducer,
 };
 
 /// Called with each change of a member's partitions.
@@ -118,6 +123,24 @@ impl GroupConsumerBuilder {
         self
     }
 
+    /// Binds the member to a transactional producer, for exactly-once processing. Overrides the
+    /// [commit mode](Self::commit_mode).
+    ///
+    /// Only [`Transaction::commit_positions`](crate::Transaction::commit_positions) then commits processed records. If a
+    /// transaction of the producer is aborted or dropped, the next poll returns to the committed offsets, so discard
+    /// any records that were polled before. A rebalance waits until the positions of all returned records are in a
+    /// transaction.
+    pub fn transactional(mut self, producer: &TransactionalProducer) -> Self {
+        self.settings.binding = Some(Binding::new(producer.aborts.clone()));
+        self
+    }
+
+    /// Same as [`ConsumerBuilder::isolation`](crate::ConsumerBuilder::isolation).
+    pub fn isolation(mut self, isolation: Isolation) -> Self {
+        self.fetch.isolation = isolation;
+        self
+    }
+
     /// Sets a listener for changes to this member's assignment. It is called during polls.
     pub fn on_rebalance(mut self, listener: impl FnMut(&RebalanceEvent) + Send + Sync + 'static) -> Self {
         self.settings.on_rebalance = Some(Box::new(listener));
@@ -148,7 +171,7 @@ impl GroupConsumerBuilder {
     /// [`Error::InvalidArgument`] if a setting is out of range; [`Error::Refused`] with
     /// [`ErrorCode::LimitReached`](crate::ErrorCode::LimitReached); [`Error::Unreachable`] or [`Error::TimedOut`] if
     /// the group's coordinator does not respond in time.
-    pub async fn build(self) -> Result<GroupConsumer, Error> {
+    pub async fn build(mut self) -> Result<GroupConsumer, Error> {
         self.fetch.check()?;
         let MemberSettings { client, topics, session_timeout, rebalance_timeout, .. } = &self.member;
         let invalid = |message: String| Err(Error::InvalidArgument(message));
@@ -172,6 +195,9 @@ impl GroupConsumerBuilder {
                 let (low, high) = (bounds.start(), bounds.end());
                 return invalid(format!("{name} is {value:?}, but must be between {low:?} and {high:?}"));
             }
+        }
+        if self.settings.binding.is_some() {
+            self.settings.commit_mode = CommitMode::Manual;
         }
         let engine = Engine::new(self.client.clone(), self.fetch);
         let membership = Membership::join(self.client, self.group, self.member).await?;

@@ -11,7 +11,8 @@ use std::time::Duration;
 ///
 /// All modes deliver records *at least once*: if a member crashes, another member receives the records that were
 /// processed but not committed. For *exactly-once* processing, store the offsets and the results in the same
-/// transaction; see [`GroupConsumer::seek`](super::GroupConsumer::seek).
+/// transaction; see [`GroupConsumerBuilder::transactional`](super::GroupConsumerBuilder::transactional) for results in
+/// topics, and [`GroupConsumer::seek`](super::GroupConsumer::seek) for results in a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitMode {
     /// Commits during polls, at most once per interval. This is the default, with an interval of one second.

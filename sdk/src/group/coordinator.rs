@@ -1,6 +1,9 @@
 //! Requests to the coordinator of a group.
 
-use std::time::{Duration, Instant};
+use std::{
+    fmt::Debug,
+    time::{Duration, Instant},
+};
 
 use quorate_cluster_config::{Name, PartitionId, TopicId};
 use quorate_protocol::{
@@ -82,7 +85,7 @@ impl Client {
 }
 
 /// The error for a response of the wrong kind: a bug in the node.
-pub(super) fn unexpected(action: &str, response: &GroupResponse) -> Error {
+pub(crate) fn unexpected(action: &str, response: &impl Debug) -> Error {
     Error::Refused {
         action: action.to_owned(),
         place: Box::default(),

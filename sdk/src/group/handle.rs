@@ -1,6 +1,7 @@
 //! The public handle of a member of a consumer group.
 
 mod follow;
+mod transactional;
 
 use std::{
     collections::BTreeMap,
@@ -25,6 +26,7 @@ use crate::{
     error::Error,
     time::bounded,
 };
+pub(super) use transactional::Binding;
 
 /// The time that a stream waits for records before it checks for other work.
 const STREAM_WAIT: Duration = Duration::from_secs(60);
@@ -35,6 +37,8 @@ pub(super) struct Settings {
     pub(super) from: Position,
     pub(super) commit_mode: CommitMode,
     pub(super) on_rebalance: Option<OnRebalance>,
+    /// Present if only transactions commit processed records.
+    pub(super) binding: Option<Binding>,
 }
 
 /// A member of a consumer group, which reads its assigned share of the partitions of the subscribed topics.
@@ -124,7 +128,7 @@ impl GroupConsumer {
             }
             let records = self.engine.take_all_ready();
             if let Some(last) = records.last() {
-                self.handed_out.insert(last.id, last.offset + 1);
+                self.hand_out(last.id, self.engine.offset_after(last));
                 return Ok(records);
             }
             if Instant::now() >= deadline {
@@ -145,8 +149,9 @@ impl GroupConsumer {
         let record = loop {
             let shared = Arc::clone(self.shared());
             // Between the records of one fetch there is seldom other work, so skip it.
-            let has_work =
-                self.next_work_due().is_some_and(|due| due <= Instant::now()) || shared.has_news.swap(false, Relaxed);
+            let has_work = self.next_work_due().is_some_and(|due| due <= Instant::now())
+                || shared.has_news.swap(false, Relaxed)
+                || self.settings.binding.as_ref().is_some_and(Binding::must_rewind);
             if !has_work && let Some(record) = self.engine.take_ready() {
                 break record;
             }
@@ -163,7 +168,7 @@ impl GroupConsumer {
                 () = shared.news.notified() => {}
             }
         };
-        self.handed_out.insert(record.id, record.offset + 1);
+        self.hand_out(record.id, self.engine.offset_after(&record));
         Ok(record)
     }
 
@@ -177,7 +182,7 @@ impl GroupConsumer {
     /// they are committed like the records of a poll, and no other member encounters them again.
     pub fn skip_unreadable(&mut self) -> Option<Unreadable> {
         let skipped = self.engine.skip_unreadable()?;
-        self.handed_out.insert(skipped.partition, skipped.offsets.end);
+        self.hand_out(skipped.partition, skipped.offsets.end);
         Some(skipped)
     }
 
@@ -224,7 +229,7 @@ impl GroupConsumer {
         if !self.engine.reads(partition) {
             return Err(not_read("seek in", partition));
         }
-        let offset = position.resolve(self.engine.client(), partition, self.engine.seek_by()).await?;
+        let offset = position.resolve(self.engine.client(), partition, self.engine.settings()).await?;
         self.engine.seek(partition, offset, position == Position::First);
         self.handed_out.remove(&partition);
         Ok(())
@@ -252,23 +257,25 @@ impl GroupConsumer {
     /// # Errors
     /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn lag(&self) -> Result<BTreeMap<PartitionId, Lag>, Error> {
-        let client = self.engine.client();
+        let (client, isolation) = (self.engine.client(), self.engine.settings().isolation);
         let positions = self.engine.partitions().filter_map(|id| Some((id, self.engine.position(id)?)));
         stream::iter(positions.collect::<Vec<_>>())
-            .map(|(id, offset)| async move { Ok((id, client.lag(id, offset).await?)) })
+            .map(|(id, offset)| async move { Ok((id, client.lag_isolated(id, offset, isolation).await?)) })
             .buffer_unordered(OFFSETS_IN_FLIGHT_MAX)
             .try_collect()
             .await
     }
 
-    /// Commits the offsets of all records returned so far, and of the gaps that polls have passed in compacted topics.
+    /// Commits the offsets of all records returned so far, and of the gaps that polls have passed.
     /// Returns once the commit is durable on a majority of replicas.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`UnknownMember`](crate::ErrorCode::UnknownMember) or
     /// [`MemberFenced`](crate::ErrorCode::MemberFenced) if a partition is no longer assigned to this member;
     /// [`Error::TimedOut`] if the coordinator does not respond in time. It is safe to retry a commit.
+    /// [`Error::InvalidArgument`] if the member is [transactional](crate::GroupConsumerBuilder::transactional).
     pub async fn commit(&mut self) -> Result<(), Error> {
+        self.require_unbound()?;
         self.note_processed();
         self.commit_processed().await
     }
@@ -299,7 +306,18 @@ impl GroupConsumer {
     /// # Errors
     /// Same as [`commit`](Self::commit).
     pub async fn commit_offsets(&mut self, offsets: &[(PartitionId, u64)]) -> Result<(), Error> {
+        self.require_unbound()?;
         self.send_commit(offsets).await
+    }
+
+    fn require_unbound(&self) -> Result<(), Error> {
+        let message = "a transactional member commits only in transactions; call Transaction::commit_positions";
+        self.settings.binding.as_ref().map_or(Ok(()), |_| Err(Error::InvalidArgument(message.to_owned())))
+    }
+
+    fn hand_out(&mut self, partition: PartitionId, next_offset: u64) {
+        self.handed_out.insert(partition, next_offset);
+        self.settings.binding.iter_mut().for_each(Binding::note_returned);
     }
 
     fn note_processed(&mut self) {
@@ -326,7 +344,8 @@ impl GroupConsumer {
 
     /// Returns the time at which work other than reading is next due.
     fn next_work_due(&self) -> Option<Instant> {
-        [self.next_commit(), self.retry_at].into_iter().flatten().min()
+        let retry_at = self.retry_at.filter(|_| !self.delays_rebalance());
+        [self.next_commit(), retry_at].into_iter().flatten().min()
     }
 
     async fn commit_if_due(&mut self) -> Result<(), Error> {
@@ -357,12 +376,16 @@ impl GroupConsumer {
         }
     }
 
-    async fn commit_processed(&mut self) -> Result<(), Error> {
+    fn offsets_to_commit(&mut self) -> Vec<(PartitionId, u64)> {
         // The recovered partition has other records at these offsets, which no member has processed.
         for partition in self.engine.take_lost() {
             self.processed.remove(&partition);
         }
-        let wanted: Vec<(PartitionId, u64)> = self.processed.iter().map(|(id, offset)| (*id, *offset)).collect();
+        self.processed.iter().map(|(id, offset)| (*id, *offset)).collect()
+    }
+
+    async fn commit_processed(&mut self) -> Result<(), Error> {
+        let wanted = self.offsets_to_commit();
         self.committed_at = Instant::now();
         self.send_commit(&wanted).await?;
         for (partition, offset) in wanted {

@@ -3,7 +3,7 @@
 use std::{ops::Range, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::{ArrivalRequest, FetchRequest, OffsetQuery, ServeFrom, TIME_LOOKUPS_SINCE};
+use quorate_protocol::{ArrivalRequest, FetchRequest, Isolation, OffsetQuery, ServeFrom, TIME_LOOKUPS_SINCE};
 use quorate_record::{BatchHeader, split_batches};
 
 use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_ms};
@@ -11,7 +11,8 @@ use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_m
 /// The distance between a consumer's position and the end of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// The number of unread records. In a compacted topic it is an upper bound, because it includes removed records.
+    /// The number of unread records. It is an upper bound if offsets have no record, as after compaction or
+    /// transactions.
     pub records: u64,
     /// The time since the leader received the first unread record, by the local clock; zero if there is none. Record
     /// timestamps do not matter, unless the leader runs a build that cannot report arrival times.
@@ -35,13 +36,22 @@ fn age(timestamp_ms: i64, now_ms: i64) -> Duration {
 
 impl Client {
     /// Returns the lag of a consumer whose next offset is `offset`. If that record was deleted, the first retained
-    /// offset is used.
+    /// offset is used. The end of the partition is its last stable offset.
     ///
     /// # Errors
     /// [`Error::TimedOut`] if the partition has no leader before the timeout; [`Error::Refused`] if the topic was
     /// deleted.
     pub async fn lag(&self, partition: PartitionId, offset: u64) -> Result<Lag, Error> {
-        let end = self.partition_offset(partition, OffsetQuery::Last).await?;
+        self.lag_isolated(partition, offset, Isolation::Committed).await
+    }
+
+    pub(super) async fn lag_isolated(
+        &self,
+        partition: PartitionId,
+        offset: u64,
+        isolation: Isolation,
+    ) -> Result<Lag, Error> {
+        let end = self.end_offset(partition, isolation).await?;
         let start = self.partition_offset(partition, OffsetQuery::First).await?;
         let records = Lag::records_after(offset, start..end);
         let since_ms = if records == 0 { None } else { self.arrival_time(partition, end - records).await? };
@@ -57,28 +67,37 @@ impl Client {
             if api.version < TIME_LOOKUPS_SINCE { Ok(Ok(None)) } else { api.arrival_time(context, request).await }
         };
         match self.router().call_leader(id.topic, id.index, call, ask).await? {
-            None => Ok(self.batch_at(id, offset).await?.map(|batch| batch.max_timestamp)),
+            None => Ok(self.batch_at(id, offset, Isolation::Uncommitted).await?.map(|batch| batch.max_timestamp)),
             arrived => Ok(arrived),
         }
     }
 
     /// Returns the header of the first batch with a record at or after an offset, if there is one.
-    pub(crate) async fn batch_at(&self, partition: PartitionId, offset: u64) -> Result<Option<BatchHeader>, Error> {
-        let call = self.call(format!("read {} at offset {offset}", self.router().topology().place(partition)));
-        let PartitionId { topic, index: partition } = partition;
-        let request = FetchRequest {
-            topic,
-            partition,
-            offset,
-            max_bytes: 1,
-            min_bytes: 0,
-            max_wait: Duration::ZERO,
-            serve_from: ServeFrom::Leader,
-        };
-        let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone());
-        let fetched = self.router().call_leader(topic, partition, call, fetch).await?;
-        let first = split_batches(fetched.response.batches.into_bytes()).next();
-        Ok(first.and_then(Result::ok).and_then(|batch| BatchHeader::parse(&batch).ok()))
+    pub(crate) async fn batch_at(
+        &self,
+        id: PartitionId,
+        mut offset: u64,
+        isolation: Isolation,
+    ) -> Result<Option<BatchHeader>, Error> {
+        let PartitionId { topic, index: partition } = id;
+        loop {
+            let call = self.call(format!("read {} at offset {offset}", self.router().topology().place(id)));
+            let request = FetchRequest {
+                topic,
+                partition,
+                offset,
+                max_bytes: 1,
+                min_bytes: 0,
+                max_wait: Duration::ZERO,
+                serve_from: ServeFrom::Leader,
+            };
+            let fetch = |api: NodeApi, context| api.fetch_across_gaps(context, request.clone(), isolation);
+            let fetched = self.router().call_leader(topic, partition, call, fetch).await?;
+            match (split_batches(fetched.response.batches.into_bytes()).next(), fetched.compacted) {
+                (None, Some(gap)) if gap.end > offset => offset = gap.end,
+                (first, _) => return Ok(first.and_then(Result::ok).and_then(|batch| BatchHeader::parse(&batch).ok())),
+            }
+        }
     }
 }
 

@@ -50,7 +50,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    fn notify(&self) {
+    pub(super) fn notify(&self) {
         self.has_news.store(true, Relaxed);
         self.news.notify_one();
     }

@@ -14,6 +14,7 @@ mod rebalance;
 
 pub use builder::GroupConsumerBuilder;
 pub use commit::CommitMode;
+pub(crate) use coordinator::unexpected;
 pub use handle::GroupConsumer;
 pub use lag::Lag;
 pub use rebalance::RebalanceEvent;

@@ -19,10 +19,10 @@ use crate::active_clock;
 
 /// Settings of the batches of one partition.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Batching {
-    pub(super) batch_bytes: usize,
-    pub(super) linger: Duration,
-    pub(super) compression: Compression,
+pub(crate) struct Batching {
+    pub(crate) batch_bytes: usize,
+    pub(crate) linger: Duration,
+    pub(crate) compression: Compression,
 }
 
 /// A batch that is not sent yet.

@@ -29,30 +29,53 @@ pub struct ProducerBuilder {
 
 /// The settings of a running producer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Settings {
-    pub(super) batching: Batching,
+pub(crate) struct Settings {
+    pub(crate) batching: Batching,
     /// True if batches carry sequences, by which the partition recognizes a retry.
     pub(super) idempotent: bool,
     pub(super) in_flight: usize,
     pub(super) buffer_bytes: usize,
-    pub(super) delivery_timeout: Duration,
+    pub(crate) delivery_timeout: Duration,
     /// True if the producer stops at the first failure.
     pub(super) stop_at_failure: bool,
 }
 
-impl ProducerBuilder {
-    pub(crate) fn new(client: Client, topic: TopicName) -> Self {
+impl Settings {
+    fn new() -> Self {
         let batching =
             Batching { batch_bytes: 256 * 1024, linger: Duration::from_millis(5), compression: Compression::None };
-        let settings = Settings {
+        Self {
             batching,
             idempotent: true,
             in_flight: BATCHES_IN_FLIGHT_MAX,
             buffer_bytes: 32 * 1024 * 1024,
             delivery_timeout: Duration::from_secs(30),
             stop_at_failure: false,
-        };
-        Self { client, topic, settings, partition: None, in_flight: None }
+        }
+    }
+
+    pub(crate) fn of_transactions() -> Self {
+        Self { stop_at_failure: true, ..Self::new() }
+    }
+
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        let Self { batching, idempotent, buffer_bytes, delivery_timeout, .. } = *self;
+        require("batch_bytes", batching.batch_bytes, 1..=BATCH_BYTES_MAX)?;
+        require("buffer_bytes", buffer_bytes, BUFFER_BYTES_MIN..=BUFFER_BYTES_MAX)?;
+        if idempotent && delivery_timeout > DELIVERY_TIMEOUT_MAX {
+            return Err(Error::InvalidArgument(format!(
+                "delivery_timeout is {delivery_timeout:?}, but must be at most {DELIVERY_TIMEOUT_MAX:?}: after that, \
+                 a partition may expire the producer's state and append a retried batch twice; lower it, or set \
+                 idempotent(false)"
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl ProducerBuilder {
+    pub(crate) fn new(client: Client, topic: TopicName) -> Self {
+        Self { client, topic, settings: Settings::new(), partition: None, in_flight: None }
     }
 
     /// Sets the time that a batch waits for more records after its first. Default: 5 ms. Full and flushed batches are
@@ -135,20 +158,12 @@ impl ProducerBuilder {
     /// [`ErrorCode::UnknownTopic`](crate::ErrorCode::UnknownTopic) or
     /// [`ErrorCode::UnknownPartition`](crate::ErrorCode::UnknownPartition).
     pub async fn build(self) -> Result<Producer, Error> {
-        let Settings { batching, idempotent, buffer_bytes, delivery_timeout, .. } = self.settings;
+        let idempotent = self.settings.idempotent;
         let in_flight_max = if idempotent { BATCHES_IN_FLIGHT_MAX } else { 1 };
         let in_flight = self.in_flight.unwrap_or(in_flight_max);
         let setting = if idempotent { "in_flight" } else { "in_flight of a producer that is not idempotent" };
         require(setting, in_flight, 1..=in_flight_max)?;
-        require("batch_bytes", batching.batch_bytes, 1..=BATCH_BYTES_MAX)?;
-        require("buffer_bytes", buffer_bytes, BUFFER_BYTES_MIN..=BUFFER_BYTES_MAX)?;
-        if idempotent && delivery_timeout > DELIVERY_TIMEOUT_MAX {
-            return Err(Error::InvalidArgument(format!(
-                "delivery_timeout is {delivery_timeout:?}, but must be at most {DELIVERY_TIMEOUT_MAX:?}: after that, \
-                 a partition may expire the producer's state and append a retried batch twice; lower it, or set \
-                 idempotent(false)"
-            )));
-        }
+        self.settings.check()?;
         let topic = self.client.topic(&self.topic).await?;
         if let Some(partition) = self.partition {
             require_partition(&topic, partition)?;
@@ -159,7 +174,7 @@ impl ProducerBuilder {
             false => None,
         };
         let settings = Settings { in_flight, ..self.settings };
-        Ok(Producer::new(self.client, (&topic, &options), self.partition, producer_id, settings))
+        Ok(Producer::new(self.client, (&topic, &options), self.partition, producer_id, settings, None))
     }
 }
 

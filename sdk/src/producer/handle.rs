@@ -19,6 +19,7 @@ use super::{
     partition_task::{PartitionTask, RELEASE_TIMEOUT},
     partitioner::{Choice, Partitioner},
     record_limits::{SizeLimits, check_headers},
+    transaction_scope::TransactionScope,
 };
 use crate::{active_clock, client::Client, place::Place};
 
@@ -71,8 +72,10 @@ pub(super) struct Shared {
     pub(super) size_limits: SizeLimits,
     /// The producer id each partition starts with. `None` if the producer is not idempotent.
     pub(super) producer_id: Option<ProducerId>,
+    /// The transaction to which all batches belong.
+    pub(super) transaction: Option<Arc<TransactionScope>>,
     /// Free bytes of the buffer.
-    pub(super) room: Semaphore,
+    pub(super) room: Arc<Semaphore>,
     pub(super) failures: Arc<UnobservedFailures>,
     /// The failure that stopped the producer as text.
     stopped: OnceLock<String>,
@@ -83,6 +86,9 @@ impl Shared {
     pub(super) fn note_failed(&self, error: &ProduceError) {
         if error.code() == Some(ErrorCode::TooLarge) {
             self.size_limits.note_too_large();
+        }
+        if let Some(transaction) = &self.transaction {
+            transaction.note_failed(error);
         }
         if self.settings.stop_at_failure {
             self.stopped.get_or_init(|| error.to_string());
@@ -106,7 +112,12 @@ impl Producer {
         default_partition: Option<PartitionIndex>,
         producer_id: Option<ProducerId>,
         settings: Settings,
+        transaction: Option<Arc<TransactionScope>>,
     ) -> Self {
+        let room = match &transaction {
+            Some(transaction) => Arc::clone(&transaction.room),
+            None => Arc::new(Semaphore::new(settings.buffer_bytes)),
+        };
         let partition_count = topic.config.partitions;
         let shared = Shared {
             client,
@@ -115,7 +126,8 @@ impl Producer {
             settings,
             size_limits: SizeLimits::default(),
             producer_id,
-            room: Semaphore::new(settings.buffer_bytes),
+            transaction,
+            room,
             failures: Arc::default(),
             stopped: OnceLock::new(),
         };
@@ -129,6 +141,17 @@ impl Producer {
             empty: BatchBuilder::new(Compression::None),
         };
         Self { handle: Arc::new(handle) }
+    }
+
+    /// Creates a producer for the records of one transaction.
+    pub(crate) fn in_transaction(
+        client: Client,
+        topic: (&TopicInfo, &TopicOptions),
+        scope: Arc<TransactionScope>,
+        settings: Settings,
+    ) -> Self {
+        let producer_id = ProducerId(scope.producer.id.cast_unsigned());
+        Self::new(client, topic, None, Some(producer_id), settings, Some(scope))
     }
 
     /// Adds a record to the buffer, waiting for space if necessary, and returns a future for its delivery.
@@ -347,7 +370,7 @@ impl Drop for Handle {
         self.close();
         let undelivered = self.started().flat_map(|accumulator| accumulator.unfinished());
         let records: usize = undelivered.map(|batch| batch.records()).sum();
-        if records > 0 {
+        if records > 0 && self.shared.transaction.is_none() {
             let bytes = self.shared.settings.buffer_bytes.saturating_sub(self.shared.room.available_permits());
             tracing::warn!(
                 records,

@@ -17,13 +17,17 @@ mod producer_state;
 mod record_limits;
 mod sent_batch;
 mod spare_producers;
+mod transaction_scope;
 mod window;
 
 pub use append::{Append, Appended};
 pub use builder::ProducerBuilder;
+pub(crate) use builder::Settings;
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
 pub use handle::{Producer, ProducerRecord};
 pub use partitioner::partition_of_key;
 pub use record_limits::record_bytes_max;
 pub(crate) use spare_producers::SpareProducers;
+pub(crate) use transaction_scope::TransactionScope;
+pub use transaction_scope::Written;

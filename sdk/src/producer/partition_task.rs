@@ -1,5 +1,6 @@
 //! The task that delivers the batches of one partition.
 
+mod producer_id;
 mod release;
 
 use std::{
@@ -60,6 +61,7 @@ impl PartitionTask {
     /// Starts the task of a partition. It ends when the accumulator it returns is closed and everything is delivered.
     pub(super) fn spawn(partition: PartitionIndex, shared: &Arc<Shared>) -> Arc<Accumulator> {
         let accumulator = Arc::new(Accumulator::new(partition, shared.settings.batching, Arc::clone(&shared.failures)));
+        let epoch = shared.transaction.as_ref().map_or(0, |transaction| transaction.producer.epoch);
         let task = Self {
             partition,
             shared: Arc::clone(shared),
@@ -67,12 +69,15 @@ impl PartitionTask {
             window: Window::new(shared.settings.in_flight),
             in_flight: FuturesUnordered::new(),
             route: None,
-            producer: Some(ProducerState::new(shared.producer_id)),
+            producer: Some(ProducerState { epoch, ..ProducerState::new(shared.producer_id) }),
             backoff: Backoff::default(),
             tried_epoch: 0,
             last_failure: None,
         };
-        tokio::spawn(task.run());
+        let task = tokio::spawn(task.run());
+        if let Some(transaction) = &shared.transaction {
+            transaction.add_task(task.abort_handle());
+        }
         accumulator
     }
 
@@ -162,7 +167,9 @@ impl PartitionTask {
         match (code, expected) {
             // The partition forgets producers that were idle for too long. Batches that are certainly not in the log
             // are safe to send under a new producer id.
-            (ErrorCode::UnknownProducer, _) if certain && base_sequence > 0 => self.send_under_new_id(failed),
+            (ErrorCode::UnknownProducer, _) if certain && base_sequence > 0 && self.shared.transaction.is_none() => {
+                self.send_under_new_id(failed)
+            }
             (ErrorCode::EndOffsetMismatch, Some(expected)) => {
                 let producer = self.producer.take();
                 self.fail(failed, |outcome_unknown| ProduceError::EndOffsetMismatch {
@@ -178,25 +185,6 @@ impl PartitionTask {
             }
             _ => self.fail(failed, |outcome_unknown| ProduceError::Refused { place, code, message, outcome_unknown }),
         }
-    }
-
-    /// Puts sent batches back in front of unsent ones, to be sent again under a new producer id.
-    fn send_under_new_id(&mut self, batches: Vec<Failed<SentBatch>>) {
-        tracing::debug!(
-            partition = self.partition,
-            batches = batches.len(),
-            "the producer's state has expired on the partition"
-        );
-        self.producer = None;
-        let compression = self.shared.settings.batching.compression;
-        let mut open = Vec::with_capacity(batches.len());
-        for Failed { batch, .. } in batches {
-            match batch.reopen(compression) {
-                Ok(batch) => open.push(batch),
-                Err((pending, error)) => pending.end(Err(ProduceError::Encode(error.to_string()))),
-            }
-        }
-        self.accumulator.put_back(open);
     }
 
     /// Fails batches permanently: the first with the error from `cause`, the others with `EarlierBatchFailed`. Their
@@ -250,51 +238,6 @@ impl PartitionTask {
         }
     }
 
-    /// Gets a new producer id if the old one cannot be used anymore. False if there is no usable id yet.
-    async fn ensure_producer(&mut self) -> bool {
-        let is_idle = self.window.is_empty();
-        self.producer.take_if(|producer| producer.is_retired(is_idle));
-        if self.producer.is_some() {
-            return true;
-        }
-        if !self.window.is_empty() {
-            return false;
-        }
-        let Some(deadline) = self.first_deadline() else {
-            return false;
-        };
-        let left = deadline.saturating_duration_since(active_clock::now());
-        let id = match self.shared.settings.idempotent {
-            true => self.shared.client.allocate_producer_id(left).await.map(Some),
-            false => Ok(None),
-        };
-        match id {
-            Ok(id) => {
-                self.producer = Some(ProducerState::new(id));
-                // The window is empty, so outstanding responses belong to failed batches. They must not affect the next
-                // batches.
-                self.in_flight.clear();
-                true
-            }
-            Err(error) => {
-                let (reason, node) = (error.to_string(), error.node());
-                let failure = match error.code() {
-                    Some(code) => CallFailure::Refused(ApiError::new(code, reason)),
-                    None => CallFailure::Unreachable(reason),
-                };
-                if !error.is_retryable()
-                    && let Some(batch) = self.accumulator.take_due(active_clock::now())
-                {
-                    self.pending(batch.completion, batch.reserved).end(Err(ProduceError::Setup(error)));
-                }
-                self.last_failure = Some((node, failure));
-                // Back to the loop, which checks the deadline.
-                tokio::time::sleep(self.backoff.next()).await;
-                false
-            }
-        }
-    }
-
     fn stamp(&mut self, batch: OpenBatch) {
         let OpenBatch { opened_at, expected_end_offset, .. } = batch;
         let deadline = opened_at + self.delivery_timeout();
@@ -343,10 +286,11 @@ impl PartitionTask {
                 timeout: deadline.saturating_duration_since(Instant::now()),
             };
             let connection = connection.clone();
+            let id = self.shared.transaction.as_ref().map(|transaction| transaction.id.clone());
             // Unconstrained, because tokio's cooperative budget could keep a first poll from queuing the request.
             let mut call: Pin<Box<dyn Future<Output = Answer> + Send>> =
                 Box::pin(tokio::task::coop::unconstrained(async move {
-                    let produce = |api: NodeApi, context| async move { api.produce(context, request).await };
+                    let produce = |api: NodeApi, context| api.produce_in(id, context, request);
                     (number, connection.call_in_turn(deadline, last, produce).await)
                 }));
             // The first poll queues the request: this is what keeps the batches in order on the wire.

@@ -17,13 +17,15 @@ const IDLE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub(super) struct ProducerState {
     /// `None` if the producer is not idempotent: its batches have no sequences.
     pub(super) id: Option<ProducerId>,
+    /// 0 outside transactions.
+    pub(super) epoch: i16,
     pub(super) next_sequence: i32,
     pub(super) used_at: Instant,
 }
 
 impl ProducerState {
     pub(super) fn new(id: Option<ProducerId>) -> Self {
-        Self { id, next_sequence: 0, used_at: Instant::now() }
+        Self { id, epoch: 0, next_sequence: 0, used_at: Instant::now() }
     }
 
     /// The stamp of the next batch.
@@ -31,7 +33,7 @@ impl ProducerState {
         self.id.map_or(ProducerStamp::NONE, |id| ProducerStamp {
             // Ids are counted up from 0.
             producer_id: id.0 as i64,
-            producer_epoch: 0,
+            producer_epoch: self.epoch,
             base_sequence: self.next_sequence,
         })
     }

@@ -105,8 +105,13 @@ impl PendingBatch {
     }
 
     pub(super) fn end(self, outcome: Result<BatchAck, ProduceError>) {
-        if let Err(error) = &outcome {
-            self.shared.note_failed(error);
+        match (&outcome, &self.shared.transaction) {
+            (Err(error), _) => self.shared.note_failed(error),
+            (Ok(ack), Some(transaction)) => {
+                let count = self.completion.records() as u64;
+                transaction.note_written(&self.shared.topic_name, self.partition, ack.base_offset, count);
+            }
+            (Ok(_), None) => {}
         }
         self.completion.complete(outcome);
     }

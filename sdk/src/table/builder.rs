@@ -2,17 +2,20 @@
 
 use futures::future::BoxFuture;
 use quorate_cluster_config::{PartitionIndex, TopicName};
+use quorate_protocol::Isolation;
 
 use super::{Table, state::State};
 use crate::{consumer::ConsumerBuilder, error::Error};
 
-/// A builder for a [`Table`]. Awaiting it loads the table and [syncs](Table::sync) it.
+/// A builder for a [`Table`]. Awaiting it loads the table and [syncs](Table::sync) it, but does not wait
+/// for open transactions.
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until it is awaited"]
 pub struct TableBuilder {
     consumer: ConsumerBuilder,
     topic: TopicName,
     has_all_partitions: bool,
+    isolation: Isolation,
     limits: Limits,
 }
 
@@ -31,7 +34,7 @@ impl TableBuilder {
         let consumer =
             consumer.fail_on_missed_delete(!quorate_planted_bugs::PlantedBug::MissedDeleteUnnoticed.is_planted());
         let limits = Limits { bytes_max: 1 << 30, changes_bytes_max: 64 << 20, skips_unreadable: false };
-        Self { consumer, topic, has_all_partitions: true, limits }
+        Self { consumer, topic, has_all_partitions: true, isolation: Isolation::Committed, limits }
     }
 
     /// Restricts the table to these partitions. Default: all, including those that are added later.
@@ -59,6 +62,11 @@ impl TableBuilder {
         Self { consumer: self.consumer.fetch_bytes(bytes), ..self }
     }
 
+    /// Same as [`ConsumerBuilder::isolation`].
+    pub fn isolation(self, isolation: Isolation) -> Self {
+        Self { consumer: self.consumer.isolation(isolation), isolation, ..self }
+    }
+
     /// Makes the table log and skip [records that cannot be decoded](crate::Unreadable). By default they stop the
     /// table, because they may change any key.
     pub fn skip_unreadable(mut self, skip: bool) -> Self {
@@ -75,7 +83,7 @@ impl IntoFuture for TableBuilder {
         Box::pin(async move {
             let consumer = self.consumer.build().await?;
             let table = Table::start(consumer, State::new(self.topic, self.limits), self.has_all_partitions);
-            table.sync().await?;
+            table.sync_to_end(self.isolation).await?;
             Ok(table)
         })
     }

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc, time::Instant};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_cluster_config::{PartitionId, PartitionIndex, TopicId};
-use quorate_protocol::{OffsetQuery, TopicSelector};
+use quorate_protocol::{Isolation, TopicSelector};
 use tokio::{sync::watch, time::timeout_at};
 
 use super::{TableChanges, changes::Subscriber, reader::Reader, state::State};
@@ -148,16 +148,22 @@ impl Table {
     }
 
     /// Waits until the table reflects every write and delete that was acknowledged before the call. Reads that follow
-    /// are linearizable for each key.
+    /// are linearizable for each key. Such a write may lie behind the records of an open transaction, so this also waits
+    /// for the transactions that are open at the call.
     ///
     /// # Errors
     /// The error that has stopped the table; [`Error::TimedOut`] if a partition has no leader, or if the table makes no
     /// progress for the client's timeout.
     pub async fn sync(&self) -> Result<(), Error> {
+        self.sync_to_end(Isolation::Uncommitted).await
+    }
+
+    /// Waits until the table has reached the offsets at which a reader with this isolation stops now.
+    pub(super) async fn sync_to_end(&self, isolation: Isolation) -> Result<(), Error> {
         if let Some(error) = self.error() {
             return Err(error);
         }
-        let mut ends = self.end_offsets().await?;
+        let mut ends = self.end_offsets(isolation).await?;
         let (mut updates, timeout) = (self.shared.state.subscribe(), bounded(self.shared.client.timeout()));
         let (mut positions, mut deadline) = (Vec::new(), Instant::now() + timeout);
         loop {
@@ -182,7 +188,7 @@ impl Table {
     }
 
     /// Returns the end offset of each partition, including new ones that the task does not know yet.
-    async fn end_offsets(&self) -> Result<Vec<(PartitionIndex, u64)>, Error> {
+    async fn end_offsets(&self, isolation: Isolation) -> Result<Vec<(PartitionIndex, u64)>, Error> {
         let (client, topic) = (&self.shared.client, self.shared.topic);
         let partitions = match &self.shared.partitions {
             Some(partitions) => partitions.clone(),
@@ -192,9 +198,8 @@ impl Table {
                 (0..client.one_topic(call, TopicSelector::Id(topic)).await?.config.partitions).collect()
             }
         };
-        let ends = stream::iter(partitions).map(|index| async move {
-            Ok((index, client.partition_offset(PartitionId { topic, index }, OffsetQuery::Last).await?))
-        });
+        let ends = stream::iter(partitions)
+            .map(|index| async move { Ok((index, client.end_offset(PartitionId { topic, index }, isolation).await?)) });
         ends.buffered(OFFSETS_IN_FLIGHT_MAX).try_collect().await
     }
 
@@ -204,7 +209,7 @@ impl Table {
         let reason = match retried {
             _ if *self.shared.is_paused.borrow() => "the table is paused".to_owned(),
             Some(error) => error.to_string(),
-            None => format!("no records have arrived from partition {partition}"),
+            None => format!("no records have arrived from partition {partition}, where a transaction may be open"),
         };
         Error::TimedOut {
             action: format!("sync the table of topic {}", state.topic),

@@ -151,7 +151,7 @@ impl Reader {
         let id = PartitionId { topic: self.topic, index };
         let first = self.engine.client().partition_offset(id, OffsetQuery::First).await?;
         // An earlier target could make a key return to an older value.
-        let end = self.engine.client().partition_offset(id, OffsetQuery::Last).await?;
+        let end = self.engine.client().end_offset(id, self.engine.settings().isolation).await?;
         tracing::warn!(%error, "the table reloads a partition");
         self.set_back(index, end)?;
         self.partitions.entry(index).or_default().reloaded = Some(Entries::default());

@@ -8,15 +8,16 @@ use std::{
 
 use futures::StreamExt;
 use quorate::{
-    Address, Client, ClusterInfo, ErrorCode, NodeId, NodeInfo, NodeState, OffsetQuery, PartitionInfo, ProducerId,
-    ReplicaId, ReplicaInfo, ReplicaRole, ServeFrom, TopicConfig, TopicId, TopicInfo, TopicName,
+    Address, Client, ClusterInfo, ErrorCode, NodeId, OffsetQuery, ProducerId, ServeFrom, TopicConfig, TopicId,
+    TopicInfo, TopicName,
 };
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest,
-    DrainRequest, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, MessageTransport,
-    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SparseFetchResponse, TasksResponse, TopicSelector,
-    TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, accept_client,
+    DrainRequest, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction,
+    MessageTransport, OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, ProduceRequest,
+    ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SparseFetchResponse, TasksResponse,
+    TopicSelector, TopicsRequest, TopicsResponse, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse,
+    accept_client,
 };
 use tarpc::{
     context::Context,
@@ -32,7 +33,9 @@ use crate::{
     groups::{self, Groups},
     growing,
     partition::Partition,
-    releasing, trimming,
+    releasing,
+    transactions::Coordinator,
+    trimming,
 };
 
 /// The state shared by all nodes, including the injected faults.
@@ -76,6 +79,7 @@ pub(crate) struct State {
     pub(crate) min_metadata_indexes: Vec<u64>,
     pub(crate) metadata_index: u64,
     pub(crate) groups: Groups,
+    pub(crate) transactions: Coordinator,
     /// The number of the next look-ups find no topic, as on a node that lags behind.
     pub(crate) looks_behind: u32,
     /// The number of the next look-ups find topics without leaders.
@@ -202,55 +206,7 @@ impl FakeCluster {
     }
 }
 
-fn replica(node: NodeId) -> ReplicaInfo {
-    let role = ReplicaRole::Unknown;
-    ReplicaInfo {
-        id: ReplicaId(node.0),
-        node,
-        role,
-        log_start_offset: 0,
-        log_end_offset: 0,
-        log_bytes: 0,
-        detail: None,
-    }
-}
-
 impl State {
-    fn topic_info(&self) -> Option<TopicInfo> {
-        self.topic.clone().map(|topic| self.with_leaders(topic))
-    }
-
-    fn with_leaders(&self, mut topic: TopicInfo) -> TopicInfo {
-        let leader = self.announced_leader.filter(|_| self.looks_without_leader == 0);
-        topic.partitions = (0..topic.config.partitions)
-            .map(|index| PartitionInfo {
-                index,
-                leader: leader.map(|(node, _)| node),
-                leader_epoch: leader.map_or(0, |(_, epoch)| epoch),
-                high_watermark: 0,
-                replicas: (1..=self.nodes.len() as u64).map(|node| replica(NodeId(node))).collect(),
-            })
-            .collect();
-        topic
-    }
-
-    fn node_infos(&self) -> Vec<NodeInfo> {
-        let node = |(index, address): (usize, &Address)| NodeInfo {
-            id: NodeId(index as u64 + 1),
-            client_address: address.clone(),
-            peer_address: address.clone(),
-            state: NodeState::Up,
-            rack: None,
-            drained: false,
-            leaving: None,
-            metadata_voter: true,
-            replica_count: 0,
-            leader_count: 0,
-            failed_replica_count: 0,
-        };
-        self.nodes.iter().enumerate().map(node).collect()
-    }
-
     /// The partition, if the node leads it.
     pub(crate) fn led_by(&mut self, node: NodeId, topic: TopicId, partition: u32) -> Result<&mut Partition, ApiError> {
         if self.deleted.contains(&topic) {
@@ -292,6 +248,29 @@ impl QuorateApi for Node {
 
     async fn coordinate(self, _: Context, request: CoordinatorRequest) -> Result<GroupResponse, ApiError> {
         groups::coordinate(&self.cluster, self.id, request).await
+    }
+
+    async fn transactions_topic(self, _: Context, _: bool) -> Result<Option<TopicId>, ApiError> {
+        Ok(Some(groups::TOPIC))
+    }
+
+    async fn coordinate_transaction(
+        self,
+        _: Context,
+        request: TransactionRequest,
+    ) -> Result<TransactionResponse, ApiError> {
+        let response = self.cluster.state().transactions.handle(request.operation);
+        self.lose_answer().await;
+        response
+    }
+
+    async fn produce_in_transaction(
+        self,
+        context: Context,
+        request: InTransaction<ProduceRequest>,
+    ) -> Result<ProduceResponse, ApiError> {
+        self.cluster.state().transactions.enlist(&request.request.batch)?;
+        self.produce(context, request.request).await
     }
 
     async fn cluster_info(self, _: Context) -> Result<ClusterInfo, ApiError> {

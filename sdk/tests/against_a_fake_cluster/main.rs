@@ -23,5 +23,7 @@ mod reading;
 mod recovered;
 mod releasing;
 mod tables;
+mod topology;
+mod transactions;
 mod trimming;
 mod unreadable;

@@ -12,7 +12,7 @@ use quorate_protocol::Assignment;
 
 use super::{
     super::{CommitMode, RebalanceEvent},
-    GroupConsumer,
+    Binding, GroupConsumer,
 };
 use crate::{
     consumer::{OFFSETS_IN_FLIGHT_MAX, Position, Start},
@@ -26,6 +26,7 @@ impl GroupConsumer {
     /// Applies the current assignment. Returns `true` if any partitions were started, including by an earlier call that
     /// was canceled.
     pub(super) async fn follow(&mut self) -> Result<bool, Error> {
+        self.rewind_after_abort().await?;
         let shared = Arc::clone(self.shared());
         loop {
             let (incarnation, failure, member, assignment) = {
@@ -40,7 +41,7 @@ impl GroupConsumer {
                 return failure.map_or_else(|| Ok(std::mem::take(&mut self.took_up)), Err);
             };
             let retries = self.retry_at.is_some_and(|at| at <= Instant::now());
-            if self.followed == Some((member, assignment.epoch)) && !retries {
+            if (self.followed == Some((member, assignment.epoch)) && !retries) || self.delays_rebalance() {
                 return Ok(std::mem::take(&mut self.took_up));
             }
             let names = names(&assignment);
@@ -72,6 +73,10 @@ impl GroupConsumer {
         }
     }
 
+    pub(super) fn delays_rebalance(&self) -> bool {
+        self.settings.binding.as_ref().is_some_and(Binding::delays_rebalance)
+    }
+
     /// Drops all partitions. Their offsets can no longer be committed.
     fn lose_all(&mut self) {
         let lost = self.assignment();
@@ -79,6 +84,7 @@ impl GroupConsumer {
         self.handed_out.clear();
         self.processed.clear();
         self.topics.clear();
+        self.settings.binding.iter_mut().for_each(Binding::note_lost);
         (self.followed, self.retry_at, self.took_up) = (None, None, false);
         self.tell(RebalanceEvent::Lost(lost));
     }
@@ -123,7 +129,7 @@ impl GroupConsumer {
         let shared = Arc::clone(self.shared());
         let committed = shared.client.committed(&shared.group, Some(added.iter().copied().collect())).await?;
         let committed: BTreeMap<PartitionId, u64> = committed.into_iter().map(|(id, at)| (id, at.offset)).collect();
-        let (from, by, client) = (self.settings.from, self.engine.seek_by(), &shared.client);
+        let (from, fetch, client) = (self.settings.from, self.engine.settings(), &shared.client);
         let at_first = from == Position::First;
         let starts: Vec<(PartitionId, Result<Start, Error>)> = stream::iter(added.iter().copied())
             .map(|id| {
@@ -134,7 +140,7 @@ impl GroupConsumer {
                         Some(offset) => {
                             Ok(Start { offset, at_first: at_first && offset == 0, was_read: offset > 0, end: None })
                         }
-                        None => from.resolve(client, id, by).await.map(|offset| Start {
+                        None => from.resolve(client, id, fetch).await.map(|offset| Start {
                             offset,
                             at_first,
                             was_read: false,

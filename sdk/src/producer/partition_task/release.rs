@@ -25,7 +25,7 @@ impl PartitionTask {
         let Some((_, connection)) = self.route.as_ref().filter(|(_, connection)| connection.is_usable()) else {
             return;
         };
-        if self.window.has_strays() {
+        if self.window.has_strays() || self.shared.transaction.is_some() {
             return;
         }
         let (topic, partition) = (self.shared.topic, self.partition);

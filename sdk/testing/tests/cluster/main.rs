@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod compaction;
+mod transactions;
 
 use std::time::{Duration, Instant};
 

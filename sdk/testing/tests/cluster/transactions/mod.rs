@@ -1,0 +1,82 @@
+//! Tests of transactions on real nodes.
+
+mod members;
+mod reading;
+mod writing;
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use quorate::{
+    Client, ConsumedRecord, Isolation, Position, Record, TopicConfig, TopicName, Transaction, TransactionalProducer,
+};
+use quorate_testing::Cluster;
+use tokio::time::{sleep, timeout};
+
+use crate::orders;
+
+const WAIT_MAX: Duration = Duration::from_secs(120);
+const MOMENT: Duration = Duration::from_millis(100);
+const NOTHING: [&str; 0] = [];
+
+fn invoices() -> TopicName {
+    TopicName::parse("invoices").unwrap()
+}
+
+/// Starts a cluster with `orders` and `invoices`, each with two partitions.
+async fn start(nodes: u16) -> (Cluster, Client) {
+    let cluster = Cluster::start(nodes).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    for topic in [orders(), invoices()] {
+        let config = TopicConfig {
+            partitions: 2,
+            replication_factor: nodes.min(3).try_into().unwrap(),
+            ..TopicConfig::default()
+        };
+        client.create_topic(&topic, config).await.unwrap();
+    }
+    (cluster, client)
+}
+
+async fn producer(client: &Client, id: &str) -> TransactionalProducer {
+    client.transactional(id).timeout(10 * WAIT_MAX).build().await.unwrap()
+}
+
+fn record(value: &str) -> Record {
+    Record::new(value.to_owned(), 0).with_key(value[..1].to_owned())
+}
+
+fn value(found: ConsumedRecord) -> String {
+    String::from_utf8(found.record.value.unwrap().to_vec()).unwrap()
+}
+
+async fn until(mut condition: impl AsyncFnMut() -> bool) {
+    let poll = async {
+        while !condition().await {
+            sleep(MOMENT / 5).await;
+        }
+    };
+    timeout(WAIT_MAX, poll).await.unwrap();
+}
+
+/// Sends a record to partition 0, and waits until it is in the log.
+async fn put(client: &Client, transaction: &mut Transaction<'_>, topic: &TopicName, text: &str) {
+    transaction.send_to(topic, 0, record(text)).await.unwrap();
+    until(async || read(client, topic, Isolation::Uncommitted).await.iter().any(|found| found == text)).await;
+}
+
+async fn append_plain(client: &Client, topic: &TopicName, text: &str) {
+    client.append(topic).partition(0).records([record(text)]).await.unwrap();
+}
+
+/// Returns the values in all partitions, sorted.
+async fn read(client: &Client, topic: &TopicName, isolation: Isolation) -> Vec<String> {
+    let consumer = client.consumer(topic).isolation(isolation).until(Position::Last).build().await.unwrap();
+    let mut values: Vec<_> = timeout(WAIT_MAX, consumer.map_ok(value).try_collect()).await.unwrap().unwrap();
+    values.sort();
+    values
+}
+
+async fn committed(client: &Client, topic: &TopicName) -> Vec<String> {
+    read(client, topic, Isolation::Committed).await
+}
