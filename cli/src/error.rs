@@ -49,6 +49,17 @@ pub(crate) enum Failure {
         /// The reason why `produce` stopped.
         source: Box<Failure>,
     },
+    /// A transaction failed, or its outcome is unknown.
+    #[error("{source}{advice}")]
+    Transaction {
+        /// The error of the SDK.
+        source: Box<quorate::TransactionError>,
+        /// The next step; may be empty.
+        advice: String,
+    },
+    /// `produce --atomic` failed without any effect.
+    #[error("{0}; no records were committed")]
+    Uncommitted(Box<Failure>),
     /// Nothing listens at any of the servers.
     #[error("cannot reach the cluster, {0}, correct --server or start a cluster with `quorate local start`")]
     Unreachable(String),
@@ -105,7 +116,8 @@ impl Failure {
             Self::Client(error) => error.code(),
             Self::Produce(error) => error.code(),
             Self::Line { source, .. } => source.code(),
-            Self::Partial { source, .. } => return source.code(),
+            Self::Transaction { source, .. } => source.code(),
+            Self::Partial { source, .. } | Self::Uncommitted(source) => return source.code(),
             _ => None,
         };
         code.map(|code| format!("{code:?}"))
@@ -116,7 +128,8 @@ impl Failure {
             Self::Client(error) => error.is_retryable(),
             Self::Produce(error) => error.is_retryable(),
             Self::Line { source, .. } => source.is_retryable(),
-            Self::Partial { source, .. } => source.is_retryable(),
+            Self::Transaction { source, .. } => source.is_retryable(),
+            Self::Partial { source, .. } | Self::Uncommitted(source) => source.is_retryable(),
             Self::Timeout { .. } | Self::Unreachable(_) => true,
             Self::Message(_) | Self::Usage(_) | Self::Output(_) => false,
         }

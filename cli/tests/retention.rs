@@ -1,9 +1,10 @@
-//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction with real nodes.
+//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction and transactions with real nodes.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod compaction;
 mod support;
+mod transactions;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

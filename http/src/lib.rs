@@ -58,6 +58,8 @@ pub(crate) struct Shared {
     pub(crate) read_bytes: ReadersBudget,
     /// The shared readers of new records.
     pub(crate) tails: Arc<records::Tails>,
+    /// The transactional ids that no request is using.
+    pub(crate) spare_ids: Arc<records::SpareIds>,
     /// The console's recent history.
     pub(crate) watch: Arc<Watch>,
     /// The limits for console searches.
@@ -96,7 +98,7 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
     let bytes = ByteBudget::new(bytes_in_flight);
     let read_bytes = ReadersBudget::half_of(&bytes);
     let (tails, searches, lags) = (Arc::default(), Arc::default(), Arc::default());
-    let shared = Shared { host, clients, bytes, read_bytes, tails, watch, searches, lags };
+    let shared = Shared { host, clients, bytes, read_bytes, tails, spare_ids: Arc::default(), watch, searches, lags };
     let guard = Arc::new(guard::Guard::new(hosts, cors_origins));
     let (routes, document) = openapi::routes();
     routes

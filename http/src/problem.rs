@@ -167,10 +167,14 @@ impl Problem {
 }
 
 /// The problem types that have no [`ErrorCode`], each with its status and description.
-pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 13] = [
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 14] = [
     (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
     (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset, or the table no such key."),
-    (StatusCode::NOT_FOUND, "removed-record", "Compaction has removed the record at that offset."),
+    (
+        StatusCode::NOT_FOUND,
+        "removed-record",
+        "Compaction has removed the record at that offset, it was aborted, or a transaction ends there.",
+    ),
     (StatusCode::METHOD_NOT_ALLOWED, "wrong-method", "The endpoint does not support that method."),
     (StatusCode::REQUEST_TIMEOUT, "too-slow", "The request body arrived too slowly."),
     (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
@@ -188,6 +192,11 @@ pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 13] = [
     ),
     (StatusCode::UNPROCESSABLE_ENTITY, "table-too-large", "The table does not fit into the HTTP memory budget."),
     (StatusCode::INTERNAL_SERVER_ERROR, "internal", "An unexpected error occurred in the node."),
+    (
+        StatusCode::SERVICE_UNAVAILABLE,
+        "transaction-aborted",
+        "The transaction was aborted, and may succeed if it is retried.",
+    ),
     (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", "The request timed out and may have taken effect."),
 ];
 

@@ -8,7 +8,7 @@ use axum::{
     http::{Uri, request::Parts},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use quorate::{Name, TopicName};
+use quorate::{Isolation, Name, TopicName};
 use quorate_cluster_config::visible;
 use quorate_views::unknown_name;
 use serde::de::DeserializeOwned;
@@ -48,6 +48,18 @@ impl Query {
             given.push((*name, decoded(value)));
         }
         Ok(Self(given))
+    }
+
+    /// Parses one parameter, and ignores all others.
+    pub(crate) fn only(uri: &Uri, name: &'static str) -> Self {
+        let given =
+            uri.query().unwrap_or_default().split('&').map(|given| given.split_once('=').unwrap_or((given, "")));
+        Self(given.filter(|given| given.0 == name).map(|(_, value)| (name, decoded(value))).collect())
+    }
+
+    /// Returns the isolation that the flag `uncommitted` selects.
+    pub(crate) fn isolation(&self) -> Result<Isolation, Problem> {
+        Ok(if self.flag("uncommitted")? { Isolation::Uncommitted } else { Isolation::Committed })
     }
 
     /// The bytes of a parameter.

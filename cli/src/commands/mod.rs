@@ -19,6 +19,7 @@ mod table;
 mod tls;
 mod token;
 mod topic;
+mod transaction;
 mod user;
 
 use std::io;
@@ -51,6 +52,9 @@ pub(crate) enum Command {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// List, describe and abort transactions
+    #[command(subcommand)]
+    Transaction(transaction::TransactionCommand),
     /// Create, list, describe and delete users, and change their passwords
     #[command(subcommand)]
     User(user::UserCommand),
@@ -105,6 +109,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Tls(command) => tls::run(&context, command).await,
             Command::Topic(command) => topic::run(&context, command).await,
             Command::Group(command) => group::run(&context, command).await,
+            Command::Transaction(command) => transaction::run(&context, command).await,
             Command::User(command) => user::run(&context, command).await,
             Command::Token(command) => token::run(&context, command).await,
             Command::Grant(args) => grant::run(&context, args).await,

@@ -15,22 +15,22 @@ use crate::support::{Local, program, recommended};
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Runs a command that must succeed, and returns its stdout and stderr.
-fn run(local: &Local, line: &str, input: &str) -> (String, String) {
+pub(crate) fn run(local: &Local, line: &str, input: &str) -> (String, String) {
     let output = local.run(&line.split(' ').collect::<Vec<_>>(), input.as_bytes());
     assert!(output.status.success(), "{line}: {output:?}");
     (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
 }
 
-fn text(local: &Local, line: &str) -> String {
+pub(crate) fn text(local: &Local, line: &str) -> String {
     run(local, line, "").0
 }
 
-fn json(local: &Local, line: &str) -> Value {
+pub(crate) fn json(local: &Local, line: &str) -> Value {
     serde_json::from_str(&text(local, &format!("{line} --output json"))).unwrap()
 }
 
 /// Runs a command that must fail with `code`, and returns its stderr.
-fn failure(local: &Local, code: i32, line: &str) -> String {
+pub(crate) fn failure(local: &Local, code: i32, line: &str) -> String {
     let output = local.run(&line.split(' ').collect::<Vec<_>>(), b"");
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     String::from_utf8(output.stderr).unwrap()

@@ -7,7 +7,7 @@ mod ports;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 
 /// A local cluster, stopped when dropped.
 pub(crate) struct Local {
@@ -72,6 +72,13 @@ impl Local {
             command.arg(self.dir());
         }
         self.output(command, input)
+    }
+
+    /// Starts `quorate` with pipes for its input and output.
+    pub(crate) fn spawn(&self, line: &str) -> Child {
+        let mut command = Command::new(program());
+        self.prepare(command.args(line.split(' ')));
+        command.spawn().unwrap()
     }
 
     /// Runs a command line in a shell, as a user would paste it. It must succeed.

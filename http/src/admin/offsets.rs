@@ -3,8 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::{extract::State, http::Uri};
-use quorate::{Client, PartitionIndex, TimeKind, TopicInfo};
-use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset};
+use quorate::{Client, Isolation, PartitionIndex, TimeKind, TopicInfo};
+use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset, readable_offset};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     PartialSchema, ToSchema,
@@ -118,7 +118,7 @@ pub(super) async fn put(
     Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
 }
 
-/// Resolves a position in each of `partitions` to an offset between the first retained offset and the end offset.
+/// Resolves a position in each of `partitions` to an offset between the first retained offset and the last stable offset.
 async fn offsets(
     shared: &Shared,
     client: &Client,
@@ -141,7 +141,9 @@ async fn offsets(
         // These forms stand for a different offset in each partition.
         Position::Newest(_) | Position::After(_) => {
             let is_in_range = matches!(position, Position::Newest(_));
-            let cursor = records::resolve(&shared.read_bytes, client, topic, &partitions, position).await?;
+            let cursor =
+                records::resolve(&shared.read_bytes, client, topic, &partitions, position, Isolation::Committed)
+                    .await?;
             let offsets = partitions.iter().filter_map(|&partition| Some((partition, cursor.get(partition)?)));
             if is_in_range {
                 return Ok(offsets.collect());
@@ -149,7 +151,8 @@ async fn offsets(
             offsets.map(|(partition, offset)| (partition, quorate::Position::Offset(offset))).collect()
         }
     };
-    let planned = plan_reset(positions, |partition, query| client.offset_by(&topic.name, partition, query, by)).await;
+    let lookup = |partition, query| readable_offset(client, topic, partition, (query, by), Isolation::Committed);
+    let planned = plan_reset(positions, lookup).await;
     planned.map_err(|error| match error {
         ResetError::Lookup(error) => error.into(),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(

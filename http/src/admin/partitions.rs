@@ -6,7 +6,7 @@ use axum::{
     extract::State,
     http::{StatusCode, Uri},
 };
-use quorate::OutlookInfo;
+use quorate::{Isolation, OutlookInfo};
 use quorate_views::{OutlookView, RecoverView, TrimmedView, Verdict};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -72,8 +72,12 @@ pub(super) async fn trim(
     if partition >= info.config.partitions {
         return Err(records::unknown_partition(&info, partition));
     }
-    let found = records::resolve(&shared.read_bytes, client, &info, &[partition], position).await?;
-    let ends = records::resolve(&shared.read_bytes, client, &info, &[partition], Position::Last).await?;
+    // A trim may pass open transactions, but -N counts the records that readers see.
+    let isolation = if matches!(position, Position::Newest(_)) { Isolation::Committed } else { Isolation::Uncommitted };
+    let found = records::resolve(&shared.read_bytes, client, &info, &[partition], position, isolation).await?;
+    let ends =
+        records::resolve(&shared.read_bytes, client, &info, &[partition], Position::Last, Isolation::Uncommitted)
+            .await?;
     let (before, end) = (found.get(partition).unwrap_or_default(), ends.get(partition).unwrap_or_default());
     if before > end {
         return Err(Problem::malformed(format!(

@@ -35,9 +35,9 @@ use crate::{
 };
 
 /// The maximum number of records in a request. Each record uses memory in addition to its bytes.
-const RECORDS_MAX: usize = 100_000;
+pub(super) const RECORDS_MAX: usize = 100_000;
 /// The memory that a record uses in addition to its bytes.
-const RECORD_OVERHEAD: usize = 128;
+pub(super) const RECORD_OVERHEAD: usize = 128;
 /// The maximum length of an idempotency key, in bytes.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1_024;
 
@@ -216,7 +216,7 @@ fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
 
 /// Decodes text as `quorate produce` does: removes a byte-order mark and converts UTF-16 to UTF-8. Input without a
 /// byte-order mark is unchanged.
-fn text(body: Bytes) -> Result<Bytes, Problem> {
+pub(super) fn text(body: Bytes) -> Result<Bytes, Problem> {
     match Encoding::of(&body, true).unwrap_or(Encoding::Unmarked) {
         encoding @ (Encoding::Unmarked | Encoding::Utf8) => Ok(body.slice(encoding.mark_bytes()..)),
         Encoding::Utf16 { .. } | Encoding::Foreign(_) => decode_text(&body)
@@ -252,7 +252,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Problem> {
     Err(Problem::malformed(format!("Idempotency-Key must be between 1 and {IDEMPOTENCY_KEY_BYTES_MAX} bytes long")))
 }
 
-fn now_ms() -> i64 {
+pub(super) fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -15,19 +15,30 @@ pub(super) struct Parsed {
 
 /// Reads all records of a body. Those without a time get `now_ms`.
 pub(super) fn records(body: &Bytes, now_ms: i64) -> Result<Vec<Parsed>, Problem> {
-    let lines = (1..).zip(body.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.trim_ascii().is_empty());
-    let records = lines.map(|(number, line)| {
-        let parsed = parse_record(&body.slice_ref(line), now_ms).map_err(|error| malformed(number, error))?;
+    let hint = "; if the lines are not records but your own JSON, add ?split=lines to store each as a value";
+    let records = lines(body).map(|(number, line)| {
+        let parsed = parse_record(&line, now_ms).map_err(|error| malformed(number, error, hint))?;
         let ProducerRecord { record, partition } = parsed;
         Ok(Parsed { record, partition })
     });
     records.collect()
 }
 
-fn malformed(number: usize, RecordJsonError { reason, column, is_syntax }: RecordJsonError) -> Problem {
+/// Returns the lines that are not blank, with their numbers.
+pub(super) fn lines(body: &Bytes) -> impl Iterator<Item = (usize, Bytes)> {
+    let lines = (1..).zip(body.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.trim_ascii().is_empty());
+    lines.map(|(number, line)| (number, body.slice_ref(line)))
+}
+
+/// Returns the error for a line. `hint` is added if the line is valid JSON.
+pub(super) fn malformed(
+    number: usize,
+    RecordJsonError { reason, column, is_syntax }: RecordJsonError,
+    hint: &str,
+) -> Problem {
     let Some(column) = column else { return Problem::malformed(format!("line {number}: {reason}")) };
     let hint = match is_syntax {
-        false => "; if the lines are not records but your own JSON, add ?split=lines to store each as a value",
+        false => hint,
         true => "; each line must be one JSON object, such as {\"value\":\"hello\"}",
     };
     Problem::malformed(format!("line {number}, column {column}: {reason}{hint}"))

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::{
-    Client, DecodeLimits, Error, PartitionId, PartitionIndex, ReadStep, Record, RecordReader, TopicInfo, Undecodable,
-    Unreadable, split_batches,
+    Client, DecodeLimits, Error, Isolation, PartitionId, PartitionIndex, ReadStep, Record, RecordReader, TopicInfo,
+    Undecodable, Unreadable, split_batches,
 };
 
 use crate::{
@@ -94,6 +94,8 @@ pub(crate) struct Decoded<S> {
     pub(crate) claim: ReadersClaim,
     /// The number of records that the sink took.
     pub(crate) count: u64,
+    /// True if those are all records of the batches.
+    pub(super) is_complete: bool,
     /// The records after those, if they cannot be decoded.
     undecodable: Option<Undecodable>,
     /// The number of bytes that the read needed but did not get.
@@ -132,7 +134,8 @@ pub(super) async fn decode<S: Sink>(
         drop(reader);
         let Memory { mut claim, kept, denied, .. } = memory;
         claim.shrink(kept);
-        Decoded { sink, claim, count, undecodable, denied }
+        let is_complete = added == Added::More && undecodable.is_none() && denied.is_none();
+        Decoded { sink, claim, count, is_complete, undecodable, denied }
     };
     if is_light || !is_covered { Ok(work()) } else { budget.decode(work).await }
 }
@@ -145,6 +148,7 @@ pub(crate) struct Fetch<'a> {
     pub(crate) topic: &'a TopicInfo,
     pub(crate) partition: PartitionIndex,
     pub(crate) from: u64,
+    pub(crate) isolation: Isolation,
     /// The approximate size of the batches to fetch. The first batch is always fetched whole.
     pub(crate) bytes: usize,
     /// The time to wait for the leader, if it is shorter than the client's timeout.
@@ -154,13 +158,13 @@ pub(crate) struct Fetch<'a> {
 /// The result of a [`Fetch`].
 #[derive(Debug)]
 pub(crate) struct Fetched<S> {
-    /// The records. There are none only at the end of the partition, or in a gap that compaction has left.
+    /// The records. There are none only at the end of the partition, or in a gap that compaction or a transaction has left.
     pub(crate) decoded: Decoded<S>,
     /// The size of the fetched batches in bytes.
     pub(crate) bytes: usize,
     /// The offset after the fetched batches or the gap.
     pub(crate) next_offset: u64,
-    /// The end of the partition, or an offset before it.
+    /// The end of the partition for this isolation, or an offset before it.
     pub(crate) end_offset: u64,
 }
 
@@ -176,10 +180,10 @@ pub(crate) enum FetchError {
 impl Fetch<'_> {
     /// Passes records to `sink`. `expected` is the memory to claim in advance, in bytes.
     pub(crate) async fn run<S: Sink>(self, mut sink: S, mut expected: usize) -> Result<Fetched<S>, FetchError> {
-        let Self { budget, client, topic, partition, from, bytes, timeout } = self;
+        let Self { budget, client, topic, partition, from, isolation, bytes, timeout } = self;
         loop {
             let claim = budget.claim(expected).await.map_err(FetchError::Problem)?;
-            let reading = client.read_raw(topic, partition, from, bytes);
+            let reading = client.read_raw_isolated(topic, partition, from, bytes, isolation);
             let read = match timeout {
                 Some(limit) => tokio::time::timeout(limit, reading).await.map_err(|_| {
                     FetchError::Problem(Problem::not_ready(format!("no leader responded within {limit:?}")))

@@ -8,7 +8,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
-use quorate::PartitionIndex;
+use quorate::{Isolation, PartitionIndex};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -42,11 +42,12 @@ struct ReadOptions {
     limit: Option<usize>,
     wait: Duration,
     follow: bool,
+    isolation: Isolation,
 }
 
 impl ReadOptions {
     fn read(uri: &Uri, headers: &HeaderMap) -> Result<Self, Problem> {
-        let query = Query::read(uri, &["partition", "from", "by", "limit", "wait", "follow"])?;
+        let query = Query::read(uri, &["partition", "from", "by", "limit", "wait", "follow", "uncommitted"])?;
         // A reconnecting browser sends its position in this header. Its URL still has the original position.
         let last_event = headers.get("last-event-id").and_then(|id| id.to_str().ok()).filter(|id| !id.is_empty());
         let from = match last_event {
@@ -62,7 +63,14 @@ impl ReadOptions {
             return Err(Problem::malformed(format!("limit must be between 1 and {}", page::RECORDS_MAX)));
         }
         let partition = query.parsed("partition", "a partition number, starting at 0")?;
-        Ok(Self { partition, from, limit, wait: query.wait(WAIT_MAX)?, follow: query.flag("follow")? })
+        Ok(Self {
+            partition,
+            from,
+            limit,
+            wait: query.wait(WAIT_MAX)?,
+            follow: query.flag("follow")?,
+            isolation: query.isolation()?,
+        })
     }
 }
 
@@ -71,7 +79,7 @@ impl ReadOptions {
 /// Returns one JSON object per line. The `Quorate-Next` header contains the cursor to pass as `?from=` next, and `Link`
 /// contains the URL of the next page. With `?follow`, the response streams new records indefinitely. Records are sent
 /// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket. Offsets that compaction has
-/// removed are skipped.
+/// removed are skipped. Records of transactions are returned once they are committed.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",
@@ -84,6 +92,7 @@ impl ReadOptions {
         ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
+        ("uncommitted" = Option<bool>, Query, description = "Also return the records of open and aborted transactions"),
         ("Last-Event-ID" = Option<String>, Header, description = "The ID of the last event received. Takes precedence over `from`"),
     ),
     responses(
@@ -110,25 +119,32 @@ pub(super) async fn get(
     let is_events = wants_events(&parts.headers);
     let info = caller.client.topic(&topic).await?;
     let partitions = position::partitions(&info, options.partition)?;
-    let cursor = position::resolve(&shared.read_bytes, &caller.client, &info, &partitions, options.from).await?;
-    let only = options.partition;
+    let (only, isolation) = (options.partition, options.isolation);
+    let cursor =
+        position::resolve(&shared.read_bytes, &caller.client, &info, &partitions, options.from, isolation).await?;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
         read::check(&caller.client, &info, &cursor).await?;
     }
     if is_socket {
-        return socket::upgrade(&mut parts, Subscriber::new(shared, caller, info, only, cursor), options.limit).await;
+        return socket::upgrade(
+            &mut parts,
+            Subscriber::new(shared, caller, info, only, cursor, isolation),
+            options.limit,
+        )
+        .await;
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };
-        return Ok(answer(Subscriber::new(shared, caller, info, only, cursor), form, options.limit));
+        return Ok(answer(Subscriber::new(shared, caller, info, only, cursor, isolation), form, options.limit));
     }
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
     let gap_problem = |gap: read::Gap| gap.problem(cursor.clone(), |next| next_url(&parts.uri, next));
-    let mut page = page::gather(&shared, &caller.client, &info, cursor.clone(), limit).await?.map_err(gap_problem)?;
+    let mut page =
+        page::gather(&shared, &caller.client, &info, cursor.clone(), limit, isolation).await?.map_err(gap_problem)?;
     if page.parts.is_empty() && !options.wait.is_zero() {
-        let mut subscriber = Subscriber::new(shared, caller, info, only, page.next.clone());
+        let mut subscriber = Subscriber::new(shared, caller, info, only, page.next.clone(), isolation);
         match timeout_at(deadline, subscriber.next()).await {
             Ok(Ok(Step::Records(lines))) => {
                 let lines = lines.part(lines.first, limit);

@@ -2,7 +2,7 @@
 //!
 //! * *Writing:* `append.rs` is the handler. `body.rs` buffers the body, `decode.rs` parses records from JSON, and
 //!   `distribute.rs` appends them to their partitions. `advice.rs` explains how to split an oversized request.
-//!   `expected_end.rs` parses the condition of an append.
+//!   `expected_end.rs` parses the condition of an append. `transaction.rs` appends to several topics atomically.
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
 //!   `fetch.rs` decodes records within the memory budget.
@@ -33,6 +33,7 @@ mod stream;
 mod subscriber;
 mod table;
 mod tail;
+mod transaction;
 
 use axum::{
     http::header::CONTENT_TYPE,
@@ -47,9 +48,10 @@ pub(crate) use {
     fetch::{Added, Fetch, FetchError, Memory, Sink},
     newest::last_before,
     position::{Position, resolve, unknown_partition},
-    read::{removed, unreadable},
+    read::{held_back, removed, unreadable},
     single::{Lookup, lookup},
     tail::Tails,
+    transaction::SpareIds,
 };
 
 use crate::{Shared, problem::Problem};
@@ -60,6 +62,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(partition::offsets))
         .routes(routes!(partition::value))
         .routes(routes!(table::table))
+        .routes(routes!(transaction::write))
 }
 
 /// Returns a JSON response that ends with a newline, for terminals.

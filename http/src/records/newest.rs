@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use quorate::{Client, OffsetQuery, PartitionIndex, Record, TopicInfo};
+use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, Record, TopicInfo};
 use quorate_views::{NewestError, Stamps, last_records, newest_records};
 
 use super::{
     cursor::Cursor,
     fetch::{Added, Fetch, FetchError, Memory, Sink},
-    position::offsets,
+    position::{ends, offsets},
 };
 use crate::{budget::ReadersBudget, problem::Problem};
 
@@ -26,12 +26,13 @@ pub(super) async fn find(
     topic: &TopicInfo,
     partitions: &[PartitionIndex],
     count: u64,
+    isolation: Isolation,
 ) -> Result<Cursor, Problem> {
     let first = offsets(client, topic, partitions, OffsetQuery::First).await?;
-    let last = offsets(client, topic, partitions, OffsetQuery::Last).await?;
+    let last = ends(client, topic, partitions, isolation).await?;
     let offsets = |partition| first.get(partition).unwrap_or_default()..last.get(partition).unwrap_or_default();
     let retained = partitions.iter().map(|partition| (*partition, offsets(*partition))).collect();
-    let read = |partition, part| read(budget, client, topic, partition, part, count.min(COUNTED_MAX + 1));
+    let read = |partition, part| read(budget, client, topic, partition, part, count.min(COUNTED_MAX + 1), isolation);
     match newest_records(client, topic, retained, count, (COMPARED_MAX, COUNTED_MAX), read).await {
         Ok(starts) => Ok(starts.into_iter().collect()),
         Err(NewestError::Read(problem)) => Err(problem),
@@ -39,12 +40,12 @@ pub(super) async fn find(
             "cannot select the last {count} records across several partitions: request at most {COMPARED_MAX}, or specify a partition"
         ))),
         Err(NewestError::TooManyWithGaps) => Err(Problem::malformed(format!(
-            "cannot count the last {count} records of a compacted topic: request at most {COUNTED_MAX}, or use an offset or a time"
+            "cannot count the last {count} records of a compacted or transactional topic: request at most {COUNTED_MAX}, or use an offset or a time"
         ))),
     }
 }
 
-/// Returns the offset of the last record in a range, if it has one.
+/// Returns the offset of the last committed record in a range, if it has one.
 pub(crate) async fn last_before(
     budget: &ReadersBudget,
     client: &Client,
@@ -52,7 +53,8 @@ pub(crate) async fn last_before(
     partition: PartitionIndex,
     offsets: Range<u64>,
 ) -> Result<Option<u64>, Problem> {
-    let last = last_records(offsets, 1, |part| read(budget, client, topic, partition, part, 1)).await?;
+    let last =
+        last_records(offsets, 1, |part| read(budget, client, topic, partition, part, 1, Isolation::Committed)).await?;
     Ok(last.back().map(|(offset, _)| *offset))
 }
 
@@ -64,8 +66,10 @@ async fn read(
     partition: PartitionIndex,
     offsets: Range<u64>,
     count: u64,
+    isolation: Isolation,
 ) -> Result<(Stamps, u64), Problem> {
-    let fetch = Fetch { budget, client, topic, partition, from: offsets.start, bytes: READ_BYTES, timeout: None };
+    let fetch =
+        Fetch { budget, client, topic, partition, from: offsets.start, isolation, bytes: READ_BYTES, timeout: None };
     let sink = Times { stamps: Stamps::new(), count, next_offset: offsets.end, end: offsets.end };
     match fetch.run(sink, READ_BYTES).await {
         Ok(fetched) => Ok((fetched.decoded.sink.stamps, fetched.decoded.sink.next_offset)),

@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 
-use quorate::{Client, TopicInfo};
+use quorate::{Client, Isolation, TopicInfo};
 use tokio::time::timeout;
 
 use super::{
     cursor::Cursor,
     encode::Lines,
+    fetch::Fetch,
     outage,
     read::{Found, Gap, Size, read},
 };
@@ -39,6 +40,7 @@ pub(super) async fn gather(
     topic: &TopicInfo,
     mut next: Cursor,
     limit: usize,
+    isolation: Isolation,
 ) -> Result<Result<Page, Gap>, Problem> {
     // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
@@ -61,10 +63,11 @@ pub(super) async fn gather(
         }
         let from = next.get(partition).unwrap_or_default();
         let wanted = share.min(records);
-        let read_bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
-        let size = Size { read_bytes, text_bytes: text.min(PART_BYTES_MAX), records: wanted };
+        let bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
+        let size = Size { text_bytes: text.min(PART_BYTES_MAX), records: wanted };
         let budget = if parts.is_empty() { &shared.read_bytes } else { &with_short_timeout };
-        let reading = read(budget, client, topic, partition, from, size, &mut expected);
+        let fetch = Fetch { budget, client, topic, partition, from, isolation, bytes, timeout: None };
+        let reading = read(fetch, size, &mut expected);
         let has_no_timeout = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
         let Ok(found) =
             (if has_no_timeout { Ok(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await })

@@ -2,7 +2,7 @@
 
 use axum::{
     extract::State,
-    http::{StatusCode, header},
+    http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use quorate::{OffsetQuery, PartitionIndex};
@@ -13,7 +13,7 @@ use crate::{
     Shared,
     caller::Caller,
     problem::Problem,
-    query::{self, InPath},
+    query::{self, InPath, Query},
 };
 
 /// The offset range of a partition.
@@ -24,6 +24,9 @@ pub(super) struct Offsets {
     start: u64,
     /// The offset that the next record will get.
     end: u64,
+    /// The offset at which readers of committed records stop. Present only while a transaction is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_stable_offset: Option<u64>,
 }
 
 /// Get the offsets of a partition
@@ -49,9 +52,11 @@ pub(super) async fn offsets(
 ) -> Result<Response, Problem> {
     let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
     let start = caller.client.offset(&topic, partition, OffsetQuery::First).await?;
-    let end = caller.client.offset(&topic, partition, OffsetQuery::Last).await?;
+    let ends = caller.client.partition_transactions(&topic, partition).await?;
+    let end = ends.end_offset;
+    let last_stable_offset = Some(ends.last_stable_offset).filter(|stable| *stable < end);
     let headers = [(header::ETAG, format!("\"{end}\"")), (header::CACHE_CONTROL, "no-store".to_owned())];
-    Ok((headers, json(&Offsets { partition, start, end })?).into_response())
+    Ok((headers, json(&Offsets { partition, start, end, last_stable_offset })?).into_response())
 }
 
 /// Get the value of a record
@@ -65,11 +70,12 @@ pub(super) async fn offsets(
         ("topic" = String, Path, description = "The topic"),
         ("partition" = u32, Path, description = "The partition number, starting at 0"),
         ("offset" = u64, Path, description = "The offset of the record"),
+        ("uncommitted" = Option<bool>, Query, description = "Also return the records of open and aborted transactions"),
     ),
     responses(
         (status = 200, description = "The value", content_type = "application/octet-stream"),
         (status = 204, description = "The value is null, as in a tombstone"),
-        (status = 404, description = "The topic, partition or record does not exist, or compaction has removed the record", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic, partition or record does not exist, or the record was removed by compaction or is not committed", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The record was deleted", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "The record cannot be decoded; the error gives the cause and the next offset", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
@@ -79,14 +85,16 @@ pub(super) async fn value(
     State(shared): State<Shared>,
     caller: Caller,
     InPath((topic, partition, offset)): InPath<(String, String, String)>,
+    uri: Uri,
 ) -> Result<Response, Problem> {
+    let isolation = Query::only(&uri, "uncommitted").isolation()?;
     let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
     let offset = number::<u64>(&offset, "offset")?;
     let topic = caller.client.topic(&topic).await?;
     if partition >= topic.config.partitions {
         return Err(unknown_partition(&topic, partition));
     }
-    let Some(value) = read::value(&shared, &caller.client, &topic, partition, offset).await? else {
+    let Some(value) = read::value(&shared, &caller.client, &topic, partition, offset, isolation).await? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let file = format!("attachment; filename=\"{}-{partition}-{offset}\"", topic.name.topic);

@@ -3,8 +3,9 @@
 use std::{str::FromStr, time::SystemTime};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, PartitionIndex, TimeKind, TopicInfo, TopicName};
+use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, TimeKind, TopicInfo, TopicName};
 use quorate_cluster_config::{moment, visible};
+use quorate_views::readable_offset;
 
 use super::{
     cursor::{Cursor, PARTITIONS_MAX},
@@ -105,14 +106,17 @@ pub(crate) async fn resolve(
     topic: &TopicInfo,
     partitions: &[PartitionIndex],
     position: Position,
+    isolation: Isolation,
 ) -> Result<Cursor, Problem> {
     let mut cursor = match position {
         Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
         Position::After(cursor) => resume(client, topic, partitions, cursor).await?,
-        Position::Newest(count) => newest::find(budget, client, topic, partitions, count).await?,
+        Position::Newest(count) => newest::find(budget, client, topic, partitions, count, isolation).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
-        Position::Last => offsets(client, topic, partitions, OffsetQuery::Last).await?,
-        Position::AtTime(ms, by) => offsets_by(client, topic, partitions, OffsetQuery::AtTime { ms }, by).await?,
+        Position::Last => ends(client, topic, partitions, isolation).await?,
+        Position::AtTime(ms, by) => {
+            offsets_by(client, topic, partitions, (OffsetQuery::AtTime { ms }, by), isolation).await?
+        }
     };
     cursor.topic = Some(topic.id);
     Ok(cursor)
@@ -131,18 +135,28 @@ pub(super) async fn offsets(
     partitions: &[PartitionIndex],
     query: OffsetQuery,
 ) -> Result<Cursor, Problem> {
-    offsets_by(client, topic, partitions, query, TimeKind::default()).await
+    offsets_by(client, topic, partitions, (query, TimeKind::default()), Isolation::default()).await
+}
+
+/// The end of each partition for a reader with this isolation.
+pub(super) async fn ends(
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: &[PartitionIndex],
+    isolation: Isolation,
+) -> Result<Cursor, Problem> {
+    offsets_by(client, topic, partitions, (OffsetQuery::Last, TimeKind::default()), isolation).await
 }
 
 async fn offsets_by(
     client: &Client,
     topic: &TopicInfo,
     partitions: &[PartitionIndex],
-    query: OffsetQuery,
-    by: TimeKind,
+    query: (OffsetQuery, TimeKind),
+    isolation: Isolation,
 ) -> Result<Cursor, Problem> {
     let asked = partitions.iter().copied().map(|partition| async move {
-        Ok::<_, Problem>((partition, client.offset_by(&topic.name, partition, query, by).await?))
+        Ok::<_, Problem>((partition, readable_offset(client, topic, partition, query, isolation).await?))
     });
     let found: Vec<_> = stream::iter(asked).buffered(ASKED_AT_ONCE).try_collect().await?;
     Ok(found.into_iter().collect())

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use quorate::{Client, Error, PartitionIndex, TopicInfo, Unreadable};
+use quorate::{Client, Error, Isolation, PartitionIndex, TopicInfo, Unreadable};
 use serde::Serialize;
 use tokio::time::timeout;
 
@@ -15,21 +15,20 @@ use super::{
 };
 use crate::{
     Shared,
-    budget::ReadersBudget,
     problem::{Problem, UnreadableRecords},
 };
 
 /// The result of reading a partition from an offset.
 #[derive(Debug)]
 pub(super) enum Found {
-    /// The records, none at the end of the partition or if compaction has removed them; and the end, or an offset before it.
+    /// The records, none at the end of the partition or in a gap; and the end, or an offset before it.
     Records(Lines, u64),
     /// The offset has no record that can be read.
     Gap(Gap),
 }
 
 /// Offsets whose records cannot be read: they were deleted, the partition was recovered without them, or they cannot be
-/// decoded. Offsets that compaction has removed are not reported.
+/// decoded. The gaps that compaction and transactions leave are not reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub(super) struct Gap {
     pub(super) partition: PartitionIndex,
@@ -82,7 +81,6 @@ pub(crate) fn unreadable(found: &Unreadable, remedy: &str, link: String, next: O
 /// The size limits of one read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
-    pub(super) read_bytes: usize,
     pub(super) text_bytes: usize,
     pub(super) records: usize,
 }
@@ -91,22 +89,15 @@ pub(super) struct Size {
 ///
 /// Batches are always fetched whole. `expected` is the size of the previous fetch, so that enough memory is reserved in
 /// advance.
-pub(super) async fn read(
-    budget: &ReadersBudget,
-    client: &Client,
-    topic: &TopicInfo,
-    partition: PartitionIndex,
-    from: u64,
-    size: Size,
-    expected: &mut usize,
-) -> Result<Found, Problem> {
-    let fetch = Fetch { budget, client, topic, partition, from, bytes: size.read_bytes, timeout: None };
+pub(super) async fn read(fetch: Fetch<'_>, size: Size, expected: &mut usize) -> Result<Found, Problem> {
+    let Fetch { topic, partition, from, .. } = fetch;
     let encoder = Encoder::new(topic.name.to_string(), partition, size.text_bytes, size.records);
-    let (to, unreadable) = match fetch.run(encoder, size.read_bytes.max(*expected) + size.text_bytes).await {
+    let (to, unreadable) = match fetch.run(encoder, fetch.bytes.max(*expected) + size.text_bytes).await {
         Ok(Fetched { decoded, bytes, next_offset, end_offset }) => {
             *expected = bytes;
             let lines = decoded.sink.finish(decoded.claim).unwrap_or_else(|| Lines::missing(partition, next_offset));
-            return Ok(Found::Records(lines, end_offset));
+            // A read without progress is at the end for this reader, and must not be repeated.
+            return Ok(Found::Records(lines, if next_offset > from { end_offset } else { next_offset }));
         }
         Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
             (if from < log_start_offset { log_start_offset } else { end_offset }, None)
@@ -138,11 +129,15 @@ pub(super) async fn value(
     topic: &TopicInfo,
     partition: PartitionIndex,
     offset: u64,
+    isolation: Isolation,
 ) -> Result<Option<Bytes>, Problem> {
-    match lookup(&shared.read_bytes, client, topic, partition, offset).await {
+    match lookup(&shared.read_bytes, client, topic, partition, offset, isolation).await {
         Ok(Lookup::Record(record, claim)) => Ok(record.value.map(|value| claim.hold(value))),
         Ok(Lookup::Removed { next_offset }) => Err(removed(partition, offset, next_offset)),
-        Ok(Lookup::End) => Err(not_yet(partition, offset, offset)),
+        Ok(Lookup::End) => {
+            let held_back = held_back(client, topic, partition, offset).await;
+            Err(held_back.unwrap_or_else(|| not_yet(partition, offset, offset)))
+        }
         Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
             Err(match offset < log_start_offset {
                 true => out_of_range(partition, offset, log_start_offset),
@@ -161,9 +156,27 @@ pub(super) async fn value(
 
 /// Returns the error for an offset in a gap that ends at `next_offset`.
 pub(crate) fn removed(partition: PartitionIndex, offset: u64, next_offset: u64) -> Problem {
-    let detail =
-        format!("record {offset} of partition {partition} was removed by compaction: continue at offset {next_offset}");
+    let detail = format!(
+        "record {offset} of partition {partition} was removed by compaction, was aborted, or is the end of a transaction: continue at offset {next_offset}"
+    );
     Problem::new(StatusCode::NOT_FOUND, "removed-record", detail)
+}
+
+/// Returns the error for an offset that is not readable yet, if the reason is an open transaction.
+pub(crate) async fn held_back(
+    client: &Client,
+    topic: &TopicInfo,
+    partition: PartitionIndex,
+    offset: u64,
+) -> Option<Problem> {
+    let ends = client.partition_transactions(&topic.name, partition).await.ok()?;
+    let stable = ends.last_stable_offset;
+    (stable..ends.end_offset).contains(&offset).then(|| {
+        let detail = format!(
+            "an open transaction holds back partition {partition} from offset {stable}: read record {offset} after it has ended"
+        );
+        Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail)
+    })
 }
 
 fn not_yet(partition: PartitionIndex, offset: u64, end_offset: u64) -> Problem {

@@ -1,6 +1,6 @@
 //! The lookup of a single record by its offset.
 
-use quorate::{Client, PartitionIndex, Record, TopicInfo, limits::RECORD_BYTES_MAX};
+use quorate::{Client, Isolation, PartitionIndex, Record, TopicInfo, limits::RECORD_BYTES_MAX};
 
 use super::fetch::{Added, Fetch, FetchError, Fetched, Memory, Sink};
 use crate::budget::{ReadersBudget, ReadersClaim};
@@ -10,9 +10,9 @@ use crate::budget::{ReadersBudget, ReadersClaim};
 pub(crate) enum Lookup {
     /// The record, and the reservation for its memory.
     Record(Record, ReadersClaim),
-    /// Compaction has removed all records from this offset up to `next_offset`.
+    /// Compaction or transactions have left a gap from this offset up to `next_offset`.
     Removed { next_offset: u64 },
-    /// The partition ends at this offset.
+    /// The partition ends at this offset, or an open transaction holds it back.
     End,
 }
 
@@ -23,8 +23,9 @@ pub(crate) async fn lookup(
     topic: &TopicInfo,
     partition: PartitionIndex,
     offset: u64,
+    isolation: Isolation,
 ) -> Result<Lookup, FetchError> {
-    let fetch = Fetch { budget, client, topic, partition, from: offset, bytes: 1, timeout: None };
+    let fetch = Fetch { budget, client, topic, partition, from: offset, isolation, bytes: 1, timeout: None };
     match fetch.run(FirstRecord(None), RECORD_BYTES_MAX).await {
         Ok(Fetched { decoded, next_offset, .. }) => Ok(match decoded.sink.0 {
             Some((found, record)) if found == offset => Lookup::Record(record, decoded.claim),

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures::FutureExt;
-use quorate::{Client, LoginName, PartitionIndex, TopicInfo};
+use quorate::{Client, Isolation, LoginName, PartitionIndex, TopicInfo};
 use tokio::{
     sync::broadcast::error::RecvError,
     time::{Instant, timeout},
@@ -12,6 +12,7 @@ use tokio::{
 use super::{
     cursor::Cursor,
     encode::Lines,
+    fetch::Fetch,
     outage::{self, Awaited},
     position::replaced,
     read::{Found, Gap, Size, read},
@@ -25,7 +26,8 @@ use crate::{
 };
 
 /// The read size while catching up.
-const READ: Size = Size { read_bytes: 64 << 10, text_bytes: 256 << 10, records: usize::MAX };
+const READ_BYTES: usize = 64 << 10;
+const READ: Size = Size { text_bytes: 256 << 10, records: usize::MAX };
 /// The backoff after a transient error, such as a partition without a leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -71,8 +73,9 @@ impl Subscriber {
         mut topic: TopicInfo,
         only: Option<PartitionIndex>,
         cursor: Cursor,
+        isolation: Isolation,
     ) -> Self {
-        let key = Key::new(&caller, topic.id, only);
+        let key = Key::new(&caller, topic.id, only, isolation);
         // Thousands of subscribers need no lists of replicas.
         topic.partitions = Vec::new();
         let mark = caller.login.as_ref().and_then(|login| shared.host.login_mark(login));
@@ -205,10 +208,12 @@ impl Subscriber {
         }
         let (client, next) = (self.client()?, self.cursor.get(partition).unwrap_or_default());
         let has_no_timeout = self.back.take() == Some(partition) || self.only.is_some();
-        let Self { shared, topic, read_bytes, .. } = self;
+        let Self { shared, topic, key, read_bytes, .. } = self;
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
-        let reading = read(&shared.read_bytes, &client, topic, partition, next, size, read_bytes);
+        let (budget, isolation, bytes) = (&shared.read_bytes, key.isolation, READ_BYTES);
+        let fetch = Fetch { budget, client: &client, topic, partition, from: next, isolation, bytes, timeout: None };
+        let reading = read(fetch, size, read_bytes);
         let found =
             if has_no_timeout { Some(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await.ok() };
         self.behind.pop_front();

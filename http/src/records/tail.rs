@@ -12,7 +12,7 @@ use std::{
 
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
-use quorate::{Client, Consumer, LoginName, PartitionIndex, Position, RawBatches, TopicId, TopicName};
+use quorate::{Client, Consumer, Isolation, LoginName, PartitionIndex, Position, RawBatches, TopicId, TopicName};
 use tokio::{
     sync::{
         OnceCell,
@@ -52,13 +52,19 @@ pub(super) struct Key {
     is_encrypted: bool,
     topic: TopicId,
     partition: Option<PartitionIndex>,
+    pub(super) isolation: Isolation,
 }
 
 impl Key {
-    pub(super) fn new(caller: &Caller, topic: TopicId, partition: Option<PartitionIndex>) -> Self {
+    pub(super) fn new(
+        caller: &Caller,
+        topic: TopicId,
+        partition: Option<PartitionIndex>,
+        isolation: Isolation,
+    ) -> Self {
         let Caller { login, visitor, .. } = caller;
         let certified_at = visitor.certified.is_some().then(|| visitor.from.ip());
-        Self { login: login.clone(), certified_at, is_encrypted: visitor.is_encrypted, topic, partition }
+        Self { login: login.clone(), certified_at, is_encrypted: visitor.is_encrypted, topic, partition, isolation }
     }
 }
 
@@ -80,7 +86,7 @@ impl Tails {
     ) -> Result<Feed, Problem> {
         for _ in 0..2 {
             let reader = self.reader(key);
-            let sender = reader.get_or_try_init(|| start(bytes, client, topic, key.partition)).await?;
+            let sender = reader.get_or_try_init(|| start(bytes, client, topic, key)).await?;
             if let Some(sender) = sender.upgrade() {
                 return Ok(sender.subscribe());
             }
@@ -104,9 +110,9 @@ async fn start(
     bytes: &ReadersBudget,
     client: &Client,
     topic: &TopicName,
-    partition: Option<PartitionIndex>,
+    key: &Key,
 ) -> Result<WeakSender<Arc<Lines>>, Problem> {
-    let (consumer, left_out) = consumer(client, topic, partition).await?;
+    let (consumer, left_out) = consumer(client, topic, key).await?;
     let sender = broadcast::Sender::new(PARTS_BEHIND_MAX);
     let weak = sender.downgrade();
     let handing_out = broadcast_records(consumer, topic.to_string(), bytes.clone(), sender);
@@ -122,13 +128,9 @@ async fn start(
 }
 
 /// A consumer at the end of the partitions, and those that it leaves out because they have no leader.
-async fn consumer(
-    client: &Client,
-    topic: &TopicName,
-    only: Option<PartitionIndex>,
-) -> Result<(Consumer, Option<LeftOut>), Problem> {
-    let builder = || client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES);
-    if let Some(partition) = only {
+async fn consumer(client: &Client, topic: &TopicName, key: &Key) -> Result<(Consumer, Option<LeftOut>), Problem> {
+    let builder = || client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES).isolation(key.isolation);
+    if let Some(partition) = key.partition {
         return Ok((builder().partitions(vec![partition]).build().await?, None));
     }
     if let Ok(consumer) = timeout(outage::PARTITION_TIMEOUT, builder().build()).await {
@@ -152,7 +154,7 @@ async fn broadcast_records(
     bytes: ReadersBudget,
     subscribers: broadcast::Sender<Arc<Lines>>,
 ) {
-    let mut heard = Instant::now();
+    let (mut heard, mut covered) = (Instant::now(), HashMap::new());
     loop {
         if subscribers.receiver_count() > 0 {
             heard = Instant::now();
@@ -172,7 +174,9 @@ async fn broadcast_records(
             }
         };
         for raw in polled {
-            for lines in parts(&bytes, &topic, raw).await {
+            let from = covered.get(&raw.partition).copied();
+            for lines in parts(&bytes, &topic, raw, from).await {
+                covered.insert(lines.partition, lines.next_offset());
                 // There may be no subscribers left.
                 drop(subscribers.send(Arc::new(lines)));
             }
@@ -182,17 +186,22 @@ async fn broadcast_records(
 
 /// Encodes the records. Those that exceed the size limit or the free memory, or cannot be decoded, are marked as
 /// missing. Each subscriber then reads them itself.
-async fn parts(budget: &ReadersBudget, topic: &str, raw: RawBatches) -> Vec<Lines> {
+///
+/// The parts begin at `from`, where the previous ones ended. Otherwise each subscriber would have to read across the
+/// gap that every transaction leaves.
+async fn parts(budget: &ReadersBudget, topic: &str, raw: RawBatches, from: Option<u64>) -> Vec<Lines> {
     let RawBatches { partition, batches, next_offset } = raw;
     let encoded = async {
         let claim = budget.claim(batches.len()).await.ok()?;
         let encoder = Encoder::new(topic.to_owned(), partition, TEXT_BYTES_MAX, usize::MAX);
         let decoded = decode(budget, claim, batches, 0, encoder).await.ok()?;
         // The memory of a large line covers only one subscriber.
-        decoded.sink.finish(decoded.claim).filter(|lines| !lines.is_large())
+        Some((decoded.sink.finish(decoded.claim).filter(|lines| !lines.is_large())?, decoded.is_complete))
     };
-    let mut parts = encoded.await.map_or_else(Vec::new, |lines| lines.split(PART_BYTES));
-    if parts.last().map(Lines::next_offset) != Some(next_offset) {
+    let Some((mut lines, is_complete)) = encoded.await else { return vec![Lines::missing(partition, next_offset)] };
+    lines.first = lines.first.min(from.unwrap_or(u64::MAX));
+    let mut parts = lines.split(PART_BYTES);
+    if !is_complete && parts.last().map(Lines::next_offset) != Some(next_offset) {
         parts.push(Lines::missing(partition, next_offset));
     }
     parts

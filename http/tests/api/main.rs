@@ -19,4 +19,5 @@ mod records;
 mod sockets;
 mod support;
 mod topic_options;
+mod transactions;
 mod unreadable;

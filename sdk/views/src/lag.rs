@@ -1,5 +1,5 @@
 //! The lag of consumer groups, from the offsets that nodes have reported. It needs no request per partition, so lists
-//! of groups use it.
+//! of groups use it. Nodes do not report the last stable offset, so the records of open transactions count.
 
 use std::{collections::HashMap, ops::Range};
 

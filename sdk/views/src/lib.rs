@@ -3,7 +3,7 @@
 //! The views are pure functions of SDK responses; the CLI and the console render them as text or HTML. Applications
 //! read these fields, so field names must not change.
 //!
-//! Only the functions that reset a consumer group or find the last records of a topic send requests.
+//! Only the functions that reset a consumer group, find the last records of a topic or look up transactions send requests.
 
 mod cluster;
 mod compaction;
@@ -23,6 +23,7 @@ mod suggestion;
 mod tasks;
 mod topic;
 mod topic_options;
+mod transactions;
 
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ pub use misread::Misread;
 pub use newest::{NewestError, Stamps, last_records, newest_records};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use record::RecordView;
-pub use record_parser::{RecordJsonError, parse_record};
+pub use record_parser::{RecordJsonError, parse_addressed_record, parse_record};
 pub use recovery::{OutlookView, RecoverView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
@@ -49,6 +50,9 @@ pub use topic::{
     AlteredView, CreatedView, PartitionView, RecoveryView, TopicDeletedView, TopicSummaryView, TopicView, TrimmedView,
 };
 pub use topic_options::{OptionView, size_limit_warning};
+pub use transactions::{
+    OpenTransactionView, ParticipantView, TransactionView, open_transactions, participants, readable_offset,
+};
 
 /// Formats a number with a noun: `1 record`, `2 records`.
 #[must_use]

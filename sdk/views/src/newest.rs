@@ -11,6 +11,8 @@ use std::{
 use futures::{StreamExt, stream};
 use quorate::{Client, PartitionIndex, TopicInfo};
 
+use crate::transactions::may_have_transactions;
+
 /// The factor by which the search widens its steps.
 const GROWTH: u64 = 16;
 /// The maximum number of concurrent requests for the state of compaction.
@@ -35,7 +37,8 @@ pub enum NewestError<E> {
 /// Returns the offset in each partition at which the `count` newest records of all partitions start. Records of
 /// different partitions are compared by timestamp. Within a partition, offset order applies regardless of timestamps.
 ///
-/// `retained` has the offsets that each partition holds. `read` reads a partition as [`last_records`] describes.
+/// `retained` has the offsets that each partition holds. `read` reads a partition as [`last_records`] describes. If the
+/// last `counted_max` records have no gaps, earlier ones are assumed to have none from transactions either.
 ///
 /// # Errors
 /// See [`NewestError`].
@@ -51,14 +54,25 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
     let tail = |partition, offsets, count| last_records(offsets, count, move |part| read(partition, part));
     let times = |stamps: &Stamps| stamps.iter().map(|(_, time)| *time).collect::<Vec<_>>();
     let is_all = retained.iter().map(|(_, offsets)| offsets.end.saturating_sub(offsets.start)).sum::<u64>() <= count;
-    if is_all || !may_have_gaps(client, topic, &retained, count).await {
-        let read = |partition, offsets| async move { Ok(times(&tail(partition, offsets, count).await?)) };
-        return newest_offsets(retained, count, compared_max, read).await;
+    let without_gaps = || {
+        let read = move |partition, offsets| async move { Ok(times(&tail(partition, offsets, count).await?)) };
+        newest_offsets(retained.clone(), count, compared_max, read)
+    };
+    let mut has_gaps = !is_all && may_be_compacted(client, topic, &retained, count).await;
+    // Only a read shows the gaps that transactions have left.
+    if is_all || !(has_gaps || may_have_transactions(client).await) {
+        return without_gaps().await;
     }
     let (mut tails, mut allowed) = (BTreeMap::new(), counted_max);
-    for (partition, offsets) in retained {
+    for (partition, offsets) in retained.clone() {
         let stamps = tail(partition, offsets.clone(), count.min(allowed + 1)).await.map_err(NewestError::Read)?;
-        allowed = allowed.checked_sub(stamps.len() as u64).ok_or(NewestError::TooManyWithGaps)?;
+        has_gaps |= stamps.front().map_or(offsets.start, |stamp| stamp.0) + (stamps.len() as u64) < offsets.end;
+        allowed = match allowed.checked_sub(stamps.len() as u64) {
+            Some(allowed) => allowed,
+            None if has_gaps => return Err(NewestError::TooManyWithGaps),
+            // The limit must not apply to topics without transactions.
+            None => return without_gaps().await,
+        };
         tails.insert(partition, (stamps, offsets.end));
     }
     // The records are selected by their indexes, which have no gaps.
@@ -74,7 +88,7 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
 
 /// Returns false if compaction has not reached the last `count` offsets of any of these partitions. The topic's policy
 /// does not tell, because gaps remain after it has changed.
-async fn may_have_gaps(client: &Client, topic: &TopicInfo, retained: &Retained, count: u64) -> bool {
+async fn may_be_compacted(client: &Client, topic: &TopicInfo, retained: &Retained, count: u64) -> bool {
     let each = stream::iter(retained.clone()).map(|(partition, offsets)| async move {
         let first = offsets.end.saturating_sub(count).max(offsets.start);
         match client.partition_compaction(topic, partition).await {

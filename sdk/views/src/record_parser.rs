@@ -1,6 +1,6 @@
 //! Parses the JSON form of a record, as [`RecordView`](crate::RecordView) writes it.
 
-use std::{borrow::Cow, fmt};
+use std::{borrow::Cow, fmt, marker::PhantomData};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use quorate::{Header, PartitionIndex, ProducerRecord, Record};
 use quorate_cluster_config::visible;
 use serde::{
     Deserialize, Deserializer,
-    de::{Error, IgnoredAny, MapAccess, Visitor},
+    de::{DeserializeOwned, Error, IgnoredAny, MapAccess, Visitor},
 };
 
 use crate::{Misread, unknown_name};
@@ -32,7 +32,19 @@ pub struct RecordJsonError {
 /// # Errors
 /// See [`RecordJsonError`].
 pub fn parse_record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, RecordJsonError> {
-    let object: Object<'_> = serde_json::from_slice(line).map_err(|error| {
+    parse::<IgnoredAny>(line, now_ms).map(|(_, record)| record)
+}
+
+/// Like [`parse_record`], but also returns the field `topic`.
+///
+/// # Errors
+/// See [`RecordJsonError`].
+pub fn parse_addressed_record(line: &Bytes, now_ms: i64) -> Result<(Option<String>, ProducerRecord), RecordJsonError> {
+    parse(line, now_ms)
+}
+
+fn parse<T: DeserializeOwned>(line: &Bytes, now_ms: i64) -> Result<(Option<T>, ProducerRecord), RecordJsonError> {
+    let mut object: Object<'_, T> = serde_json::from_slice(line).map_err(|error| {
         let misread = Misread::of(line, false).or_else(|| Misread::of(line, true));
         if let Some((format, Some(filter))) = misread.map(Misread::conversion) {
             let reason = format!(
@@ -44,23 +56,25 @@ pub fn parse_record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, RecordJ
         let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason).to_owned();
         RecordJsonError { reason, column: Some(error.column()), is_syntax: !error.is_data() }
     })?;
-    object.finish(line, now_ms).map_err(|reason| RecordJsonError { reason, column: None, is_syntax: false })
+    let topic = object.topic.take();
+    let record = object.finish(line, now_ms);
+    Ok((topic, record.map_err(|reason| RecordJsonError { reason, column: None, is_syntax: false })?))
 }
 
 /// Returns true if the line is a record with a partition or a timestamp, which users' own JSON rarely is.
 pub(crate) fn is_dumped_record(line: &[u8]) -> bool {
-    let object = serde_json::from_slice::<Object<'_>>(line);
+    let object = serde_json::from_slice::<Object<'_, IgnoredAny>>(line);
     object.is_ok_and(|object| object.value.is_some() && (object.partition.is_some() || object.timestamp_ms.is_some()))
 }
 
 /// A parsed JSON object that borrows text from the line where possible.
-#[derive(Default)]
-struct Object<'a> {
+struct Object<'a, T> {
     key: Option<Content<'a>>,
     value: Option<Content<'a>>,
     headers: Vec<OneHeader<'a>>,
     timestamp_ms: Option<i64>,
     partition: Option<PartitionIndex>,
+    topic: Option<T>,
 }
 
 /// A key or a value as it is written.
@@ -75,7 +89,7 @@ struct OneHeader<'a> {
     value: Content<'a>,
 }
 
-impl Object<'_> {
+impl<T> Object<'_, T> {
     fn finish(self, line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String> {
         let Some(value) = self.value else {
             return Err("the record has no value: use \"value\":null for a null value".to_owned());
@@ -150,18 +164,25 @@ fn content<'de, M: MapAccess<'de>>(
     Ok(())
 }
 
-impl<'de> Deserialize<'de> for Object<'de> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<'de, T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Reader;
-        impl<'de> Visitor<'de> for Reader {
-            type Value = Object<'de>;
+        struct Reader<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Reader<T> {
+            type Value = Object<'de, T>;
 
             fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
                 formatter.write_str("a JSON object")
             }
 
-            fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<Object<'de>, M::Error> {
-                let mut read = Object::default();
+            fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<Object<'de, T>, M::Error> {
+                let mut read = Object {
+                    key: None,
+                    value: None,
+                    headers: Vec::new(),
+                    timestamp_ms: None,
+                    partition: None,
+                    topic: None,
+                };
                 while let Some(Text(name)) = object.next_key()? {
                     match &*name {
                         "key" => content(&mut object, &mut read.key, false)?,
@@ -171,15 +192,16 @@ impl<'de> Deserialize<'de> for Object<'de> {
                         "headers" => read.headers = object.next_value()?,
                         "timestamp_ms" => read.timestamp_ms = object.next_value()?,
                         "partition" => read.partition = object.next_value()?,
-                        // The offset and topic are determined by the append.
-                        "offset" | "topic" => _ = object.next_value::<IgnoredAny>()?,
+                        "topic" => read.topic = object.next_value()?,
+                        // The offset is determined by the append.
+                        "offset" => _ = object.next_value::<IgnoredAny>()?,
                         other => return Err(M::Error::custom(unknown_name("field", other, &FIELDS))),
                     }
                 }
                 Ok(read)
             }
         }
-        deserializer.deserialize_map(Reader)
+        deserializer.deserialize_map(Reader(PhantomData))
     }
 }
 

@@ -41,7 +41,8 @@ pub enum Verdict {
         node: u64,
         /// The end offset of the replica. Records from this offset on, which only the missing replicas had, are lost.
         log_end_offset: u64,
-        /// Records from this offset on remain in the partition, although they may never have been acknowledged.
+        /// The last stable offset of the replica. Later records remain in the partition, although they may never have been
+        /// acknowledged. Those of transactions without an outcome in this replica may be aborted.
         high_watermark: u64,
         /// True if the log of the replica is damaged.
         damaged: bool,
@@ -63,7 +64,7 @@ pub struct SurvivorView {
     pub node: u64,
     /// The end offset of the replica.
     pub log_end_offset: u64,
-    /// Records from this offset on may never have been acknowledged.
+    /// The last stable offset of the replica. Later records may never have been acknowledged, or belong to open transactions.
     pub high_watermark: u64,
     /// True if the log of the replica is damaged.
     pub damaged: bool,

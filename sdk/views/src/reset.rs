@@ -31,14 +31,15 @@ pub enum ResetError<E> {
         offset: u64,
         /// The first retained offset of the partition.
         first: u64,
-        /// The end offset of the partition.
+        /// The last stable offset of the partition.
         end: u64,
     },
 }
 
 /// Resolves a position in each partition to an offset, and returns the offsets in the order of `positions`.
 ///
-/// `lookup` is [`Client::offset_by`] for the topic, with the caller's timeout and error type.
+/// `lookup` is [`readable_offset`](crate::readable_offset) for committed records, with the caller's timeout and error type.
+/// So a reset to the end skips no record of an open transaction.
 ///
 /// # Errors
 /// Returns the error of the first partition whose lookup fails or whose explicit offset is out of range.

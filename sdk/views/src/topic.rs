@@ -70,7 +70,7 @@ pub struct PartitionView {
     pub leader: Option<u64>,
     /// The leader epoch. It only increases, and approximates the number of leader changes.
     pub leader_epoch: u64,
-    /// The first uncommitted offset, which is the end of the partition for consumers.
+    /// The first uncommitted offset, which is the end of the partition for consumers unless a transaction is open.
     pub high_watermark: u64,
     /// The replicas of the partition.
     pub replicas: Vec<ReplicaView>,
@@ -89,7 +89,8 @@ pub struct RecoveryView {
     pub node: u64,
     /// The end offset of the surviving replica. Later records were lost.
     pub log_end_offset: u64,
-    /// Records from this offset on may never have been acknowledged.
+    /// The last stable offset of the surviving replica. Later records may never have been acknowledged, or belonged to
+    /// open transactions.
     pub high_watermark: u64,
     /// The nodes whose replicas were declared lost.
     pub lost_nodes: Vec<u64>,

@@ -1,9 +1,9 @@
-//! The offsets at which `consume` stops: the high watermarks at startup, or the position of `--until`.
+//! The offsets at which `consume` stops: the ends of the partitions at startup, or the position of `--until`.
 
 use std::time::SystemTime;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, ConsumedRecord, OffsetQuery, Position, TimeKind, TopicInfo};
+use quorate::{Client, ConsumedRecord, Isolation, OffsetQuery, Position, TimeKind, TopicInfo};
 
 use super::range::{From, PARTITIONS_ASKED_MAX, Range};
 use crate::context::Context;
@@ -15,6 +15,7 @@ pub(super) struct Ends<'a> {
     client: &'a Client,
     topic: &'a TopicInfo,
     by: TimeKind,
+    pub(super) isolation: Isolation,
     /// The `end` of each range is the first offset that is not printed.
     pub(super) ranges: Vec<Range>,
     /// A time in the future. Its offsets can be looked up only once it has passed.
@@ -23,8 +24,14 @@ pub(super) struct Ends<'a> {
 
 impl<'a> Ends<'a> {
     /// Starts with the ends of `ranges`.
-    pub(super) fn new(client: &'a Client, topic: &'a TopicInfo, by: TimeKind, ranges: Vec<Range>) -> Self {
-        Self { client, topic, by, ranges, awaited_ms: None }
+    pub(super) fn new(
+        client: &'a Client,
+        topic: &'a TopicInfo,
+        by: TimeKind,
+        isolation: Isolation,
+        ranges: Vec<Range>,
+    ) -> Self {
+        Self { client, topic, by, isolation, ranges, awaited_ms: None }
     }
 
     /// Moves the ends to a position. Only with `follow` can they lie beyond the existing records.
@@ -60,9 +67,9 @@ impl<'a> Ends<'a> {
     }
 
     async fn lower_to(&mut self, until: From) -> Result<(), Failure> {
-        let Self { client, topic, by, .. } = *self;
+        let Self { client, topic, by, isolation, .. } = *self;
         let partitions: Vec<u32> = self.ranges.iter().map(|range| range.partition).collect();
-        let positions = until.positions(client, topic, &partitions).await?;
+        let positions = until.positions(client, topic, &partitions, isolation).await?;
         let offsets = stream::iter(positions).map(|(partition, position)| async move {
             match position {
                 Position::First => Ok(0),

@@ -38,7 +38,7 @@ impl GroupRead<'_> {
         client: &Client,
         writer: &mut RecordWriter,
     ) -> Result<(), Failure> {
-        let builder = client.group_consumer(self.group, [self.topic.name.clone()]);
+        let builder = client.group_consumer(self.group, [self.topic.name.clone()]).isolation(self.ends.isolation);
         let builder =
             builder.from(self.from.into()).seek_by(self.by).serve_from(self.serve_from).commit_mode(CommitMode::Manual);
         let mut member = context.within("joining the group", builder.build()).await?;

@@ -9,7 +9,7 @@ mod writer;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use quorate::{ConsumedRecord, Consumer, Name, ServeFrom, TimeKind};
+use quorate::{ConsumedRecord, Consumer, Isolation, Name, ServeFrom, TimeKind};
 
 use self::ends::Ends;
 use self::group::GroupRead;
@@ -35,7 +35,7 @@ to each partition.
 --until takes the same positions as --from, and stops before the record at that position. If it lies beyond the \
 existing records, consume stops after them or, with --follow, waits until it is reached.
 
-Without --count or --follow, consume stops at the high watermarks it saw at startup. --count stops after that many \
+Without --count or --follow, consume stops at the ends it saw at startup. --count stops after that many \
 records, and waits if there are fewer. --follow waits for new records until Ctrl-C, and includes partitions added \
 later unless --partition is given. --timeout limits how long a partition may be without a leader.
 
@@ -50,6 +50,9 @@ value_base64. Without --format, only values are printed, one per line.
 
 In a compacted topic, offsets have gaps, and a read from an offset in a gap starts at the next record. A tombstone is a \
 record without a value: `json` prints null, `csv` an empty cell without quotes, and %v the text of --null.
+
+Records of transactions are printed once they are committed, and aborted ones never. A partition therefore ends \
+at the first record of its oldest open transaction. Transactions leave gaps in the offsets.
 
 `csv` prints a header row and one row per record, for spreadsheets; import it as UTF-8, with the comma as the only \
 separator. Text that would start a formula gets a leading ', and control characters and invalid UTF-8 are escaped. For \
@@ -83,6 +86,9 @@ pub(crate) struct ConsumeArgs {
     /// Read from followers rather than leaders; they may lag slightly
     #[arg(long)]
     any_replica: bool,
+    /// Also print the records of open and aborted transactions
+    #[arg(long)]
+    uncommitted: bool,
     /// Stop after this many records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -111,7 +117,8 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     let topic = &args.topic.topic;
     let info = context.within("fetching the topic", client.topic(topic)).await?;
     let partitions = range::partitions(&info, &args.partition)?;
-    let ranges = range::ranges(&client, topic, &partitions);
+    let isolation = if args.uncommitted { Isolation::Uncommitted } else { Isolation::Committed };
+    let ranges = range::ranges(&client, &info, &partitions, isolation);
     let ranges = context.within("fetching the offsets", ranges).await?;
     range::check(topic, &ranges, args.from)?;
     if let (From::AtTime(ms), TimeKind::Arrival) = (args.from, by)
@@ -119,7 +126,10 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     {
         warn(&format!("{ahead}: no existing records will be read"));
     }
-    let mut ends = Ends::new(&client, &info, by, ranges);
+    if let Some(held_back) = range::held_back(topic, &ranges).filter(|_| !args.follow && args.count.is_none()) {
+        warn(&held_back);
+    }
+    let mut ends = Ends::new(&client, &info, by, isolation, ranges);
     if let Some(until) = args.until {
         context.within("fetching the offsets", ends.move_to(until, args.follow)).await?;
     }
@@ -140,15 +150,16 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
         };
         return read.run(context, &client, &mut writer).await;
     }
-    let mut builder = client.consumer(topic).from(args.from.into()).seek_by(by).serve_from(serve_from);
+    let mut builder =
+        client.consumer(topic).from(args.from.into()).seek_by(by).serve_from(serve_from).isolation(isolation);
     // With --count or --follow, also read partitions that are added later, unless --partition selects some.
     if !waits || !args.partition.is_empty() {
         builder = builder.partitions(partitions.clone());
     }
     let mut consumer = context.within("setting up the consumer", builder.build()).await?;
     if let From::Newest(_) = args.from {
-        let starts = context.within("finding the last records", args.from.positions(&client, &info, &partitions));
-        for (partition, start) in starts.await? {
+        let starts = args.from.positions(&client, &info, &partitions, isolation);
+        for (partition, start) in context.within("finding the last records", starts).await? {
             consumer.seek(partition, start).await?;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use quorate::{Client, DecodeLimits, ReadStep, RecordReader, TopicInfo};
+use quorate::{Client, DecodeLimits, Isolation, ReadStep, RecordReader, TopicInfo};
 use quorate_views::{NewestError, ResetOffsets, Stamps, newest_records};
 
 use super::range::ranges;
@@ -21,10 +21,11 @@ pub(super) async fn find(
     topic: &TopicInfo,
     partitions: &[u32],
     count: u64,
+    isolation: Isolation,
 ) -> Result<ResetOffsets, Failure> {
-    let ranges = ranges(client, &topic.name, partitions).await?;
+    let ranges = ranges(client, topic, partitions, isolation).await?;
     let retained = ranges.iter().map(|range| (range.partition, range.start..range.end)).collect();
-    let read = |partition, offsets| read(client, topic, partition, offsets, count.min(COUNTED_MAX + 1));
+    let read = |partition, offsets| read(client, topic, partition, offsets, count.min(COUNTED_MAX + 1), isolation);
     let found = newest_records(client, topic, retained, count, (COMPARED_MAX, COUNTED_MAX), read).await;
     found.map_err(|error| match error {
         NewestError::Read(failure) => failure,
@@ -33,7 +34,7 @@ pub(super) async fn find(
              select one with --partition"
         )),
         NewestError::TooManyWithGaps => Failure::message(format!(
-            "cannot count the last {count} records of a compacted topic, request fewer or use an offset or a time"
+            "cannot count the last {count} records of a compacted or transactional topic, request fewer or use an offset or a time"
         )),
     })
 }
@@ -45,8 +46,9 @@ async fn read(
     partition: u32,
     Range { start, end }: Range<u64>,
     count: u64,
+    isolation: Isolation,
 ) -> Result<(Stamps, u64), Failure> {
-    let raw = client.read_raw(topic, partition, start, READ_BYTES).await?.raw;
+    let raw = client.read_raw_isolated(topic, partition, start, READ_BYTES, isolation).await?.raw;
     let mut reader = RecordReader::new(raw.batches, start, DecodeLimits::of_readers());
     let (mut found, mut next) = (Stamps::new(), None);
     while next.is_none_or(|next| next < end) {

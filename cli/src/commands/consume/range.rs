@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, OffsetQuery, Position, TopicInfo};
+use quorate::{Client, Isolation, OffsetQuery, Position, TopicInfo};
 use quorate_cluster_config::TopicName;
 
 use super::newest;
@@ -57,11 +57,12 @@ impl From {
         client: &Client,
         topic: &TopicInfo,
         partitions: &[u32],
+        isolation: Isolation,
     ) -> Result<Vec<(u32, Position)>, Failure> {
         let Self::Newest(count) = self else {
             return Ok(partitions.iter().map(|&partition| (partition, self.into())).collect());
         };
-        let offsets = newest::find(client, topic, partitions, count).await?;
+        let offsets = newest::find(client, topic, partitions, count, isolation).await?;
         Ok(offsets.into_iter().map(|(partition, offset)| (partition, Position::Offset(offset))).collect())
     }
 }
@@ -84,8 +85,9 @@ pub(super) struct Range {
     pub(super) partition: u32,
     /// The first retained offset.
     pub(super) start: u64,
-    /// The high watermark.
+    /// The end for this reader: the last stable offset, unless it reads uncommitted records.
     pub(super) end: u64,
+    pub(super) high_watermark: u64,
 }
 
 /// The partitions in `asked`, sorted and without duplicates, or all partitions if it is empty.
@@ -106,12 +108,18 @@ pub(crate) fn partitions(info: &TopicInfo, asked: &[u32]) -> Result<Vec<u32>, Fa
     Ok(partitions)
 }
 
-/// Asks the leaders for the first offset and the high watermark of each partition.
-pub(super) async fn ranges(client: &Client, topic: &TopicName, partitions: &[u32]) -> Result<Vec<Range>, Failure> {
+/// Asks the leaders for the first offset and the end of each partition.
+pub(super) async fn ranges(
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: &[u32],
+    isolation: Isolation,
+) -> Result<Vec<Range>, Failure> {
     let ranges = partitions.iter().map(|&partition| async move {
-        let start = client.offset(topic, partition, OffsetQuery::First).await?;
-        let end = client.offset(topic, partition, OffsetQuery::Last).await?;
-        Ok(Range { partition, start, end })
+        let start = client.offset(&topic.name, partition, OffsetQuery::First).await?;
+        let ends = client.partition_transactions(&topic.name, partition).await?;
+        let end = if isolation == Isolation::Committed { ends.last_stable_offset } else { ends.end_offset };
+        Ok(Range { partition, start, end, high_watermark: ends.end_offset })
     });
     stream::iter(ranges).buffered(PARTITIONS_ASKED_MAX).try_collect().await
 }
@@ -120,10 +128,10 @@ pub(super) async fn ranges(client: &Client, topic: &TopicName, partitions: &[u32
 /// there.
 pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(), Failure> {
     let From::Offset(offset) = from else { return Ok(()) };
-    let Some(outside) = ranges.iter().find(|range| !(range.start..=range.end).contains(&offset)) else {
+    let Some(outside) = ranges.iter().find(|range| !(range.start..=range.high_watermark).contains(&offset)) else {
         return Ok(());
     };
-    let Range { partition, start, end } = outside;
+    let Range { partition, start, high_watermark: end, .. } = outside;
     let why = if offset > *end {
         format!("beyond its end offset {end}")
     } else {
@@ -133,6 +141,20 @@ pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(
         "cannot read partition {partition} of topic {topic} from offset {offset}, which is {why}, use --from first, \
          --from last or an offset between {start} and {end}"
     )))
+}
+
+/// Returns a note about the records that open transactions hold back, if there are any.
+pub(super) fn held_back(topic: &TopicName, ranges: &[Range]) -> Option<String> {
+    let mut held = ranges.iter().filter(|range| range.end < range.high_watermark);
+    let Range { partition, end, .. } = held.next()?;
+    let others = match held.count() {
+        0 => String::new(),
+        others => format!(" and {}", count(others as u64, "other partition")),
+    };
+    Some(format!(
+        "an open transaction holds back partition {partition} from offset {end}{others}, see `quorate topic describe \
+         {topic}` or add --uncommitted"
+    ))
 }
 
 /// Removes and returns the ranges that have no records left after the consumer's position.
@@ -145,7 +167,10 @@ pub(super) fn take_read(ranges: &mut Vec<Range>, position: impl Fn(u32) -> Optio
 mod tests {
     use super::*;
 
-    const RANGES: [Range; 2] = [Range { partition: 0, start: 10, end: 20 }, Range { partition: 1, start: 0, end: 15 }];
+    const RANGES: [Range; 2] = [
+        Range { partition: 0, start: 10, end: 20, high_watermark: 20 },
+        Range { partition: 1, start: 0, end: 15, high_watermark: 15 },
+    ];
 
     fn checked(from: From) -> Result<(), String> {
         let topic = TopicName::parse("orders").unwrap();

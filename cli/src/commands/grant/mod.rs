@@ -24,9 +24,15 @@ anonymous represents all unauthenticated clients.
 Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote patterns that contain *. In a group name, \
 \\* is a literal *.
 
+A producer of transactions also needs the permission `write transaction:ID` on its transactional id, which \
+--transaction adds. The ids that `quorate produce --atomic` and the HTTP API generate start with quorate-cli- and \
+quorate-http-.
+
 Examples:
   quorate grant anna read shop/orders --group billing
   quorate grant anna write 'shop/*'
+  quorate grant anna write 'shop/*' --transaction 'billing-*'
+  quorate grant anna write 'transaction:quorate-cli-*'
   quorate grant bob admin
   quorate grant revoke anna write 'shop/*'"
 )]
@@ -47,7 +53,7 @@ enum GrantCommand {
     Check(check::CheckArgs),
 }
 
-/// A user and permissions on topics, groups or the cluster, as separate arguments.
+/// A user and permissions on topics, groups, transactional ids or the cluster, as separate arguments.
 #[derive(Debug, Args)]
 struct PermissionArgs {
     /// The user; `grant check` also accepts a token
@@ -62,6 +68,9 @@ struct PermissionArgs {
     /// Apply the permission to this consumer group or prefix (such as 'bill*'), with or without topics
     #[arg(long, value_name = "GROUP", value_parser = NamePattern::parse_group)]
     group: Vec<NamePattern>,
+    /// Add the permission to write transactions with this transactional id or prefix (such as 'billing-*')
+    #[arg(long, value_name = "ID", value_parser = NamePattern::parse_group)]
+    transaction: Vec<NamePattern>,
 }
 
 #[derive(Debug, Args)]
@@ -120,13 +129,19 @@ impl PermissionArgs {
         let mut grants = Vec::new();
         match &self.topics {
             Some(topics) => grants.push(Grant::parse(&format!("{} {topics}", self.right)).map_err(wrong)?),
-            None if self.group.is_empty() => grants.push(Grant::parse(&self.right).map_err(wrong)?),
+            None if self.group.is_empty() && self.transaction.is_empty() => {
+                grants.push(Grant::parse(&self.right).map_err(wrong)?);
+            }
             None => {}
         }
+        if !self.transaction.is_empty() && !matches!(self.right.as_str(), "write" | "manage") {
+            return Err(Failure::Usage(format!("{} is not a valid transaction permission: use write", self.right)));
+        }
+        grants.extend(self.transaction.iter().cloned().map(Grant::transactions));
         let on_groups = match self.right.as_str() {
             "read" => GroupRight::Read,
             // An application that writes to topics uses its group to read other topics.
-            "write" if self.topics.is_some() => GroupRight::Read,
+            "write" if !grants.is_empty() => GroupRight::Read,
             "manage" => GroupRight::Manage,
             right if !self.group.is_empty() => {
                 return Err(Failure::Usage(format!("{right} is not a valid group permission: use read or manage")));
@@ -174,6 +189,9 @@ mod tests {
             (&["read", "group:billing"], &["read group:billing"]),
             (&["read shop/*"], &["read shop/*"]),
             (&["admin"], &["admin"]),
+            (&["write", "transaction:bill*"], &["write transaction:bill*"]),
+            (&["write", "--transaction", "a", "--group", "b"], &["write transaction:a", "read group:b"]),
+            (&["write", "shop/*", "--transaction", "bill*"], &["write shop/*", "write transaction:bill*"]),
         ] {
             assert_eq!(parse(words).unwrap(), rights, "{words:?}");
         }
@@ -181,6 +199,7 @@ mod tests {
             (&["read"][..], "requires a resource"),
             (&["admin", "--group", "billing"], "not a valid group permission"),
             (&["write", "--group", "billing"], "not a valid group permission"),
+            (&["read", "shop/*", "--transaction", "a"], "not a valid transaction permission"),
             (&["own", "shop/orders"], "is not a valid permission"),
             (&[], "required"),
         ] {

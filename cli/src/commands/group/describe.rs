@@ -19,7 +19,7 @@ const LAG_SHARE: f64 = 0.8;
 #[command(after_help = "\
 The lag of a partition is the number of records between the group's committed offset and the end of the partition; \
 BEHIND is the time since the first of these records arrived, regardless of its timestamp. Deleted records do not \
-count, except those that compaction has removed. A * marks a member that has not yet released a revoked partition.
+count, except those that compaction has removed. Aborted records and the ends of transactions count, too. A * marks a member that has not yet released a revoked partition.
 
 Examples:
   quorate group describe billing

@@ -3,9 +3,9 @@
 use std::time::SystemTime;
 
 use clap::Args;
-use quorate::{ErrorCode, TimeKind, TopicName};
+use quorate::{ErrorCode, Isolation, TimeKind, TopicName};
 use quorate_cluster_config::visible;
-use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset};
+use quorate_views::{ResetError, ResetView, apply_reset, committed_offsets, plan_reset, readable_offset};
 use serde::Serialize;
 
 use super::GroupArg;
@@ -75,8 +75,9 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     let info = context.within("fetching the topic", client.topic(&topic)).await?;
     let partitions = crate::commands::consume::partitions(&info, &partition)?;
     let plan = async |position: From| {
-        let positions = position.positions(&client, &info, &partitions).await?;
-        let planned = plan_reset(positions, |partition, query| client.offset_by(&topic, partition, query, by)).await;
+        let positions = position.positions(&client, &info, &partitions, Isolation::Committed).await?;
+        let lookup = |partition, query| readable_offset(&client, &info, partition, (query, by), Isolation::Committed);
+        let planned = plan_reset(positions, lookup).await;
         planned.map_err(|error| match error {
             ResetError::Lookup(error) => error.into(),
             ResetError::OutOfRange { partition, offset, first, end } => Failure::message(format!(

@@ -38,6 +38,10 @@ fn kind_name(kind: quorate_log_engine::FrameKind) -> &'static str {
         FrameKind::KeyedBatch => "keyed_batch",
         FrameKind::Survivors => "survivors",
         FrameKind::Compaction => "compaction",
+        FrameKind::TransactionalBatch => "transactional_batch",
+        FrameKind::KafkaTransactionalBatch => "kafka_transactional_batch",
+        FrameKind::Marker => "marker",
+        FrameKind::Aborts => "aborts",
     }
 }
 

@@ -1,10 +1,12 @@
 //! `quorate produce`
 
+mod atomic;
 mod input;
 mod json;
 mod line;
 mod meter;
 mod parser;
+mod records;
 mod tracker;
 
 use std::path::PathBuf;
@@ -14,19 +16,19 @@ use bytes::Bytes;
 use bytesize::ByteSize;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
-use quorate::{Client, Compression, Header, ProduceError, Producer, TopicName};
+use quorate::{Client, Compression, Header, ProduceError, Producer, Record, TopicName, TransactionalId};
 use serde::Serialize;
 
 use self::input::Input;
 use self::line::{LineParser, Seen};
 use self::meter::Meter;
 use self::parser::{InputFormat, Parser};
+use self::records::Records;
 use self::tracker::{Sender, Summary};
 use crate::args::{self, TopicArg};
 use crate::context::Context;
 use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
-use crate::lines::LineSplitter;
 use crate::output::{Format, View, count};
 use crate::{format, moment};
 
@@ -60,10 +62,16 @@ of records acknowledged before the first unacknowledged one. The first N lines o
 JSON object reports these numbers as records_in_order and records_unknown. --timeout is the delivery timeout of each \
 record.
 
+With --atomic, the whole input is one transaction: readers see all of its records or none. After an invalid line, \
+Ctrl-C or a failure, none is committed; only if the commit itself gets no response is the outcome unknown, and the \
+error says so. The end of the input commits, even if the command that wrote to the pipe has failed. Until then, readers \
+of the partitions wait. The user needs the permission `write transaction:ID`, such as `write transaction:quorate-cli-*`.
+
 Examples:
   echo hello | quorate produce orders
   quorate produce orders --file events.txt --key-separator : --compression zstd
   quorate produce orders --file events.tsv --key-separator '\\t'
+  quorate produce orders --file import.txt --atomic
   echo alice | quorate produce users --tombstone
   quorate consume orders --format json | quorate produce orders-copy --format json
   quorate produce orders --header source=import --header run=7 < orders.txt")]
@@ -103,6 +111,32 @@ pub(crate) struct ProduceArgs {
     /// How long a batch waits for more records
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "5ms")]
     linger: Duration,
+    /// Write the whole input as one transaction
+    #[arg(long)]
+    atomic: bool,
+    /// The id of the transaction; an unfinished one with this id is aborted [default: quorate-cli- and a random suffix]
+    #[arg(long, value_name = "ID", requires = "atomic")]
+    transactional_id: Option<TransactionalId>,
+    /// Abort the transaction if it is still open this long after its first record
+    #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1m", requires = "atomic")]
+    transaction_timeout: Duration,
+}
+
+impl ProduceArgs {
+    fn parser(&self) -> Parser {
+        let headers = self.header.clone();
+        match self.format.unwrap_or(InputFormat::Lines) {
+            InputFormat::Lines => Parser::Lines(LineParser {
+                separator: self.key_separator.clone(),
+                is_tombstone: self.tombstone,
+                crlf: self.crlf,
+                is_explicit: self.format.is_some() || self.raw || self.tombstone,
+                headers,
+                seen: Seen::default(),
+            }),
+            InputFormat::Json => Parser::Json { partition: self.partition, headers },
+        }
+    }
 }
 
 /// The bytes between key and value.
@@ -133,6 +167,8 @@ struct ProducedView {
     last_offsets: std::collections::BTreeMap<u32, u64>,
     records_in_order: u64,
     records_unknown: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transactional_id: Option<String>,
 }
 
 pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Failure> {
@@ -148,23 +184,14 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
         return Err(Failure::Usage(message.to_owned()));
     }
     let input = Input::open(args.file.as_deref(), args.raw)?;
+    if args.atomic {
+        return atomic::run(context, &args, input).await;
+    }
     let client = context.connect().await?;
     let producer = build(context, &client, &args).await?;
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
-    let ProduceArgs { topic: TopicArg { topic }, key_separator: separator, crlf, header: headers, .. } = args;
-    let is_explicit = args.format.is_some() || args.raw || args.tombstone;
-    let mut shape = match args.format.unwrap_or(InputFormat::Lines) {
-        InputFormat::Lines => Parser::Lines(LineParser {
-            separator,
-            is_tombstone: args.tombstone,
-            crlf,
-            is_explicit,
-            headers,
-            seen: Seen::default(),
-        }),
-        InputFormat::Json => Parser::Json { partition: args.partition, headers },
-    };
+    let mut records = Records::new(input, args.parser(), producer.record_bytes_max());
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {
@@ -174,7 +201,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
             interrupted.and(Err(Failure::message("interrupted")))
         }
         () = acknowledged.failed() => Ok(()),
-        fed = feed(input, &mut shape, &producer, &sender) => fed,
+        fed = feed(&mut records, &producer, &sender) => fed,
     };
     drop(sender);
     let context = context.renewed();
@@ -192,9 +219,9 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     let summary = acknowledged.summary();
     let ended = fed.and(delivered);
     if ended.is_ok() && summary.failure.is_none() {
-        shape.remarks().iter().for_each(|remark| warn(remark));
+        records.parser.remarks().iter().for_each(|remark| warn(remark));
     }
-    report(&context, &topic, (began, began_at), summary, ended)
+    report(&context, &args.topic.topic, (began, began_at), summary, ended)
 }
 
 /// After the first signal the command still waits for the outcome of the records; the second one ends that wait. A
@@ -220,54 +247,26 @@ async fn build(context: &Context, client: &Client, args: &ProduceArgs) -> Result
     context.within("setting up the producer", building).await
 }
 
-/// Sends every line of the input. Stops at the first one that cannot be sent.
-async fn feed(mut input: Input, shape: &mut Parser, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
-    let record_bytes_max = producer.record_bytes_max();
-    let mut lines = LineSplitter::new(shape.line_bytes_max(record_bytes_max));
-    while let Some(chunk) = input.next().await? {
-        lines.push(chunk);
-        while let Some(line) = lines.next_line().map_err(|refused| {
-            Failure::message(format!(
-                "line {} of {} exceeds the maximum record size of {record_bytes_max} bytes, split it or store a \
-                 reference",
-                refused.number,
-                input.name()
-            ))
-        })? {
-            send(line, shape, producer, sender, &lines, &input).await?;
-        }
+/// Sends every record of the input. Stops at the first one that cannot be sent.
+async fn feed(records: &mut Records, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
+    while let Some(parsed) = records.next().await? {
+        let Some(slot) = sender.slot().await else { break };
+        let (bytes, has_partition) = (payload_bytes(&parsed.record), parsed.partition.is_some());
+        // If this future is dropped, the record was not sent.
+        let delivery = producer.send(parsed).await.map_err(|error| match error {
+            ProduceError::UnknownPartition { .. } if has_partition => {
+                records.invalid(&format!("{error}, remove the partition field from the input or use --partition"))
+            }
+            error => records.rejected(error),
+        })?;
+        slot.track(delivery, bytes);
     }
-    match lines.finish() {
-        Some(line) => send(line, shape, producer, sender, &lines, &input).await,
-        None => Ok(()),
-    }
+    Ok(())
 }
 
-async fn send(
-    line: Bytes,
-    shape: &mut Parser,
-    producer: &Producer,
-    sender: &Sender,
-    lines: &LineSplitter,
-    input: &Input,
-) -> Result<(), Failure> {
-    let number = lines.lines();
-    let invalid = |why: String| Failure::message(format!("line {number} of {}: {why}", input.name()));
-    let parsed = shape.record(line).map_err(|why| invalid(format!("{why}, correct the line or omit --format json")))?;
-    let Some(parsed) = parsed else { return Ok(()) };
-    let Some(slot) = sender.slot().await else { return Ok(()) };
-    let record = &parsed.record;
-    let bytes = record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len);
-    let has_partition = parsed.partition.is_some();
-    // If this future is dropped, the record was not sent.
-    let delivery = producer.send(parsed).await.map_err(|error| match error {
-        ProduceError::UnknownPartition { .. } if has_partition => {
-            invalid(format!("{error}, remove the partition field from the input or use --partition"))
-        }
-        error => Failure::Line { number, input: input.name().to_owned(), source: Box::new(error) },
-    })?;
-    slot.track(delivery, bytes as u64);
-    Ok(())
+/// The size of a record's key and value.
+fn payload_bytes(record: &Record) -> u64 {
+    (record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len)) as u64
 }
 
 fn report(
@@ -290,6 +289,7 @@ fn report(
         last_offsets: summary.last_offsets,
         records_in_order: summary.records_in_order,
         records_unknown: summary.unknown,
+        transactional_id: None,
     };
     let shown = match context.format {
         Format::Json => context.show(&view),

@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use clap::Args;
 use quorate::{Client, TopicInfo};
-use quorate_views::{CompactionView, RecoveryView, ReplicaState, ReplicaView, TopicView};
+use quorate_views::{
+    CompactionView, OpenTransactionView, RecoveryView, ReplicaState, ReplicaView, TopicView, open_transactions,
+};
 use serde::Serialize;
 
 use super::options;
@@ -16,6 +18,8 @@ use crate::output::{Columns, View, count, fields, nodes, or_dash, time};
 
 /// The time to wait for the state of compaction if a partition is known to have no leader.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time to wait for the open transactions of the partitions.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -26,6 +30,9 @@ reported by the nodes, up to one second old. During writes, an in-sync replica m
 For a compacted topic, a second table has one line per partition: the offset below which each key occurs only once, \
 the size of the later, dirty records and their share of the partition, whether a compaction pass is due, overdue or \
 running, the end of the last pass, and the reason if a pass has failed.
+
+If transactions are open, another table lists them with the last stable offset of their partition, at which readers \
+of committed records stop.
 
 Examples:
   quorate topic describe orders
@@ -47,6 +54,9 @@ struct DescribedView {
     /// Present for a compacted topic. It lacks the partitions whose leader does not respond.
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<Vec<CompactionView>>,
+    /// It lacks the partitions whose leader does not respond.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    open_transactions: Vec<OpenTransactionView>,
     #[serde(skip)]
     has_retention: bool,
 }
@@ -57,6 +67,8 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
     let options = context.within("fetching the topic", client.topic_options(&info)).await?;
     let view = TopicView::with_options(&info, &options, args.all_configs);
     options::warn_of_size_limit(&info.name, view.warning.as_ref());
+    let timeout = TRANSACTIONS_TIMEOUT.min(context.timeout());
+    let open_transactions = open_transactions(&client, &info, &info.partitions, timeout).await;
     let mut compaction = None;
     if options.is_compacted() {
         // The rest of the description is needed most when partitions are unavailable.
@@ -64,7 +76,7 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
         compaction = Some(states.inspect_err(|failure| warn(&failure.to_string())).unwrap_or_default());
     }
     let (cleanup_policy, has_retention) = (options::policy(&options).to_owned(), options.has_retention());
-    context.show(&DescribedView { topic: view, cleanup_policy, compaction, has_retention })
+    context.show(&DescribedView { topic: view, cleanup_policy, compaction, open_transactions, has_retention })
 }
 
 async fn compaction_states(
@@ -108,6 +120,21 @@ fn compaction_table(views: &[CompactionView]) -> String {
         ]);
     }
     columns.text()
+}
+
+fn transaction_table(views: &[OpenTransactionView]) -> String {
+    let headers = ["PARTITION", "LAST STABLE OFFSET", "OPEN TRANSACTION", "FIRST OFFSET", "SINCE"];
+    let mut columns = Columns::new(&headers).right(&[0, 1, 3]);
+    for view in views {
+        columns.row([
+            view.partition.to_string(),
+            view.last_stable_offset.to_string(),
+            view.id.clone().unwrap_or_else(|| format!("(producer {})", view.producer_id)),
+            view.first_offset.to_string(),
+            time(view.started_at_ms),
+        ]);
+    }
+    if views.is_empty() { String::new() } else { columns.text() }
 }
 
 /// Returns the table of the options that are set, or of all options if the view has them.
@@ -209,7 +236,8 @@ impl View for DescribedView {
         }
         let recoveries: Vec<String> = topic.recoveries.iter().map(recovery).collect();
         let compaction = self.compaction.as_deref().map(compaction_table).unwrap_or_default();
-        let parts = [head, option_table(topic), columns.text(), compaction, recoveries.join("\n")];
+        let transactions = transaction_table(&self.open_transactions);
+        let parts = [head, option_table(topic), columns.text(), compaction, transactions, recoveries.join("\n")];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
     }
 }

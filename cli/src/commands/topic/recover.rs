@@ -21,7 +21,8 @@ Use this only for partitions that have permanently lost a majority of their repl
 still be started, start it instead. Without --accept-data-loss, the command is a dry run that shows the effect of a \
 recovery on each partition. With it, each partition without a majority is recovered from a single replica: the intact \
 one with the most records, or the one on the node given by --from. Records that existed only on the missing replicas \
-are lost, even if they were acknowledged, and records that were never acknowledged may remain in the partition. If \
+are lost, even if they were acknowledged, and records that were never acknowledged may remain in the partition. \
+Transactions whose outcome the replica lacks may be aborted there, even if they were committed elsewhere. If \
 missing replicas come back later, their files are kept on their nodes but never read. `quorate topic describe` shows \
 past recoveries.
 

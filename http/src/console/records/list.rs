@@ -102,7 +102,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
         @if let Search::Offset { offset, .. } = search {
             @if is_first_page && !is_one_place && is_removed(offset, &found) {
-                p.note { "The record at offset " (number(offset)) " was removed by compaction." }
+                p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the end of a transaction." }
             }
         }
         (troubles(&found.troubles))

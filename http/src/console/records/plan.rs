@@ -3,7 +3,10 @@
 use std::{ops::Range, time::Duration};
 
 use futures::{StreamExt, stream};
-use quorate::{Client, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo, partition_of_key};
+use quorate::{
+    Client, Isolation, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo, partition_of_key,
+};
+use quorate_views::readable_offset;
 
 use super::{
     cursor::Cursor,
@@ -205,7 +208,7 @@ async fn offsets_by(
         .await
 }
 
-/// Looks up an offset with a timeout, and converts errors to messages.
+/// Looks up an offset with a timeout, and converts errors to messages. The end is the last stable offset.
 pub(in crate::console) async fn offset_in_time(
     client: &Client,
     topic: &TopicInfo,
@@ -213,7 +216,8 @@ pub(in crate::console) async fn offset_in_time(
     query: OffsetQuery,
     by: TimeKind,
 ) -> Result<u64, String> {
-    match tokio::time::timeout(ANSWER_TIME, client.offset_by(&topic.name, partition, query, by)).await {
+    let lookup = readable_offset(client, topic, partition, (query, by), Isolation::Committed);
+    match tokio::time::timeout(ANSWER_TIME, lookup).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) if matches!((query, by), (OffsetQuery::AtTime { .. }, TimeKind::Timestamp)) => Err(format!(
             "no leader finished the lookup by timestamp within {ANSWER_TIME:?}: reload the page to continue it, or select the arrival time"

@@ -7,7 +7,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{Header, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName, limits::RECORD_BYTES_MAX};
+use quorate::{Header, Isolation, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName, limits::RECORD_BYTES_MAX};
 
 use super::{
     paths,
@@ -26,7 +26,7 @@ use crate::{
     },
     problem::Problem,
     proxy,
-    records::{FetchError, Lookup, last_before, lookup, removed, unreadable},
+    records::{FetchError, Lookup, held_back, last_before, lookup, removed, unreadable},
 };
 
 /// The maximum number of headers that are shown.
@@ -63,6 +63,9 @@ pub(super) async fn show(
                 return Ok(layout::go_to(&paths::record(&topic.name, partition, nearest)));
             }
             Lookup::End => {
+                if let Some(problem) = held_back(&caller.client, &topic, partition, offset).await {
+                    return Err(problem);
+                }
                 return Err(unknown_record(format!(
                     "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of topic {}",
                     topic.name
@@ -98,13 +101,20 @@ async fn find(
     partition: PartitionIndex,
     offset: u64,
 ) -> Result<Lookup, Problem> {
-    lookup(&shared.read_bytes, &caller.client, topic, partition, offset).await.map_err(|error| match error {
-        FetchError::Unreadable(found) => {
-            let next = found.offsets.end;
-            unreadable(&found, &format!("continue at offset {next}"), paths::record(&topic.name, partition, next), None)
+    lookup(&shared.read_bytes, &caller.client, topic, partition, offset, Isolation::Committed).await.map_err(|error| {
+        match error {
+            FetchError::Unreadable(found) => {
+                let next = found.offsets.end;
+                unreadable(
+                    &found,
+                    &format!("continue at offset {next}"),
+                    paths::record(&topic.name, partition, next),
+                    None,
+                )
+            }
+            FetchError::Client(error) => error.into(),
+            FetchError::Problem(problem) => problem,
         }
-        FetchError::Client(error) => error.into(),
-        FetchError::Problem(problem) => problem,
     })
 }
 
@@ -119,7 +129,9 @@ async fn previous(
     let start = caller.client.offset(&topic.name, partition, OffsetQuery::First).await?;
     let found = last_before(&shared.read_bytes, &caller.client, topic, partition, start..offset).await?;
     found.ok_or_else(|| {
-        unknown_record(format!("partition {partition} has no earlier record: compaction has removed them"))
+        unknown_record(format!(
+            "partition {partition} has no earlier record: compaction has removed them, or they were aborted"
+        ))
     })
 }
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use quorate::{Client, Error, Record, TopicInfo, Unreadable};
+use quorate::{Client, Error, Isolation, Record, TopicInfo, Unreadable};
 
 use super::{
     cursor::Cursor,
@@ -144,7 +144,16 @@ impl Scan<'_> {
         while looked.at.end < block.end {
             let Self { budget, client, topic, walk, .. } = *self;
             let (from, bytes_before) = (looked.at.end, looked.bytes);
-            let fetch = Fetch { budget, client, topic, partition, from, bytes, timeout: Some(READ_TIME) };
+            let fetch = Fetch {
+                budget,
+                client,
+                topic,
+                partition,
+                from,
+                isolation: Isolation::Committed,
+                bytes,
+                timeout: Some(READ_TIME),
+            };
             let wanted = self.wanted.clone();
             let sink = BlockSink { looked: looked.clone(), partition, end: block.end, wanted, walk, bytes_before };
             match fetch.run(sink, bytes).await {
@@ -228,7 +237,7 @@ struct ScannedBlock {
     /// The timestamp of the last record in scan order.
     edge_ms: Option<i64>,
     record_count: u64,
-    /// The number of offsets whose records compaction has removed.
+    /// The number of offsets without a record.
     missing: u64,
     bytes: u64,
     /// The most records that one read has returned.

@@ -1,11 +1,14 @@
 //! The Partitions tab of a topic: leaders, replica placement and health, and trimming.
 
+use std::time::Duration;
+
 use axum::{
     extract::{Path, State},
     response::Response,
 };
 use maud::{Markup, html};
 use quorate::{OffsetQuery, PartitionIndex, PartitionInfo, ReplicaInfo, TopicInfo, TopicRight};
+use quorate_views::{OpenTransactionView, open_transactions};
 
 use super::{ReplicaHealth, Tab, address, compaction, named, state::reason};
 use crate::{
@@ -20,9 +23,15 @@ use crate::{
         pager::Part,
         permissions::Rights,
         snapshot::end,
+        text::text,
     },
     problem::Problem,
 };
+
+/// The time to wait for the open transactions of the partitions.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of open transactions that are shown.
+const TRANSACTIONS_SHOWN_MAX: usize = 100;
 
 pub(in crate::console) async fn show(
     State(shared): State<Shared>,
@@ -41,11 +50,14 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
     let compaction = compaction::section(caller, &topic, part, may_manage).await?;
+    let mut open = open_transactions(&caller.client, &topic, part.rows(&topic.partitions), TRANSACTIONS_TIMEOUT).await;
+    open.sort_by_key(|view| view.started_at_ms);
     let content = html! {
         div #partitions data-live {
             (chart("Records written per second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
             (table(&topic, part.rows(&topic.partitions), may_manage))
             (part.links(|from| format!("{}/partitions?from={from}", address(&topic.name))))
+            (transactions(&open))
             (recoveries(&topic))
         }
         (compaction)
@@ -109,6 +121,28 @@ fn replicas(partition: &PartitionInfo) -> Markup {
         @for replica in &partition.replicas {
             @if let Some(reason) = reason(ReplicaHealth::of(partition, replica)) {
                 div.muted { "Node " (replica.node) ": " (reason) }
+            }
+        }
+    }
+}
+
+fn transactions(open: &[OpenTransactionView]) -> Markup {
+    html! {
+        @if !open.is_empty() {
+            section {
+                h2 { "Open transactions" }
+                ul {
+                    @for view in open.iter().take(TRANSACTIONS_SHOWN_MAX) {
+                        li {
+                            @match &view.id {
+                                Some(id) => { "Transaction " (text(id)) },
+                                None => { "Producer " (view.producer_id) },
+                            }
+                            " holds back partition " (view.partition) " from offset " (number(view.first_offset))
+                            ", since " (when(view.started_at_ms)) "."
+                        }
+                    }
+                }
             }
         }
     }

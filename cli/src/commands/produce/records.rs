@@ -1,0 +1,60 @@
+//! Turns the input into records, line by line.
+
+use quorate::ProducerRecord;
+
+use super::input::Input;
+use super::parser::Parser;
+use crate::error::Failure;
+use crate::lines::LineSplitter;
+
+/// The records of an input.
+pub(super) struct Records {
+    input: Input,
+    lines: LineSplitter,
+    pub(super) parser: Parser,
+    record_bytes_max: usize,
+    is_ended: bool,
+}
+
+impl Records {
+    pub(super) fn new(input: Input, parser: Parser, record_bytes_max: usize) -> Self {
+        let lines = LineSplitter::new(parser.line_bytes_max(record_bytes_max));
+        Self { input, lines, parser, record_bytes_max, is_ended: false }
+    }
+
+    /// Returns the next record, or `None` at the end of the input.
+    pub(super) async fn next(&mut self) -> Result<Option<ProducerRecord>, Failure> {
+        while !self.is_ended {
+            let mut line = self.lines.next_line().map_err(|refused| {
+                Failure::message(format!(
+                    "line {} of {} exceeds the maximum record size of {} bytes, split it or store a reference",
+                    refused.number,
+                    self.input.name(),
+                    self.record_bytes_max
+                ))
+            })?;
+            if line.is_none() {
+                match self.input.next().await? {
+                    Some(chunk) => self.lines.push(chunk),
+                    None => (line, self.is_ended) = (self.lines.finish(), true),
+                }
+            }
+            match line.map_or(Ok(None), |line| self.parser.record(line)) {
+                Ok(None) => {}
+                Ok(record) => return Ok(record),
+                Err(why) => return Err(self.invalid(&format!("{why}, correct the line or omit --format json"))),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the failure for a mistake in the last line.
+    pub(super) fn invalid(&self, why: &str) -> Failure {
+        Failure::message(format!("line {} of {}: {why}", self.lines.lines(), self.input.name()))
+    }
+
+    /// Returns the failure for a last line that could not be sent.
+    pub(super) fn rejected(&self, error: quorate::ProduceError) -> Failure {
+        Failure::Line { number: self.lines.lines(), input: self.input.name().to_owned(), source: Box::new(error) }
+    }
+}
