@@ -5,14 +5,13 @@
 //! it is part of the protocol. Bounds are inclusive.
 
 mod http;
+mod transactions;
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-pub use http::{
-    HTTP_BYTES_IN_FLIGHT_BOUNDS, HTTP_BYTES_IN_FLIGHT_DEFAULT, HTTP_CONNECTIONS_BOUNDS, HTTP_CONNECTIONS_DEFAULT,
-    HTTP_IDLE_TIMEOUT_BOUNDS, HTTP_IDLE_TIMEOUT_DEFAULT,
-};
+pub use http::*;
+pub use transactions::*;
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;

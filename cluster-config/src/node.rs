@@ -347,6 +347,7 @@ impl NodeConfig {
             ("limits.client_connections", limits.client_connections.to_string()),
             ("limits.http_bytes_in_flight", size::format(limits.http_bytes_in_flight)),
             ("limits.http_connections", limits.http_connections.to_string()),
+            ("limits.transaction_timeout", duration::format(limits.transaction_timeout)),
             ("retention.check_interval", duration::format(retention.check_interval)),
             ("retention.producer_expiry", duration::format(retention.producer_expiry)),
             ("compaction.check_interval", duration::format(compaction.check_interval)),

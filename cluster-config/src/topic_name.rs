@@ -55,6 +55,18 @@ impl TopicName {
         Self { stream: Name::from_static(SYSTEM_STREAM), topic: Name::from_static("consumer-groups") }
     }
 
+    /// Returns the internal topic that stores the state of transactions.
+    #[must_use]
+    pub fn transactions() -> Self {
+        Self { stream: Name::from_static(SYSTEM_STREAM), topic: Name::from_static("transactions") }
+    }
+
+    /// Returns true if the leaders of this topic are coordinators, which clients must be able to find.
+    #[must_use]
+    pub fn has_coordinators(&self) -> bool {
+        self.is_system() && (*self == Self::consumer_groups() || *self == Self::transactions())
+    }
+
     /// Returns the internal topic of the audit log, which records changes, logins and denied requests.
     #[must_use]
     pub fn audit() -> Self {
@@ -141,6 +153,7 @@ mod tests {
         assert!(TopicName::consumer_groups().is_system());
         assert!(!parse("consumer-groups").is_system());
         assert_eq!(parse("_quorate/audit"), TopicName::audit());
+        assert_eq!(parse("_quorate/transactions"), TopicName::transactions());
         let for_readers = ["_quorate/audit", "audit", "_quorate/consumer-groups", "_quorate/other"];
         assert_eq!(for_readers.map(|name| parse(name).is_for_readers()), [true, true, false, false]);
     }

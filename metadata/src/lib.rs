@@ -22,5 +22,5 @@ pub use state::{
     DecodeMetadataError, FormerAuthority, Invitation, InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels,
     LostRecords, MetadataRecoveryRow, MetadataState, NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow,
     PinRow, QuotaRow, Reassignment, RecoverMetadata, RecoverPartition, RecoveryRow, Row, Targets, Tombstone,
-    TopicAlteration, TopicCommandError, TopicRow, UserChange, UserRow,
+    TopicAlteration, TopicCommandError, TopicRow, Transactions, UserChange, UserRow,
 };

@@ -24,7 +24,7 @@ use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
 pub use invitations::{Invitation, InvitedNode};
-pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches};
+pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches, Transactions};
 pub use nodes::{Leaving, NodePlace, NodeRow};
 pub use peers::{PeerSecurity, PeersRow};
 pub use pins::{PinRow, Reassignment, Targets};

@@ -10,17 +10,54 @@ use super::{ClusterRight, GroupRight, NamePattern, PatternError, TopicPattern, T
 /// The prefix that marks a consumer group name. Topic names cannot contain a colon.
 const GROUP_MARK: &str = "group:";
 
-/// One permission on a resource: `read shop/orders`, `manage shop/*`, `read group:billing`, `monitor`, `admin`.
+/// The prefix that marks a transactional id.
+const TRANSACTION_MARK: &str = "transaction:";
+
+/// One permission on a resource: `read shop/orders`, `manage shop/*`, `read group:billing`, `write transaction:billing-*`,
+/// `monitor`, `admin`.
 ///
-/// Serialized as an enum, so new variants and permissions may only be appended.
+/// Applications match on this enum, so it gets no further variant: see [`Grant::transactions`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(from = "StoredGrant", into = "StoredGrant")]
 pub enum Grant {
     /// A permission on the cluster.
     Cluster(ClusterRight),
     /// A permission on topics.
     Topics(TopicRight, TopicPattern),
     /// A permission on consumer groups.
+    Groups(GroupRight, NamePattern),
+}
+
+/// The serialized form of a grant. New variants and permissions may only be appended.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Grant")]
+enum StoredGrant {
+    Cluster(ClusterRight),
+    Topics(TopicRight, TopicPattern),
     Groups(GroupRight, #[serde(deserialize_with = "NamePattern::deserialize_group")] NamePattern),
+    Transactions(#[serde(deserialize_with = "NamePattern::deserialize_group")] NamePattern),
+}
+
+impl From<Grant> for StoredGrant {
+    fn from(grant: Grant) -> Self {
+        match (grant.transactional_ids().cloned(), grant) {
+            (Some(ids), _) => Self::Transactions(ids),
+            (None, Grant::Cluster(right)) => Self::Cluster(right),
+            (None, Grant::Topics(right, topics)) => Self::Topics(right, topics),
+            (None, Grant::Groups(right, groups)) => Self::Groups(right, groups),
+        }
+    }
+}
+
+impl From<StoredGrant> for Grant {
+    fn from(stored: StoredGrant) -> Self {
+        match stored {
+            StoredGrant::Cluster(right) => Self::Cluster(right),
+            StoredGrant::Topics(right, topics) => Self::Topics(right, topics),
+            StoredGrant::Groups(right, groups) => Self::Groups(right, groups),
+            StoredGrant::Transactions(ids) => Self::transactions(ids),
+        }
+    }
 }
 
 /// An error from parsing a [`Grant`].
@@ -28,8 +65,8 @@ pub enum Grant {
 pub enum GrantError {
     /// The permission is unknown.
     #[error(
-        "{found:?} is not a valid permission: use read, write or manage with a topic, such as 'read shop/*', or \
-         monitor, or admin"
+        "{found:?} is not a valid permission: use read, write or manage with a topic, such as 'read shop/*', write \
+        with a transactional id, such as 'write transaction:billing-*', or monitor, or admin"
     )]
     Unknown {
         /// The text found.
@@ -60,11 +97,33 @@ pub enum GrantError {
 }
 
 impl Grant {
+    /// Returns the permission to write transactions under these transactional ids. It is represented as a permission on
+    /// topics whose pattern matches no topic.
+    #[must_use]
+    pub fn transactions(ids: NamePattern) -> Self {
+        Self::Topics(
+            TopicRight::Write,
+            TopicPattern { stream: NamePattern::Prefix(TRANSACTION_MARK.to_owned()), topic: ids },
+        )
+    }
+
+    /// Returns the pattern of a permission on transactional ids, or `None` for any other permission.
+    #[must_use]
+    pub fn transactional_ids(&self) -> Option<&NamePattern> {
+        match self {
+            Self::Topics(_, TopicPattern { stream: NamePattern::Prefix(mark), topic }) if mark == TRANSACTION_MARK => {
+                Some(topic)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns true if this permission implies `other`.
     #[must_use]
     pub fn holds(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Cluster(ClusterRight::Admin), _) => true,
+            _ if self.transactional_ids().is_some() != other.transactional_ids().is_some() => false,
             (Self::Cluster(right), Self::Cluster(other)) => right >= other,
             (Self::Topics(right, topics), Self::Topics(other, others)) => right >= other && topics.covers(others),
             (Self::Groups(right, groups), Self::Groups(other, others)) => right >= other && groups.covers(others),
@@ -103,6 +162,12 @@ impl Grant {
             _ => return Err(GrantError::Unknown { found: text.to_owned() }),
         };
         let object = object.ok_or_else(|| GrantError::NoObject { right: right.to_owned() })?;
+        if let Some(ids) = object.strip_prefix(TRANSACTION_MARK) {
+            return match topics {
+                TopicRight::Write => Ok(Self::transactions(NamePattern::parse_group(ids)?)),
+                _ => Err(GrantError::Unknown { found: text.to_owned() }),
+            };
+        }
         let Some(groups) = object.strip_prefix(GROUP_MARK) else {
             return Ok(Self::Topics(topics, TopicPattern::parse(object)?));
         };
@@ -125,6 +190,9 @@ impl FromStr for Grant {
 
 impl fmt::Display for Grant {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(ids) = self.transactional_ids() {
+            return formatter.pad(&format!("write {TRANSACTION_MARK}{ids}"));
+        }
         match self {
             Self::Cluster(right) => right.fmt(formatter),
             Self::Topics(right, topics) => formatter.pad(&format!("{right} {topics}")),

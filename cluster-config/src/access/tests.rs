@@ -108,6 +108,8 @@ fn rights_are_written_in_the_shortest_form() {
         ("write default/*", "write default/*"),
         ("manage shop/or*", "manage shop/or*"),
         ("read group:bill*", "read group:bill*"),
+        ("write transaction:bill*", "write transaction:bill*"),
+        ("write transaction:a/b c", "write transaction:a/b c"),
         ("admin", "admin"),
     ] {
         assert_eq!(Grant::parse(text).unwrap().to_string(), shown);
@@ -128,6 +130,8 @@ fn a_text_that_is_no_right_is_refused_in_one_line_that_says_what_to_write() {
         ("read a/b/c", "STREAM/TOPIC"),
         ("read  orders", "is not a valid name"),
         ("read group:", "must not be empty"),
+        ("read transaction:billing", "'write transaction:billing-*'"),
+        ("write transaction:", "must not be empty"),
     ] {
         let message = Grant::parse(text).unwrap_err().to_string();
         assert!(message.contains(part) && !message.contains('\n'), "{text:?}: {message}");
@@ -143,11 +147,23 @@ fn a_right_holds_the_lower_ones_on_the_same_and_on_fewer() {
         ("manage group:*", "read group:billing"),
         ("admin", "manage _quorate/audit"),
         ("admin", "monitor"),
+        ("write transaction:bill*", "write transaction:billing"),
+        ("admin", "write transaction:*"),
     ] {
         assert!(holds(greater, lower) && !holds(lower, greater), "{greater}, {lower}");
     }
     for (one, other) in [("monitor", "read shop/a"), ("read */*", "read _quorate/audit"), ("read a/b", "read group:b")]
     {
         assert!(!holds(one, other) && !holds(other, one), "{one}, {other}");
+    }
+}
+
+#[test]
+fn a_permission_on_transactional_ids_is_unrelated_to_those_on_topics_and_groups() {
+    let ids = Grant::parse("write transaction:*").unwrap();
+    assert_eq!(ids.transactional_ids(), Some(&NamePattern::Any));
+    for other in ["manage */*", "write */*", "read transaction/a", "manage group:*", "monitor"] {
+        let other = Grant::parse(other).unwrap();
+        assert!(other.transactional_ids().is_none() && !ids.holds(&other) && !other.holds(&ids), "{other}");
     }
 }

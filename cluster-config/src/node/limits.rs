@@ -1,10 +1,12 @@
 //! Limits on the concurrent work that a node accepts.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::bounds::{self, OutOfBounds};
 use crate::limits;
-use crate::text::size;
+use crate::text::{duration, size};
 
 /// Limits on the concurrent work that a node accepts, so that a heavy load slows it down instead of exhausting its
 /// memory.
@@ -33,6 +35,10 @@ pub struct LimitsConfig {
     /// are rejected. One IP address can use at most three quarters of them. Probes and metrics have reserved slots.
     /// Default 4,096, bounds 1 to 65,536.
     pub http_connections: u32,
+    /// The longest timeout that a transactional producer may ask for. An open transaction holds back the readers of its
+    /// partitions for up to that long. Default 1 hour, bounds 1 second to 1 day.
+    #[serde(with = "duration")]
+    pub transaction_timeout: Duration,
 }
 
 impl Default for LimitsConfig {
@@ -44,6 +50,7 @@ impl Default for LimitsConfig {
             client_connections: limits::CLIENT_CONNECTIONS_MAX,
             http_bytes_in_flight: limits::HTTP_BYTES_IN_FLIGHT_DEFAULT,
             http_connections: limits::HTTP_CONNECTIONS_DEFAULT,
+            transaction_timeout: limits::TRANSACTION_TIMEOUT_MAX_DEFAULT,
         }
     }
 }
@@ -57,6 +64,7 @@ impl LimitsConfig {
             client_connections,
             http_bytes_in_flight,
             http_connections,
+            transaction_timeout,
         } = *self;
         for (key, bytes, bounds) in [
             ("limits.append_bytes_in_flight", append_bytes_in_flight, limits::APPEND_BYTES_IN_FLIGHT_BOUNDS),
@@ -70,6 +78,12 @@ impl LimitsConfig {
         ] {
             bounds::check_size(key, bytes, &bounds)?;
         }
+        bounds::check(
+            "limits.transaction_timeout",
+            transaction_timeout,
+            &limits::TRANSACTION_TIMEOUT_MAX_BOUNDS,
+            duration::format,
+        )?;
         bounds::check_count("limits.client_connections", client_connections, &limits::CLIENT_CONNECTIONS_BOUNDS)?;
         bounds::check_count("limits.http_connections", http_connections, &limits::HTTP_CONNECTIONS_BOUNDS)
     }
@@ -94,6 +108,7 @@ mod tests {
             client_connections: 1_024,
             http_bytes_in_flight: 32 << 20,
             http_connections: 4_096,
+            transaction_timeout: Duration::from_secs(3_600),
         };
         assert_eq!(LimitsConfig::default(), expected);
         assert_eq!(expected.validate(), Ok(()));
@@ -122,5 +137,8 @@ mod tests {
         for connections in [0, 65_537] {
             assert_eq!(refused(|config| config.client_connections = connections), Some("limits.client_connections"));
         }
+        let timeout = |ms| refused(|config| config.transaction_timeout = Duration::from_millis(ms));
+        let key = Some("limits.transaction_timeout");
+        assert_eq!([999, 1_000, 86_400_000, 86_400_001].map(timeout), [key, None, None, key]);
     }
 }

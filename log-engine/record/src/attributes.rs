@@ -1,5 +1,5 @@
-//! The attributes of a batch. A producer sets only the codec, and the leader may add the timestamp type. Kafka's other
-//! attributes change the meaning of a batch, so a batch that sets one of them is rejected.
+//! The attributes of a batch. A producer sets only the codec and, in a transaction, the transactional flag. The leader
+//! may add the timestamp type. Kafka's other attributes change the meaning of a batch, so they are rejected.
 
 use crate::layout::ATTRIBUTES;
 use crate::{BatchError, Codec};
@@ -9,10 +9,13 @@ const CODEC_MASK: i16 = 0b111;
 /// Bit 3: the greatest timestamp in the header is the timestamp of all records.
 pub(crate) const LOG_APPEND_TIME: i16 = 1 << 3;
 
+/// Bit 4: a Kafka client wrote the batch in a transaction.
+pub(crate) const TRANSACTIONAL: i16 = 1 << 4;
+
 /// The attributes that Kafka defines and a producer must not set.
 const REFUSED: [(i16, &str); 4] = [
     (LOG_APPEND_TIME, "log-append timestamps from a producer"),
-    (1 << 4, "transactional batches"),
+    (TRANSACTIONAL, "transactional batches without a transactional id"),
     (1 << 5, "control batches"),
     (1 << 6, "delete horizons"),
 ];
@@ -20,6 +23,12 @@ const REFUSED: [(i16, &str); 4] = [
 /// The attributes in the header at the start of `batch`; 0 if it ends before them.
 pub(crate) fn of(batch: &[u8]) -> i16 {
     batch.get(ATTRIBUTES..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| i16::from_be_bytes(*bytes))
+}
+
+/// Returns true if a Kafka client wrote this batch in a transaction. Releases without transactions cannot decode it.
+#[must_use]
+pub fn is_transactional(batch: &[u8]) -> bool {
+    of(batch) & TRANSACTIONAL != 0
 }
 
 /// Attributes of a batch with this codec.

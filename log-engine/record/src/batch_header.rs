@@ -13,7 +13,8 @@ pub type BatchHeader = HeaderOf<Codec>;
 pub type KnownBatchHeader = HeaderOf<Compression>;
 
 /// The header of a batch, without the magic, which is always the same. Of the attributes, it keeps only the codec.
-/// [`log_append_time`](crate::log_append_time) reads the timestamp type, and all others are rejected.
+/// [`log_append_time`](crate::log_append_time) reads the timestamp type, and
+/// [`is_transactional`](crate::is_transactional) the transactional flag. All others are rejected.
 ///
 /// Invariants of a parsed header: `batch_length >= 49`, `record_count >= 1`, `last_offset_delta >= record_count - 1`,
 /// no offset exceeds `i64::MAX`, and the [producer](Self::producer) is valid. Only compaction writes batches
@@ -73,7 +74,9 @@ impl BatchHeader {
             batch_length,
             leader_epoch,
             crc: fields.get_u32(),
-            compression: attributes::decode(fields.get_i16() & !attributes::LOG_APPEND_TIME)?,
+            compression: attributes::decode(
+                fields.get_i16() & !(attributes::LOG_APPEND_TIME | attributes::TRANSACTIONAL),
+            )?,
             last_offset_delta: fields.get_i32(),
             base_timestamp: fields.get_i64(),
             max_timestamp: fields.get_i64(),
@@ -140,7 +143,7 @@ impl From<BatchHeader> for KnownBatchHeader {
 }
 
 impl<C: Copy + Into<Codec>> HeaderOf<C> {
-    /// The bytes of the header: the inverse of [`parse`](Self::parse), except for the timestamp type.
+    /// The bytes of the header: the inverse of [`parse`](Self::parse), except for the flags in the attributes.
     pub fn encode(&self) -> [u8; HEADER_SIZE] {
         let mut bytes = [0; HEADER_SIZE];
         let mut fields = &mut bytes[..];

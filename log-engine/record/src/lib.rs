@@ -18,8 +18,8 @@
 //! Compaction removes records from a batch ([`retain_records`]). The others keep their offsets, so such a batch may have
 //! gaps. The decoders accept it, and [`validate`] does not.
 //!
-//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not store transactions, control batches
-//! or Kafka's older message formats.
+//! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not store control batches or Kafka's
+//! older message formats.
 //!
 //! ```
 //! use quorate_record::{BatchBuilder, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
@@ -63,6 +63,7 @@ mod validate;
 mod varint;
 
 pub use append_time::{log_append_time, with_log_append_time, without_log_append_time};
+pub use attributes::is_transactional;
 pub use batch_builder::BatchBuilder;
 pub use batch_error::BatchError;
 pub use batch_header::{BatchHeader, HeaderOf, KnownBatchHeader};
@@ -81,4 +82,4 @@ pub use record_reader::{ReadStep, RecordReader, Undecodable};
 pub use records_check::RecordsCheck;
 pub use records_iter::{DecodeLimits, DecodedRecord, RecordsIter, decode_batch};
 pub use stamp::{UNSTAMPED_BASE_OFFSET, UNSTAMPED_LEADER_EPOCH, stamp};
-pub use validate::{BatchLimits, validate, validate_of_kafka, verify_crc};
+pub use validate::{BatchLimits, validate, validate_of_kafka, validate_transactional, verify_crc};

@@ -24,7 +24,7 @@ pub struct BatchLimits {
 pub fn validate(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(batch)?;
     header.check_own()?;
-    check(batch, limits, header)
+    check(batch, limits, header, 0)
 }
 
 /// Like [`validate`], for a batch from any Kafka client: accepts every codec, and any epoch and sequence if the
@@ -34,12 +34,21 @@ pub fn validate(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, Batch
 ///
 /// As [`validate`].
 pub fn validate_of_kafka(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
-    check(batch, limits, BatchHeader::parse(batch)?)
+    check(batch, limits, BatchHeader::parse(batch)?, 0)
 }
 
-fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader) -> Result<BatchHeader, BatchError> {
-    // Parsing ignores the timestamp type, which only the leader may set.
-    attributes::decode(attributes::of(batch))?;
+/// Like [`validate_of_kafka`], for a batch in a transaction: accepts the transactional flag.
+///
+/// # Errors
+///
+/// As [`validate`].
+pub fn validate_transactional(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
+    check(batch, limits, BatchHeader::parse(batch)?, attributes::TRANSACTIONAL)
+}
+
+fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader, allowed: i16) -> Result<BatchHeader, BatchError> {
+    // Parsing ignores the flags that a stored batch may have.
+    attributes::decode(attributes::of(batch) & !allowed)?;
     if header.has_gaps() {
         let (expected, found) = (header.record_count - 1, header.last_offset_delta);
         return Err(BatchError::InvalidLastOffsetDelta { expected, found });
@@ -139,5 +148,19 @@ mod tests {
         *batch.last_mut().unwrap() ^= 1;
         assert!(matches!(verify_crc(&batch), Err(BatchError::CrcMismatch { .. })));
         assert_eq!(verify_crc(&batch[..60]), Err(BatchError::Truncated { expected: 61, found: 60 }));
+    }
+
+    #[test]
+    fn only_a_batch_in_a_transaction_may_have_the_transactional_flag() {
+        let with = |flags| crate::append_time::with_attributes(batch(1), flags);
+        let is_rejected = |result| matches!(result, Err(BatchError::UnsupportedAttributes { .. }));
+        let flagged = with(attributes::TRANSACTIONAL);
+        assert!(crate::is_transactional(&flagged) && !crate::is_transactional(&batch(1)));
+        assert_eq!(validate_transactional(&flagged, &LIMITS), Ok(BatchHeader::parse(&flagged).unwrap()));
+        assert!(is_rejected(validate(&flagged, &LIMITS)) && is_rejected(validate_of_kafka(&flagged, &LIMITS)));
+        // A producer can forge neither a marker nor a log-append time.
+        for other in [1 << 5, attributes::LOG_APPEND_TIME] {
+            assert!(is_rejected(validate_transactional(&with(attributes::TRANSACTIONAL | other), &LIMITS)));
+        }
     }
 }

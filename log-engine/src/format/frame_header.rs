@@ -4,7 +4,7 @@
 //!  0  magic u16 = "FQ"     2  format u8      3  kind u8        4  flags u16       6  reserved u16
 //!  8  payload bytes u32   12  payload checksum u32 (CRC-32C; 0 for a batch, which carries its own)
 //! 16  term u64            24  log index u64 (of a local frame: the next entry's)  32  leader time i64, ms
-//! 40  expected end offset u64 (all ones: none)
+//! 40  expected end offset u64 (all ones: none); in a transactional batch and a marker, the transaction's number
 //! 48  durable through u64: greatest log index known to be on stable storage when this was written (all ones: none)
 //! 56  durable position u64: bytes of this segment known to be on stable storage when this was written
 //! 64  reserved [u8; 16], zero; of a frame that a repair has rebuilt, the first 4 may hold a value that forces the
@@ -74,6 +74,14 @@ pub enum FrameKind {
     Survivors = 11,
     /// A step of compaction, for example the switch of readers to copied batches.
     Compaction = 12,
+    /// A record batch in a transaction. The number of the transaction takes the place of the expected end offset.
+    TransactionalBatch = 13,
+    /// Like `TransactionalBatch`, written by a Kafka client.
+    KafkaTransactionalBatch = 14,
+    /// The outcome of a transaction, as a batch of one record that no reader gets. It has the transaction's number, too.
+    Marker = 15,
+    /// A page of the index of aborted transactions.
+    Aborts = 16,
 }
 
 impl FrameKind {
@@ -91,6 +99,10 @@ impl FrameKind {
             10 => Self::KeyedBatch,
             11 => Self::Survivors,
             12 => Self::Compaction,
+            13 => Self::TransactionalBatch,
+            14 => Self::KafkaTransactionalBatch,
+            15 => Self::Marker,
+            16 => Self::Aborts,
             _ => return None,
         })
     }
@@ -110,7 +122,13 @@ impl FrameKind {
     /// Returns true if frames of this kind hold a record batch.
     #[must_use]
     pub fn is_batch(self) -> bool {
-        matches!(self, Self::Batch | Self::KafkaBatch | Self::KeyedBatch)
+        matches!(self, Self::Batch | Self::KafkaBatch | Self::KeyedBatch | Self::Marker) || self.is_transactional()
+    }
+
+    /// Returns true if frames of this kind hold a batch of records that belong to a transaction.
+    #[must_use]
+    pub fn is_transactional(self) -> bool {
+        matches!(self, Self::TransactionalBatch | Self::KafkaTransactionalBatch)
     }
 }
 

@@ -78,7 +78,7 @@ pub struct FrameCounts {
 }
 
 impl FrameCounts {
-    const KINDS: [FrameKind; 12] = [
+    const KINDS: [FrameKind; 16] = [
         FrameKind::Batch,
         FrameKind::Membership,
         FrameKind::Blank,
@@ -91,6 +91,10 @@ impl FrameCounts {
         FrameKind::KeyedBatch,
         FrameKind::Survivors,
         FrameKind::Compaction,
+        FrameKind::TransactionalBatch,
+        FrameKind::KafkaTransactionalBatch,
+        FrameKind::Marker,
+        FrameKind::Aborts,
     ];
 
     pub(super) fn count(&mut self, header: &FrameHeader) {

@@ -39,7 +39,8 @@ pub struct Levels {
 /// | 7 | batches with a log-append time, which only a topic option enables |
 /// | 7 | ending a rebalance only if no node has joined meanwhile |
 /// | 8 | `cleanup.policy=compact`, and with it the log entries and checkpoints of compaction |
-pub const LEVELS: Levels = Levels { min: 1, max: 8 };
+/// | 9 | transactions (see [`Transactions`]), and permissions on transactional ids |
+pub const LEVELS: Levels = Levels { min: 1, max: 9 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;
@@ -60,6 +61,15 @@ const CLUSTER_UUIDS: u32 = 7;
 pub(super) const END_REBALANCE: u32 = 7;
 /// The level that introduces compacted topics.
 pub(super) const COMPACTION: u32 = 8;
+
+/// The level that introduces transactions.
+pub(super) const TRANSACTIONS: u32 = 9;
+
+/// Proof that all nodes of the cluster support transactions.
+///
+/// No coordinator of transactions exists without it. The level never falls, so the proof stays valid.
+#[derive(Clone, Copy, Debug)]
+pub struct Transactions(());
 
 /// Proof that all nodes of the cluster support batches from Kafka clients.
 ///
@@ -127,6 +137,14 @@ impl MetadataState {
     /// While a node may run an older build.
     pub fn keyed_batches(&self) -> Result<KeyedBatches, NoKafkaBatches> {
         self.kafka_from(KEYED_BATCHES, "idempotency keys").map(|_| KeyedBatches(()))
+    }
+
+    /// Checks that partitions and coordinators may store transactions.
+    ///
+    /// # Errors
+    /// While a node may run an older build.
+    pub fn transactions(&self) -> Result<Transactions, NoKafkaBatches> {
+        self.kafka_from(TRANSACTIONS, "transactions").map(|_| Transactions(()))
     }
 
     /// Checks that coordinators may store groups whose members use `group.protocol=consumer`.

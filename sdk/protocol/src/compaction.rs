@@ -13,7 +13,8 @@ pub const COMPACTION_SINCE: u16 = 13;
 pub struct SparseFetchResponse {
     /// The batches.
     pub response: FetchResponse,
-    /// Present if the fetch began in the compacted part of the partition. Otherwise the batches have no gaps.
+    /// Present if the fetch began in the compacted part of the partition, or has left out transaction markers or aborted
+    /// records. Otherwise the batches have no gaps.
     pub compacted: Option<CompactedRange>,
 }
 

@@ -44,7 +44,7 @@ pub enum ErrorCode {
     NotEnoughNodes,
     /// The producer's sequence number is not the one that the partition expects next.
     OutOfOrderSequence,
-    /// A newer instance of the producer has taken over.
+    /// A newer instance of the producer has taken over, or its transaction has been aborted.
     ProducerFenced,
     /// The partition has no state for this producer, and the sequence number is not 0.
     UnknownProducer,

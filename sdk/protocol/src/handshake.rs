@@ -22,8 +22,9 @@ pub const VERSION_MIN: u16 = 7;
 /// The newest client protocol version that this build supports. Version 6 added consumer groups; 7, message checksums;
 /// 8, paged topic lists, node conditions and parked fetches; 9, authentication, users and certificates; 10, quotas, TLS
 /// between nodes, node invitations and self-service password changes; 11, client certificates, idempotency keys and
-/// listing a client's own permissions; 12, topic options and batches with a log-append time; 13, compaction.
-pub const VERSION_MAX: u16 = 13;
+/// listing a client's own permissions; 12, topic options and batches with a log-append time; 13, compaction;
+/// 14, transactions.
+pub const VERSION_MAX: u16 = 14;
 /// The first version with authentication. Older clients are anonymous and have no error codes for missing permissions.
 pub const LOGINS_SINCE: u16 = 9;
 /// The first version with quotas.

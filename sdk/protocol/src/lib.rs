@@ -30,6 +30,7 @@ mod socket_path;
 pub mod tls;
 mod topic_options;
 mod topology;
+mod transactions;
 mod transport;
 mod trim;
 
@@ -75,6 +76,11 @@ pub use topology::{
     AlterTopicRequest, ClusterInfo, CreateTopicRequest, DeleteTopicRequest, DrainRequest, NodeInfo, NodeState,
     PartitionCountRequest, PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo, TopicSelector, TopicsPage,
     TopicsPageRequest, TopicsRequest, TopicsResponse,
+};
+pub use transactions::{
+    InTransaction, Isolation, OpenTransaction, PartitionTransactions, ProducerEpoch, TRANSACTIONS_SINCE,
+    TransactionInfo, TransactionOffsets, TransactionOperation, TransactionRequest, TransactionResponse,
+    TransactionState, transaction_coordinator_of,
 };
 pub use transport::{ArrivalMemory, MemoryClaim, MessageTransport, Timer};
 pub use trim::{TrimRequest, TrimResponse};

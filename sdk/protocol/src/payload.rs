@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tarpc::{ClientMessage, Response, ServerError};
 
-use crate::{ApiError, ErrorCode, QuorateApiRequest, QuorateApiResponse};
+use crate::{ApiError, ErrorCode, InTransaction, QuorateApiRequest, QuorateApiResponse};
 
 /// A byte string. It may be sent in several parts, and arrives in one.
 #[derive(Clone, Debug, Default)]
@@ -102,13 +102,18 @@ pub trait Carrier {
 impl Carrier for QuorateApiRequest {
     fn take(&mut self) -> Payload {
         match self {
-            Self::Produce { request } => mem::take(&mut request.batch).into(),
+            Self::Produce { request } | Self::ProduceInTransaction { request: InTransaction { request, .. } } => {
+                mem::take(&mut request.batch).into()
+            }
             _ => Payload::default(),
         }
     }
 
     fn put(&mut self, payload: Bytes) -> bool {
-        let Self::Produce { request } = self else { return false };
+        let (Self::Produce { request } | Self::ProduceInTransaction { request: InTransaction { request, .. } }) = self
+        else {
+            return false;
+        };
         request.batch = payload;
         true
     }
@@ -118,7 +123,9 @@ impl Carrier for QuorateApiResponse {
     fn take(&mut self) -> Payload {
         match self {
             Self::Fetch(Ok(response)) => mem::take(&mut response.batches),
-            Self::FetchSparse(Ok(sparse)) => mem::take(&mut sparse.response.batches),
+            Self::FetchSparse(Ok(sparse)) | Self::FetchUncommitted(Ok(sparse)) => {
+                mem::take(&mut sparse.response.batches)
+            }
             Self::FetchAny(Ok(response)) => mem::take(&mut response.batches),
             _ => Payload::default(),
         }
@@ -127,7 +134,9 @@ impl Carrier for QuorateApiResponse {
     fn put(&mut self, payload: Bytes) -> bool {
         match self {
             Self::Fetch(Ok(response)) => response.batches = payload.into(),
-            Self::FetchSparse(Ok(sparse)) => sparse.response.batches = payload.into(),
+            Self::FetchSparse(Ok(sparse)) | Self::FetchUncommitted(Ok(sparse)) => {
+                sparse.response.batches = payload.into()
+            }
             Self::FetchAny(Ok(response)) => response.batches = payload.into(),
             _ => return false,
         }
@@ -153,6 +162,7 @@ impl Carrier for QuorateApiResponse {
         refuse!(
             ClusterInfo CreateTopic DeleteTopic AllocateProducerId Produce Fetch Offsets Trim Drain AddNode RemoveNode
             Rebalance CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate FetchSparse
+            FetchUncommitted
         );
         true
     }

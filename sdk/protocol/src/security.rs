@@ -167,7 +167,7 @@ impl SecurityResponse {
     #[must_use]
     pub fn for_version(mut self, version: u16) -> Self {
         let lists: Vec<&mut Vec<Grant>> = match &mut self {
-            _ if version >= FREE_FORM_GROUPS_SINCE => Vec::new(),
+            _ if version >= crate::TRANSACTIONS_SINCE => Vec::new(),
             Self::Users(users) => (users.iter_mut())
                 .flat_map(|UserInfo { grants, credentials, .. }| {
                     credentials.iter_mut().filter_map(|credential| credential.only.as_mut()).chain([grants])
@@ -178,7 +178,9 @@ impl SecurityResponse {
             _ => Vec::new(),
         };
         for grants in lists {
-            grants.retain(|grant| !grant.is_free_form());
+            grants.retain(|grant| {
+                grant.transactional_ids().is_none() && (version >= FREE_FORM_GROUPS_SINCE || !grant.is_free_form())
+            });
         }
         self
     }

@@ -5,18 +5,19 @@
 //! of one enum, [`QuorateApiRequest`], so new methods must be added at the end. A client sends a request only if the
 //! connection's version supports it.
 
-use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicOptions};
+use quorate_cluster_config::{NodeId, PartitionId, ProducerId, TopicId, TopicOptions};
 use tarpc::context::Context;
 
 use crate::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
     ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
     CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode, FetchAnyRequest,
-    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
-    PartitionCountRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest,
-    SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo,
-    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest,
-    TrimResponse, WithOptions,
+    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, OffsetsRequest, OffsetsResponse,
+    OutlookInfo, PartitionCountRequest, PartitionTransactions, ProduceRequest, ProduceResponse, RecoverRequest,
+    ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse,
+    TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
+    TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse,
+    WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -76,6 +77,10 @@ fn no_options() -> ApiError {
 
 fn no_compaction() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support compaction")
+}
+
+fn no_transactions() -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, "the node does not support transactions")
 }
 
 /// An implementation of [`QuorateApi`] as tarpc serves it.
@@ -203,6 +208,8 @@ service! {
             Ok(TopicOptions::default())
         }
         /// Since version 13: like `fetch`, which fails at the first gap that compaction has left, but reads across gaps.
+        /// Since version 14, it leaves out aborted records and stops at the last stable offset, which it reports as the
+        /// high watermark. So does `fetch_any`. For older clients, all fetches fail at the first transactional batch.
         fn fetch_sparse(api, context, request: FetchRequest) -> SparseFetchResponse {
             Ok(SparseFetchResponse { response: api.fetch(context, request).await?, compacted: None })
         }
@@ -222,6 +229,36 @@ service! {
         fn erasure(_api, _context, request: ErasureRequest) -> ErasureInfo {
             let ErasureRequest { .. } = request;
             Err(no_compaction())
+        }
+        /// Since version 14: the topic whose partitions coordinate transactions. If there is none, `create` creates it.
+        fn transactions_topic(_api, _context, create: bool) -> Option<TopicId> {
+            if create { Err(no_transactions()) } else { Ok(None) }
+        }
+        /// Since version 14: asks the coordinator of a transactional id: the leader of its partition.
+        fn coordinate_transaction(_api, _context, request: TransactionRequest) -> TransactionResponse {
+            drop(request);
+            Err(no_transactions())
+        }
+        /// Since version 14: like `produce`, in the transaction of the batch's producer. It cannot be conditional. After
+        /// `ProducerFenced`, the transaction is aborted.
+        fn produce_in_transaction(_api, _context, request: InTransaction<ProduceRequest>) -> ProduceResponse {
+            drop(request);
+            Err(no_transactions())
+        }
+        /// Since version 14: adds offsets to a transaction. Sent to the coordinator of the group.
+        fn commit_in_transaction(_api, _context, request: InTransaction<TransactionOffsets>) -> () {
+            drop(request);
+            Err(no_transactions())
+        }
+        /// Since version 14: like `fetch_sparse`, with the records of open and aborted transactions.
+        fn fetch_uncommitted(api, context, request: FetchRequest) -> SparseFetchResponse {
+            api.fetch_sparse(context, request).await
+        }
+        /// Since version 14: the last stable offset and the open transactions of a partition. Linearizable.
+        fn partition_transactions(api, context, partition: PartitionId) -> PartitionTransactions {
+            let request = OffsetsRequest { topic: partition.topic, partition: partition.index, query: crate::OffsetQuery::Last };
+            let end_offset = api.offsets(context, request).await?.offset;
+            Ok(PartitionTransactions { last_stable_offset: end_offset, end_offset, open: Vec::new() })
         }
     }
 }

@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use quorate_cluster_config::{
-    Address, ClusterId, Name, NodeId, PartitionId, ReplicaId, TopicConfig, TopicId, TopicName, limits::*,
+    Address, ClusterId, Grant, Name, NodeId, PartitionId, ReplicaId, TopicConfig, TopicId, TopicName, limits::*,
 };
 use quorate_protocol::{
     AssignedTopic, Assignment, ClusterInfo, CommittedOffset, GroupInfo, GroupResponse, GroupState, GroupSummary,
     LeavingInfo, MemberId, MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState,
-    NodeInfo, NodeState, OutlookInfo, PartitionInfo, QuorateApiResponse, RecoveryInfo, ReplicaInfo, ReplicaRole,
-    SurvivorInfo, TasksResponse, TopicInfo, TopicsResponse, encoded_size,
+    NodeInfo, NodeState, OutlookInfo, OwnRights, PartitionInfo, QuorateApiResponse, RecoveryInfo, ReplicaInfo,
+    ReplicaRole, SecurityResponse, SurvivorInfo, TRANSACTIONS_SINCE, TasksResponse, TopicInfo, TopicsResponse,
+    encoded_size,
 };
 
 /// The longest description of a replica's damage.
@@ -183,4 +184,14 @@ fn every_answer_fits_into_a_message_at_the_documented_maximum() {
         println!("{what}: {size} bytes");
         assert!(size < CLIENT_FRAME_BYTES_MAX as u64 * 3 / 4, "{what}: {size} bytes");
     }
+}
+
+#[test]
+fn an_older_client_gets_no_permission_on_transactional_ids() {
+    let grants = ["read orders", "write transaction:billing"].map(|text| Grant::parse(text).unwrap());
+    let own = |grants: &[Grant]| {
+        SecurityResponse::OwnRights(OwnRights { grants: grants.to_vec(), only: Some(grants.to_vec()) })
+    };
+    assert_eq!(own(&grants).for_version(TRANSACTIONS_SINCE), own(&grants));
+    assert_eq!(own(&grants).for_version(TRANSACTIONS_SINCE - 1), own(&grants[..1]));
 }

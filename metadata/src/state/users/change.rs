@@ -12,7 +12,10 @@ use super::{Credential, ONE_HASH, USERS, UserRow, certificates, quotas};
 use crate::{
     access::Identity,
     command::MetadataRefusal,
-    state::{MetadataState, Row, levels::FREE_FORM_GROUPS},
+    state::{
+        MetadataState, Row,
+        levels::{FREE_FORM_GROUPS, TRANSACTIONS},
+    },
 };
 
 pub(super) type Changed = Result<Vec<Row>, MetadataRefusal>;
@@ -115,6 +118,9 @@ impl UserChange {
     /// The metadata level that the change needs, and the name of the feature.
     pub(super) fn level(&self) -> (u32, &'static str) {
         match self {
+            _ if self.grants().iter().any(|grant| grant.transactional_ids().is_some()) => {
+                (TRANSACTIONS, "permissions on transactional ids")
+            }
             _ if self.grants().iter().any(Grant::is_free_form) => FREE_FORM_GROUPS,
             Self::SetOwnPassword { .. } => (OWN_PASSWORDS, "self-service password changes"),
             Self::Create { password: Some(credential), .. } | Self::SetCredential { credential, .. }

@@ -257,3 +257,18 @@ fn all_of_it_survives_a_snapshot_and_is_bounded() {
     let change = UserChange::Grant { user: name("anna"), grants: many.collect() };
     assert!(cluster.change("anna", change).unwrap_err().contains("at most 10000 permissions"));
 }
+
+#[test]
+fn transactions_and_their_permissions_need_level_9_and_survive_a_snapshot() {
+    let mut cluster = Cluster::closed();
+    let ids = grants(&["write transaction:billing-*"]);
+    let change = UserChange::Grant { user: name("anna"), grants: ids.clone() };
+    cluster.state.load(vec![Row::Level(8)]);
+    assert!(cluster.state.transactions().unwrap_err().to_string().contains("need metadata level 9"));
+    assert!(cluster.state.check_users_understood(&change).is_err());
+    cluster.state.load(vec![Row::Level(9)]);
+    assert!(cluster.state.transactions().is_ok() && cluster.state.check_users_understood(&change).is_ok());
+    cluster.change("anna", change).unwrap();
+    let decoded = MetadataState::decode(&cluster.state.encode()).unwrap();
+    assert!(decoded.user(&name("anna")).unwrap().grants.contains(&ids[0]));
+}
