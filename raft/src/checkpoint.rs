@@ -3,15 +3,18 @@
 //!
 //! ```text
 //!  0  version u8 = 2       1  state kind u8: 0 nothing, 1 a partition's state, 2 the metadata,
-//!                            3 the state of a partition with idempotency keys, 4 that of a compacted partition
+//!                            3 the state of a partition with idempotency keys, 4 that of a compacted partition,
+//!                            5 that of a partition with transactions
 //!  2  log id of the membership (see the codec)      19  bytes of the membership u32, and the membership
 //!  …  the partition's end offset u64                 …  its log start offset u64        …  producers u32
 //!  …  each producer, ascending by id: id i64, epoch i16, leader time of its last batch i64, batches u8 (plus 128
-//!     if the producer is a Kafka client); each batch, oldest first: first sequence i32, last sequence i32,
+//!     if the producer is a Kafka client or transactional, plus 64 if the number u64 of its last closed transaction
+//!     follows); each batch, oldest first: first sequence i32, last sequence i32,
 //!     base offset u64, log index u64
 //!  …  with idempotency keys, their count u32, and each, oldest first: key hash i64, record hash i16 and i32, base
 //!     offset u64
 //!  …  if compacted, the keys even if there are none, then bytes u32, and bincode of `partition::Compaction`
+//!  …  with transactions, the same (0 bytes if not compacted), then bytes u32, and bincode of `partition::Transactions`
 //!  …  or the metadata: bincode of its rows
 //! ```
 //! Little-endian. The log engine writes each checkpoint to its own file, with a checksum. The applied metadata is in
@@ -55,6 +58,7 @@ impl GroupState {
     fn code(&self) -> u8 {
         match self {
             Self::Elsewhere => 0,
+            Self::Partition(state) if state.has_transactions() => 5,
             Self::Partition(state) if state.compaction().is_used() => 4,
             // Builds before idempotency keys read this one.
             Self::Partition(state) if state.keys().is_empty() => 1,
@@ -101,7 +105,7 @@ impl Checkpoint {
         };
         let state = match code {
             0 => GroupState::Elsewhere,
-            1 | 3 | 4 => GroupState::Partition(PartitionState::decode(&mut bytes, code == 3, code == 4)?),
+            1 | 3..=5 => GroupState::Partition(PartitionState::decode(&mut bytes, code)?),
             2 => GroupState::Metadata(Arc::new(MetadataState::decode(&bytes.split_off(0))?)),
             _ => return Err(DecodeError::Malformed("checkpoint")),
         };

@@ -106,7 +106,7 @@ pub struct Proposal {
     pub kind: FrameKind,
     /// The leader's clock, milliseconds since 1970.
     pub leader_time_ms: i64,
-    /// The end offset the append is conditional on.
+    /// The end offset the append is conditional on, or the number of its transaction.
     pub expected_end_offset: Option<u64>,
     /// A record batch, an encoded command, or the payload of a trim, an expiry or an entry of compaction.
     pub payload: Bytes,

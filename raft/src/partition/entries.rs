@@ -1,12 +1,15 @@
-//! The payloads of a partition's control entries: trims and producer expiries. Little-endian.
+//! The payloads of a partition's control entries: trims and producer expiries, little-endian. Those of compaction and
+//! transactions are bincode with fixed-width integers.
 //!
 //! ```text
 //! trim:    0  offset u64: records before it are deleted
 //! expiry:  0  producers u32   4  each: producer id i64, log index of its last batch u64
 //! ```
 
+use bincode::Options;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::PRODUCERS_PER_PARTITION_MAX;
+use serde::{Serialize, de::DeserializeOwned};
 
 use crate::codec::bytes::{DecodeError, end, need};
 
@@ -17,6 +20,19 @@ pub struct IdleProducer {
     pub producer_id: i64,
     /// The log index of its last batch when it was found idle. If it has written since, it is not forgotten.
     pub last_index: u64,
+}
+
+fn format() -> impl Options {
+    bincode::DefaultOptions::new().with_fixint_encoding()
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Bytes {
+    #[expect(clippy::expect_used, reason = "these types have no unsized sequence and no fallible field")]
+    format().serialize(value).expect("bincode can encode integers and vectors").into()
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
+    format().deserialize(bytes).map_err(|_| DecodeError::Malformed(what))
 }
 
 pub(crate) fn encode_trim(before: u64) -> Bytes {

@@ -121,8 +121,10 @@ impl PartitionReplica {
     async fn forget(&self, is_expired: impl Fn(&ProducerEntry) -> bool) -> Result<usize, AppendError> {
         let idle_before = self.machine.committed_for(DELIVERY_TIMEOUT_MAX);
         let leaving = {
-            let through = self.departures.through.lock().clone();
-            leaving(self.machine.tracker().state().producers(), &through, idle_before, is_expired)
+            let (through, tracker) = (self.departures.through.lock().clone(), self.machine.tracker());
+            let mut leaving = leaving(tracker.state().producers(), &through, idle_before, is_expired);
+            leaving.retain(|idle| tracker.state().transactions().open_of(idle.producer_id).is_none());
+            leaving
         };
         if leaving.is_empty() { Ok(0) } else { self.propose_expiry(&leaving).await }
     }

@@ -10,7 +10,10 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use super::{Compaction, Outcome, PartitionState, Tracker, ages::Ages, entries::decode_expiry, forgotten::Forgotten};
+use super::{
+    Compaction, Outcome, PartitionState, Tracker, Transactions, ages::Ages, entries::decode_expiry,
+    forgotten::Forgotten,
+};
 use crate::{
     changes::{Change, Notes},
     clock::WallClock,
@@ -42,13 +45,31 @@ pub(crate) struct Committed {
     pub(crate) log_start_offset: u64,
     /// The runs that readers use. Those of the tracker may not be committed yet.
     pub(crate) compaction: Arc<Compaction>,
+    /// The open and aborted transactions among the applied entries.
+    pub(crate) transactions: Arc<Transactions>,
 }
 
 impl Committed {
     /// Returns the committed position before the entry at `end_index`, where the partition has this state.
     pub(super) fn before(end_index: u64, state: &PartitionState) -> Self {
         let (high_watermark, log_start_offset) = (state.end_offset(), state.log_start_offset());
-        Self { end_index, high_watermark, log_start_offset, compaction: state.compaction().clone() }
+        let (compaction, transactions) = (state.compaction().clone(), state.transactions().clone());
+        Self { end_index, high_watermark, log_start_offset, compaction, transactions }
+    }
+
+    /// The first retained offset that an open transaction holds back.
+    pub(super) fn held_from(&self) -> Option<u64> {
+        self.transactions.open().first().map(|oldest| oldest.first_offset.max(self.log_start_offset))
+    }
+
+    /// The last stable offset. It never decreases.
+    pub(super) fn stable_end(&self) -> u64 {
+        self.held_from().unwrap_or(self.high_watermark)
+    }
+
+    /// The end of the records that a reader gets.
+    pub(super) fn end(&self, is_stable: bool) -> u64 {
+        if is_stable { self.stable_end() } else { self.high_watermark }
     }
 
     /// The first retained offset that is read from its original batch.
@@ -92,14 +113,17 @@ impl PartitionMachine {
 
     pub(crate) fn apply(&self, entry: &Entry) -> Applied {
         let index = entry.log_id.index;
-        let (compaction, outcome) = {
+        let (compaction, transactions, outcome) = {
             let mut tracker = self.tracker();
-            (tracker.next_compaction(), tracker.apply(index))
+            (tracker.next_compaction(), tracker.next_transactions(), tracker.apply(index))
         };
         self.committed.send_modify(|committed| {
             committed.end_index = index + 1;
             if let Some(compaction) = compaction {
                 committed.compaction = compaction;
+            }
+            if let Some(transactions) = transactions {
+                committed.transactions = transactions;
             }
             match (outcome, &entry.payload) {
                 (Some(Outcome::Appended { base_offset }), EntryPayload::Normal(proposal)) => {

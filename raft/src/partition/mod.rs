@@ -18,6 +18,7 @@ mod retries;
 mod state;
 mod state_codec;
 mod tracker;
+mod transactions;
 
 pub use compaction::{CleanerLimits, CompactedRange, CompactionStatus, Fetched, PassError, PassReason, PassSummary};
 pub(crate) use compaction::{Compaction, Step};
@@ -30,3 +31,5 @@ pub(crate) use recovery::PartitionRecovery;
 pub use replica::{AppendError, AppendKind, AppendTicket, Appended, LookupError, PartitionReplica};
 pub use state::{Append, Outcome, PartitionState, Undo};
 pub(crate) use tracker::Tracker;
+pub use transactions::{Enlisted, Marker, OpenTransaction, ProducerStatus};
+pub(crate) use transactions::{Transactions, decode_aborts};

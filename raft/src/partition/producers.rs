@@ -2,9 +2,11 @@
 //!
 //! The rules are those of Kafka's idempotent producer (KIP-98), except that only log entries change the table.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, PRODUCERS_PER_PARTITION_MAX};
+
+use super::OpenTransaction;
 
 /// A batch that a producer wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,11 +26,14 @@ pub struct Written {
 pub struct ProducerEntry {
     /// Its newest epoch.
     pub epoch: i16,
-    /// True if it is a Kafka client. Such a producer may be evicted while it is still active.
+    /// True if it is a Kafka client or transactional. Such a producer may be evicted while it is still active.
     pub is_of_kafka: bool,
     /// The leader's clock at its last batch, milliseconds since 1970.
     pub last_time_ms: i64,
-    /// Its last batches in that epoch, oldest first: as many as it may have in flight.
+    /// The greatest transaction number of its markers; 0 if it has none.
+    pub(super) closed: u64,
+    /// Its last batches in that epoch, oldest first: as many as it may have in flight. A marker replaces them with one
+    /// that has no first sequence.
     written: [Option<Written>; BATCHES_IN_FLIGHT_MAX],
 }
 
@@ -36,7 +41,12 @@ impl ProducerEntry {
     /// A producer that has written nothing in this epoch.
     #[must_use]
     pub fn new(epoch: i16, is_of_kafka: bool) -> Self {
-        Self { epoch, is_of_kafka, last_time_ms: 0, written: [None; BATCHES_IN_FLIGHT_MAX] }
+        Self { epoch, is_of_kafka, last_time_ms: 0, closed: 0, written: [None; BATCHES_IN_FLIGHT_MAX] }
+    }
+
+    /// Keeps the closed transaction number of the producer's earlier epoch.
+    pub(super) fn after(self, earlier: &Self) -> Self {
+        Self { closed: earlier.closed, ..self }
     }
 
     /// The batch of exactly these sequences, if it is among the last.
@@ -58,10 +68,23 @@ impl ProducerEntry {
         self.written.last().and_then(Option::as_ref)
     }
 
-    /// The sequence the next batch must begin with. Sequences wrap around to 0.
+    /// The sequence the next batch must begin with. Sequences wrap around to 0. Negative if only a marker is known.
     #[must_use]
     pub fn next_sequence(&self) -> i32 {
         self.last().map_or(0, |last| last.last_sequence.checked_add(1).unwrap_or(0))
+    }
+
+    /// Returns the state of a producer after a marker of this epoch. It keeps the sequence and forgets the batches, so
+    /// that no later batch is acknowledged as the duplicate of an aborted one.
+    pub(super) fn marked(known: Option<&Self>, epoch: i16, number: u64, (index, leader_time_ms): (u64, i64)) -> Self {
+        let (epoch, last_sequence) = match known {
+            None => (epoch, -2),
+            Some(known) if epoch > known.epoch => (epoch, -1),
+            Some(known) => (known.epoch, known.last().map_or(-1, |last| last.last_sequence)),
+        };
+        let closed = known.map_or(number, |known| known.closed.max(number));
+        let marker = Written { first_sequence: -1, last_sequence, base_offset: 0, index };
+        Self { closed, ..Self::new(epoch, true) }.with(marker, leader_time_ms)
     }
 
     /// Adds a batch with its leader time, and drops the oldest.
@@ -104,16 +127,17 @@ impl ProducerTable {
         PRODUCERS_PER_PARTITION_MAX.saturating_sub(self.0.len())
     }
 
-    /// Returns true if the table contains a Kafka producer.
-    #[must_use]
-    pub fn has_any_of_kafka(&self) -> bool {
-        self.0.values().any(|producer| producer.is_of_kafka)
+    /// Returns true if a Kafka producer has no open transaction.
+    pub(super) fn can_evict(&self, open: &[OpenTransaction]) -> bool {
+        // Each producer with an open transaction counts as one of Kafka.
+        self.0.values().filter(|producer| producer.is_of_kafka).nth(open.len()).is_some()
     }
 
-    /// The Kafka producer that has been idle longest, by the log index of its last batch.
-    #[must_use]
-    pub fn longest_idle_of_kafka(&self) -> Option<i64> {
-        let of_kafka = self.0.iter().filter(|(_, producer)| producer.is_of_kafka);
+    /// The Kafka producer that has been idle longest, by the log index of its last batch or marker. Producers with an
+    /// open transaction do not count.
+    pub(super) fn longest_idle_of_kafka(&self, open: &[OpenTransaction]) -> Option<i64> {
+        let open: HashSet<i64> = open.iter().map(|open| open.producer_id).collect();
+        let of_kafka = self.0.iter().filter(|(id, producer)| producer.is_of_kafka && !open.contains(id));
         of_kafka.min_by_key(|(id, producer)| (producer.last().map(|last| last.index), **id)).map(|(id, _)| *id)
     }
 

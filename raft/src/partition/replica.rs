@@ -16,6 +16,7 @@ use super::{
     erasure::RebuiltCheckpoint,
     expiry::Departures,
     retain::{FirstTimes, SegmentSpans},
+    transactions::{Enlisted, Enlistments},
 };
 use crate::{
     clock::WallClock,
@@ -66,6 +67,14 @@ pub enum AppendKind {
         /// Proof that all nodes can read such batches.
         supported: KafkaBatches,
     },
+    /// A batch in a transaction.
+    Transactional {
+        /// The transaction.
+        enlisted: Enlisted,
+        /// True for a Kafka client, to which the rules of [`Kafka`](Self::Kafka) apply. Any other producer must start each
+        /// epoch with sequence 0.
+        is_from_kafka: bool,
+    },
 }
 
 impl AppendKind {
@@ -74,6 +83,8 @@ impl AppendKind {
             Self::Native { .. } => FrameKind::Batch,
             Self::Keyed { .. } => FrameKind::KeyedBatch,
             Self::Kafka { .. } => FrameKind::KafkaBatch,
+            Self::Transactional { is_from_kafka: false, .. } => FrameKind::TransactionalBatch,
+            Self::Transactional { is_from_kafka: true, .. } => FrameKind::KafkaTransactionalBatch,
         }
     }
 }
@@ -156,6 +167,7 @@ pub struct PartitionReplica {
     pub(super) segment_spans: Mutex<SegmentSpans>,
     pub(super) cleaner: Mutex<CleanerState>,
     pub(super) rebuilt_checkpoint: RebuiltCheckpoint,
+    pub(super) enlistments: Mutex<Enlistments>,
 }
 
 impl PartitionReplica {
@@ -184,7 +196,7 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        let (segment_spans, cleaner, rebuilt_checkpoint) = Default::default();
+        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments) = Default::default();
         Ok(Self {
             raft,
             machine,
@@ -196,6 +208,7 @@ impl PartitionReplica {
             segment_spans,
             cleaner,
             rebuilt_checkpoint,
+            enlistments,
         })
     }
 
@@ -240,6 +253,7 @@ impl PartitionReplica {
                 (expected_end_offset, None)
             }
             AppendKind::Kafka { term, .. } => (None, term),
+            AppendKind::Transactional { enlisted, .. } => (Some(enlisted.number), Some(enlisted.term)),
         };
         let kind = kind.frame_kind();
         let is_keyed = kind == FrameKind::KeyedBatch;
@@ -248,7 +262,7 @@ impl PartitionReplica {
             return AppendTicket::Known(Ok(known));
         }
         if !is_keyed {
-            self.make_room(header, kind == FrameKind::KafkaBatch).await;
+            self.make_room(header, matches!(kind, FrameKind::KafkaBatch | FrameKind::KafkaTransactionalBatch)).await;
         }
         let append = Append { index: 0, batch: header, kind, expected_end_offset, leader_time_ms };
         if self.refusal(&append).is_some() {
@@ -284,6 +298,7 @@ impl PartitionReplica {
             .producer(producer_id)
             .filter(|producer| producer.epoch == epoch)
             .map(ProducerEntry::next_sequence)
+            .filter(|next| *next >= 0)
     }
 
     /// The newest term that this replica knows: its own one if it leads.
@@ -321,8 +336,13 @@ impl PartitionReplica {
 
     /// Waits until the record at `offset` is committed.
     pub async fn wait_for(&self, offset: u64) {
+        self.wait_for_visible(offset, false).await;
+    }
+
+    /// Waits until the record at `offset` is committed and, if `is_stable`, below the last stable offset.
+    pub async fn wait_for_visible(&self, offset: u64, is_stable: bool) {
         let mut committed = self.machine.committed();
-        if committed.wait_for(|committed| committed.high_watermark > offset).await.is_err() {
+        if committed.wait_for(|committed| committed.end(is_stable) > offset).await.is_err() {
             // The replica has stopped and no more records will come: the caller's deadline ends the wait.
             std::future::pending::<()>().await;
         }
@@ -340,11 +360,11 @@ impl PartitionReplica {
         }
     }
 
-    /// Returns once the high watermark is not `offset` any more, or this replica has stopped. The future does not keep
-    /// the replica open.
-    pub fn moved_from(&self, offset: u64) -> impl Future<Output = ()> + Send + use<> {
+    /// Returns once the high watermark (or, if `is_stable`, the last stable offset) is not `offset` any more, or this
+    /// replica has stopped. The future does not keep the replica open.
+    pub fn moved_from(&self, offset: u64, is_stable: bool) -> impl Future<Output = ()> + Send + use<> {
         let mut committed = self.machine.committed();
-        async move { drop(committed.wait_for(|committed| committed.high_watermark != offset).await) }
+        async move { drop(committed.wait_for(|committed| committed.end(is_stable) != offset).await) }
     }
 
     /// An end offset that covers everything acknowledged before this call.

@@ -77,8 +77,11 @@ impl PartitionReplica {
         let mut known: BTreeMap<usize, Option<i64>> = BTreeMap::new();
         loop {
             match retention.decide(&view, time, |at| known.get(&at).copied()) {
-                Decision::KeepFrom(before) if before > kept_from.max(self.log_start_offset()) => {
-                    return self.trim(before).await.map(Some);
+                // Retention stops at an open transaction.
+                Decision::KeepFrom(before)
+                    if before.min(committed.stable_end()) > kept_from.max(self.log_start_offset()) =>
+                {
+                    return self.trim(before.min(committed.stable_end())).await.map(Some);
                 }
                 Decision::KeepFrom(_) => return Ok(None),
                 Decision::LookAt(at) => _ = known.insert(at, self.own_time(&segments, at).await),

@@ -53,7 +53,7 @@ impl PartitionReplica {
         let may_be_copy = match append.kind {
             // A Kafka producer may continue after it has expired, but it has already written its first batch.
             FrameKind::KafkaBatch => (producer_epoch, base_sequence) == (0, 0),
-            FrameKind::KeyedBatch => false,
+            FrameKind::KeyedBatch | FrameKind::TransactionalBatch | FrameKind::KafkaTransactionalBatch => false,
             _ => true,
         };
         if last.is_none() && may_be_copy && self.machine.has_forgotten(producer_id) {
@@ -63,6 +63,8 @@ impl PartitionReplica {
         let refused = tracker.state().refusal(append)?;
         let is_settled = match refused {
             Outcome::Duplicate { .. } => false,
+            // Markers are not counted in the queue, and change the state of their producer.
+            _ if append.kind.is_transactional() => false,
             // End offsets never go back.
             Outcome::EndOffsetMismatch { .. } => append.expected_end_offset < Some(committed.high_watermark),
             Outcome::KeyReused { base_offset } => base_offset < committed.high_watermark,

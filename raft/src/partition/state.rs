@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use quorate_cluster_config::limits::OPEN_TRANSACTIONS_MAX;
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
 
@@ -12,6 +13,7 @@ use super::{
     entries::IdleProducer,
     keys::{KeyTable, KeyedBatch},
     producers::{ProducerEntry, ProducerTable, Written},
+    transactions::{Aborted, OpenTransaction, Transactions, is_commit},
 };
 
 #[cfg(feature = "planted-bugs")]
@@ -27,7 +29,7 @@ pub struct Append<'a> {
     /// The kind of its frame, which determines how retries are distinguished from new batches. Kafka clients also
     /// expect to continue after they have expired, and to always get a slot.
     pub kind: FrameKind,
-    /// The end offset that the append is conditional on.
+    /// The end offset that the append is conditional on. For a transactional batch or a marker, the transaction's number.
     pub expected_end_offset: Option<u64>,
     /// The leader's clock when it proposed the entry, milliseconds since 1970. It is remembered but decides nothing.
     pub leader_time_ms: i64,
@@ -36,7 +38,7 @@ pub struct Append<'a> {
 impl Append<'_> {
     /// Returns true if a Kafka client wrote this batch.
     pub(super) fn is_of_kafka(&self) -> bool {
-        self.kind == FrameKind::KafkaBatch
+        matches!(self.kind, FrameKind::KafkaBatch | FrameKind::KafkaTransactionalBatch)
     }
 
     /// Returns true if it has an idempotency key in place of a producer.
@@ -101,6 +103,14 @@ pub enum Outcome {
     },
     /// A step of compaction does not fit the state, and has no effect.
     StaleStep,
+    /// The batch's transaction already has its marker.
+    TransactionClosed,
+    /// The producer has an open transaction to which the batch does not belong.
+    OtherTransaction,
+    /// The partition has its maximum of open transactions.
+    TooManyTransactions,
+    /// A marker that found its transaction not open, or a page of aborted transactions. It takes no offset.
+    Noted,
 }
 
 /// Restores the state before an entry.
@@ -109,6 +119,8 @@ pub struct Undo {
     end_offset: u64,
     log_start_offset: u64,
     tables: UndoTables,
+    /// The transactions before the entry, if it has changed them.
+    pub(super) transactions: Option<Arc<Transactions>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,7 +135,7 @@ enum UndoTables {
     Compacted(Arc<Compaction>),
 }
 
-/// End offset, log start offset, producers, idempotency keys and compacted runs after some prefix of the log.
+/// End offset, log start offset, producers, idempotency keys, compacted runs and transactions after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     end_offset: u64,
@@ -131,15 +143,24 @@ pub struct PartitionState {
     producers: ProducerTable,
     keys: KeyTable,
     compaction: Arc<Compaction>,
+    transactions: Arc<Transactions>,
 }
 
 impl PartitionState {
     pub(super) fn new(end_offset: u64, log_start_offset: u64, producers: ProducerTable, keys: KeyTable) -> Self {
-        Self { end_offset, log_start_offset, producers, keys, compaction: Arc::default() }
+        Self { end_offset, log_start_offset, producers, keys, compaction: Arc::default(), transactions: Arc::default() }
     }
 
     pub(super) fn with_compaction(self, compaction: Compaction) -> Self {
         Self { compaction: Arc::new(compaction), ..self }
+    }
+
+    pub(super) fn with_transactions(self, transactions: Transactions) -> Self {
+        Self { transactions: Arc::new(transactions), ..self }
+    }
+
+    pub(crate) fn transactions(&self) -> &Arc<Transactions> {
+        &self.transactions
     }
 
     pub(crate) fn compaction(&self) -> &Arc<Compaction> {
@@ -180,11 +201,19 @@ impl PartitionState {
     }
 
     fn undo_nothing(&self) -> Undo {
-        Undo { end_offset: self.end_offset, log_start_offset: self.log_start_offset, tables: UndoTables::Untouched }
+        Undo {
+            end_offset: self.end_offset,
+            log_start_offset: self.log_start_offset,
+            tables: UndoTables::Untouched,
+            transactions: None,
+        }
     }
 
     /// Decides the next batch, and appends it unless it is rejected.
     pub fn advance(&mut self, append: &Append<'_>) -> (Outcome, Undo) {
+        if append.kind == FrameKind::Marker {
+            return self.mark(append);
+        }
         let mut undo = self.undo_nothing();
         let producer = match self.decide(append) {
             Ok(producer) => producer,
@@ -203,13 +232,64 @@ impl PartitionState {
             };
             let id = append.batch.producer_id;
             let evicted = self.make_room_for(id);
-            let before = self.producers.set(id, Some(producer.with(written, append.leader_time_ms)));
+            let mut producer = producer.with(written, append.leader_time_ms);
+            producer.is_of_kafka |= append.kind.is_transactional();
+            let before = self.producers.set(id, Some(producer));
             undo.tables = match evicted {
                 Some(evicted) => UndoTables::Replaced(id, Box::new(evicted)),
                 None => UndoTables::Written(id, before),
             };
+            if append.kind.is_transactional() && self.transactions.open_of(id).is_none() {
+                let opened = self.transactions.with_opened(OpenTransaction {
+                    producer_id: id,
+                    epoch: producer.epoch,
+                    number: append.expected_end_offset.unwrap_or(0),
+                    first_offset: base_offset,
+                    started_at_ms: append.leader_time_ms,
+                });
+                self.set_transactions(Some(opened), &mut undo);
+            }
         }
         (Outcome::Appended { base_offset }, undo)
+    }
+
+    /// Decides a marker. It takes an offset only if it closes a transaction, and is never rejected.
+    fn mark(&mut self, marker: &Append<'_>) -> (Outcome, Undo) {
+        let (id, number, mut undo) =
+            (marker.batch.producer_id, marker.expected_end_offset.unwrap_or(0), self.undo_nothing());
+        let (known, open) = (self.producers.get(id), self.transactions.open_of(id).copied());
+        let closed = open.filter(|open| open.number == number);
+        // A late or repeated marker must not touch the batches of a later transaction.
+        let is_late =
+            open.is_some_and(|open| open.number > number) || known.is_some_and(|known| known.closed >= number);
+        if (closed.is_some() || !is_late) && (known.is_some() || !self.producers.is_full()) {
+            let at = (marker.index, marker.leader_time_ms);
+            let marked = ProducerEntry::marked(known, marker.batch.producer_epoch, number, at);
+            undo.tables = UndoTables::Written(id, self.producers.set(id, Some(marked)));
+        }
+        let Some(closed) = closed else { return (Outcome::Noted, undo) };
+        let base_offset = self.end_offset;
+        self.end_offset += u64::from(marker.batch.record_count.unsigned_abs());
+        let next = self.transactions.with_closed(&closed, is_commit(marker.batch), base_offset);
+        self.set_transactions(Some(next), &mut undo);
+        (Outcome::Appended { base_offset }, undo)
+    }
+
+    /// Decides an `Aborts` entry.
+    pub(super) fn add_page(&mut self, index: u64, listed: &[Aborted]) -> (Outcome, Undo) {
+        let mut undo = self.undo_nothing();
+        self.set_transactions(self.transactions.with_page(index, listed), &mut undo);
+        (Outcome::Noted, undo)
+    }
+
+    fn set_transactions(&mut self, next: Option<Transactions>, undo: &mut Undo) {
+        undo.transactions = next.map(|next| std::mem::replace(&mut self.transactions, Arc::new(next)));
+    }
+
+    /// Forgets the aborted transactions whose batches are trimmed, or were left out by compaction.
+    fn forget_aborted(&mut self, undo: &mut Undo) {
+        let first_original = self.log_start_offset.max(self.compaction.copied_to());
+        self.set_transactions(self.transactions.without_aborted_below(first_original), undo);
     }
 
     /// Evicts the longest idle Kafka producer if the table has no slot for this producer.
@@ -217,24 +297,26 @@ impl PartitionState {
         if !self.producers.is_full() || self.producers.get(producer_id).is_some() {
             return None;
         }
-        let evicted = self.producers.longest_idle_of_kafka()?;
+        let evicted = self.producers.longest_idle_of_kafka(self.transactions.open())?;
         self.producers.set(evicted, None).map(|producer| (evicted, producer))
     }
 
     /// Deletes the records before an offset, up to the end offset at most.
     pub fn trim(&mut self, before: u64) -> (Outcome, Undo) {
-        let undo = self.undo_nothing();
+        let mut undo = self.undo_nothing();
         self.log_start_offset = self.log_start_offset.max(before.min(self.end_offset));
+        self.forget_aborted(&mut undo);
         (Outcome::Trimmed { log_start_offset: self.log_start_offset }, undo)
     }
 
-    /// Forgets these producers, except those that have written since they were found idle.
+    /// Forgets these producers, except those that have written since they were found idle or have an open transaction.
     pub fn expire(&mut self, idle: &[IdleProducer]) -> (Outcome, Undo) {
         let mut undo = self.undo_nothing();
         let mut expired = Vec::new();
         for IdleProducer { producer_id, last_index } in idle {
             let last = self.producers.get(*producer_id).and_then(ProducerEntry::last);
             if last.is_some_and(|last| last.index == *last_index)
+                && self.transactions.open_of(*producer_id).is_none()
                 && let Some(before) = self.producers.set(*producer_id, None)
             {
                 expired.push((*producer_id, before));
@@ -261,12 +343,17 @@ impl PartitionState {
 
     fn set_compaction(&mut self, index: u64, next: Compaction) -> (Outcome, Undo) {
         let tables = UndoTables::Compacted(std::mem::replace(&mut self.compaction, Arc::new(next)));
-        (Outcome::Compacted { index, end_offset: self.end_offset }, Undo { tables, ..self.undo_nothing() })
+        let mut undo = Undo { tables, ..self.undo_nothing() };
+        self.forget_aborted(&mut undo);
+        (Outcome::Compacted { index, end_offset: self.end_offset }, undo)
     }
 
     /// Undoes the last entry.
     pub fn undo(&mut self, undo: Undo) {
         (self.end_offset, self.log_start_offset) = (undo.end_offset, undo.log_start_offset);
+        if let Some(before) = undo.transactions {
+            self.transactions = before;
+        }
         match undo.tables {
             UndoTables::Untouched => {}
             UndoTables::Compacted(before) => self.compaction = before,
@@ -293,13 +380,29 @@ impl PartitionState {
         // Retries first: the condition of an append that has succeeded is no longer true.
         let producer = match append.has_key() {
             true => self.check_key(append.batch).map(|()| None)?,
-            false => self.check_producer(append.batch, append.is_of_kafka())?,
+            false => self.check_transaction(append).and_then(|()| self.check_producer(append))?,
         };
-        match append.expected_end_offset {
+        match append.expected_end_offset.filter(|_| !append.kind.is_transactional()) {
             Some(expected) if expected != self.end_offset => {
                 Err(Outcome::EndOffsetMismatch { end_offset: self.end_offset })
             }
             _ => Ok(producer),
+        }
+    }
+
+    /// Checks that the batch belongs to its producer's open transaction, or may begin one.
+    fn check_transaction(&self, append: &Append<'_>) -> Result<(), Outcome> {
+        let (id, open) = (append.batch.producer_id, self.transactions.open_of(append.batch.producer_id));
+        if !append.kind.is_transactional() {
+            return if open.is_some() { Err(Outcome::OtherTransaction) } else { Ok(()) };
+        }
+        // The search for an earlier attempt of a batch has no number.
+        let Some(number) = append.expected_end_offset else { return Ok(()) };
+        match open {
+            _ if self.producers.get(id).is_some_and(|known| number <= known.closed) => Err(Outcome::TransactionClosed),
+            Some(open) if open.number != number => Err(Outcome::OtherTransaction),
+            None if self.transactions.open().len() >= OPEN_TRANSACTIONS_MAX => Err(Outcome::TooManyTransactions),
+            _ => Ok(()),
         }
     }
 
@@ -312,31 +415,38 @@ impl PartitionState {
     }
 
     /// The entry of the table that the batch continues (`None` for a batch without a producer), or why it may not.
-    fn check_producer(&self, batch: &BatchHeader, is_of_kafka: bool) -> Result<Option<ProducerEntry>, Outcome> {
+    fn check_producer(&self, append: &Append<'_>) -> Result<Option<ProducerEntry>, Outcome> {
+        let (batch, is_of_kafka, is_transactional) =
+            (append.batch, append.is_of_kafka(), append.kind.is_transactional());
         if batch.producer_id < 0 {
             return Ok(None);
         }
         let first = batch.base_sequence;
-        let new = || ProducerEntry::new(batch.producer_epoch, is_of_kafka);
+        let new = || ProducerEntry::new(batch.producer_epoch, is_of_kafka || is_transactional);
         match self.producers.get(batch.producer_id) {
             // The planted bug: accept every sequence of a producer that is not remembered.
             #[cfg(feature = "planted-bugs")]
             None if PlantedBug::DedupLostOnFailover.is_planted() || PlantedBug::DedupLostInSnapshot.is_planted() => {
                 Ok(Some(new()))
             }
+            None if first != 0 && !is_of_kafka && is_transactional => Err(Outcome::OutOfOrderSequence { expected: 0 }),
             // Native producers rely on this rejection to determine which batches they may then send under a new id.
             None if first != 0 && !is_of_kafka => Err(Outcome::UnknownProducer),
-            None if self.producers.is_full() && !self.producers.has_any_of_kafka() => Err(Outcome::TooManyProducers),
+            None if self.producers.is_full() && !self.producers.can_evict(self.transactions.open()) => {
+                Err(Outcome::TooManyProducers)
+            }
             None => Ok(Some(new())),
             Some(known) if batch.producer_epoch < known.epoch => Err(Outcome::Fenced { epoch: known.epoch }),
             Some(known) if batch.producer_epoch > known.epoch => match first {
-                0 => Ok(Some(new())),
+                0 => Ok(Some(new().after(known))),
                 _ => Err(Outcome::OutOfOrderSequence { expected: 0 }),
             },
             Some(known) => match known.find(first, batch.last_sequence()) {
                 Some(written) => Err(Outcome::Duplicate { base_offset: written.base_offset }),
-                None if first == known.next_sequence() => Ok(Some(*known)),
-                None => Err(Outcome::OutOfOrderSequence { expected: known.next_sequence() }),
+                None if first == known.next_sequence().max(0) || is_of_kafka && known.next_sequence() < 0 => {
+                    Ok(Some(*known))
+                }
+                None => Err(Outcome::OutOfOrderSequence { expected: known.next_sequence().max(0) }),
             },
         }
     }

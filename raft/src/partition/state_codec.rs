@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX};
 
-use super::{Compaction, KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written};
+use super::{Compaction, KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written, entries};
 use crate::codec::bytes::{DecodeError, need};
 
 /// Bytes of a producer without its batches, and of each of these.
@@ -14,7 +14,15 @@ const KEY_SIZE: usize = 22;
 /// A flag stored with the number of batches: the producer is a Kafka client.
 const OF_KAFKA: u8 = 0x80;
 
+/// Another such flag: the number of the producer's last closed transaction follows.
+const HAS_CLOSED: u8 = 0x40;
+
 impl PartitionState {
+    /// Returns true if only builds with transactions can read this state.
+    pub(crate) fn has_transactions(&self) -> bool {
+        !self.transactions().is_empty() || self.producers().iter().any(|(_, producer)| producer.closed > 0)
+    }
+
     /// The same bytes on every replica that has the same state.
     pub(crate) fn encode(&self, buffer: &mut BytesMut) {
         let mut producers: Vec<_> = self.producers().iter().collect();
@@ -30,7 +38,11 @@ impl PartitionState {
             buffer.put_i16_le(producer.epoch);
             buffer.put_i64_le(producer.last_time_ms);
             let flag = if producer.is_of_kafka { OF_KAFKA } else { 0 };
-            buffer.put_u8(producer.written().count() as u8 | flag);
+            let has_closed = if producer.closed > 0 { HAS_CLOSED } else { 0 };
+            buffer.put_u8(producer.written().count() as u8 | flag | has_closed);
+            if producer.closed > 0 {
+                buffer.put_u64_le(producer.closed);
+            }
             for written in producer.written() {
                 buffer.put_i32_le(written.first_sequence);
                 buffer.put_i32_le(written.last_sequence);
@@ -38,19 +50,22 @@ impl PartitionState {
                 buffer.put_u64_le(written.index);
             }
         }
-        let is_compacted = self.compaction().is_used();
-        if !self.keys().is_empty() || is_compacted {
+        let (is_compacted, has_transactions) = (self.compaction().is_used(), self.has_transactions());
+        if !self.keys().is_empty() || is_compacted || has_transactions {
             encode_keys(self.keys(), buffer);
         }
-        if is_compacted {
-            let compaction = self.compaction().encode();
-            buffer.put_u32_le(compaction.len() as u32);
-            buffer.put(compaction);
+        if is_compacted || has_transactions {
+            put_part(if is_compacted { self.compaction().encode() } else { Bytes::new() }, buffer);
+        }
+        if has_transactions {
+            let transactions = self.transactions().clone();
+            put_part(entries::encode(&*transactions), buffer);
         }
     }
 
-    /// Decodes a state from the front of `bytes`.
-    pub(crate) fn decode(bytes: &mut Bytes, has_keys: bool, is_compacted: bool) -> Result<Self, DecodeError> {
+    /// Decodes a state from the front of `bytes`, given the state kind of its checkpoint.
+    pub(crate) fn decode(bytes: &mut Bytes, kind: u8) -> Result<Self, DecodeError> {
+        let (has_keys, is_compacted, has_transactions) = (kind == 3, kind == 4, kind == 5);
         need(bytes, 20)?;
         let (end_offset, log_start_offset) = (bytes.get_u64_le(), bytes.get_u64_le());
         let count = bytes.get_u32_le() as usize;
@@ -66,7 +81,10 @@ impl PartitionState {
             need(bytes, PRODUCER_SIZE)?;
             let (id, epoch, time_ms) = (bytes.get_i64_le(), bytes.get_i16_le(), bytes.get_i64_le());
             let batches = bytes.get_u8();
-            let (is_of_kafka, batches) = (batches & OF_KAFKA != 0, usize::from(batches & !OF_KAFKA));
+            let has_closed = if has_transactions { batches & HAS_CLOSED } else { 0 };
+            need(bytes, if has_closed != 0 { 8 } else { 0 })?;
+            let closed = if has_closed != 0 { bytes.get_u64_le() } else { 0 };
+            let (is_of_kafka, batches) = (batches & OF_KAFKA != 0, usize::from(batches & !OF_KAFKA & !has_closed));
             if batches > BATCHES_IN_FLIGHT_MAX || last.replace(id) >= Some(id) {
                 return Err(DecodeError::Malformed("producer"));
             }
@@ -78,22 +96,40 @@ impl PartitionState {
                 index: bytes.get_u64_le(),
             };
             let remember = |producer: ProducerEntry, written| producer.with(written, time_ms);
-            let producer = (0..batches).map(written).fold(ProducerEntry::new(epoch, is_of_kafka), remember);
+            let mut producer = (0..batches).map(written).fold(ProducerEntry::new(epoch, is_of_kafka), remember);
+            producer.closed = closed;
             producers.set(id, Some(producer));
         }
-        let keys = if has_keys || is_compacted { decode_keys(bytes, end_offset)? } else { KeyTable::default() };
+        let keys = if has_keys || is_compacted || has_transactions {
+            decode_keys(bytes, end_offset)?
+        } else {
+            KeyTable::default()
+        };
         if has_keys && keys.is_empty() {
             return Err(DecodeError::Malformed("number of idempotency keys"));
         }
-        let state = Self::new(end_offset, log_start_offset, producers, keys);
-        if !is_compacted {
-            return Ok(state);
+        let mut state = Self::new(end_offset, log_start_offset, producers, keys);
+        let compaction = if is_compacted || has_transactions { get_part(bytes)? } else { Bytes::new() };
+        if is_compacted || !compaction.is_empty() {
+            state = state.with_compaction(Compaction::decode(&compaction)?);
         }
-        need(bytes, 4)?;
-        let size = bytes.get_u32_le() as usize;
-        need(bytes, size)?;
-        Ok(state.with_compaction(Compaction::decode(&bytes.split_to(size))?))
+        if has_transactions {
+            state = state.with_transactions(entries::decode(&get_part(bytes)?, "transactions")?);
+        }
+        Ok(state)
     }
+}
+
+fn put_part(part: Bytes, buffer: &mut BytesMut) {
+    buffer.put_u32_le(part.len() as u32);
+    buffer.put(part);
+}
+
+fn get_part(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
+    need(bytes, 4)?;
+    let size = bytes.get_u32_le() as usize;
+    need(bytes, size)?;
+    Ok(bytes.split_to(size))
 }
 
 fn encode_keys(keys: &KeyTable, buffer: &mut BytesMut) {

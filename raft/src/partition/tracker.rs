@@ -10,6 +10,7 @@ use super::{
     compaction::{Compaction, Step},
     entries::{decode_expiry, decode_trim},
     state::{Append, Outcome, PartitionState, Undo},
+    transactions::{Transactions, decode_aborts},
 };
 
 #[cfg(feature = "planted-bugs")]
@@ -22,6 +23,8 @@ struct Unapplied {
     decided: Option<(Outcome, Undo)>,
     /// The state of compaction after the entry, if it has changed it.
     compaction: Option<Arc<Compaction>>,
+    /// The same for the transactions.
+    transactions: Option<Arc<Transactions>>,
 }
 
 /// Decides the outcome of each entry at its append, and keeps outcome and undo record until the entry is applied or truncated.
@@ -85,6 +88,9 @@ impl Tracker {
             (FrameKind::ProducerExpiry, None) => {
                 let idle = decode_expiry(payload.clone()).map_err(|error| error.to_string())?;
                 Some(self.state.expire(&idle))
+            }
+            (FrameKind::Aborts, None) => {
+                Some(self.state.add_page(index, &decode_aborts(payload).map_err(|error| error.to_string())?))
             }
             (FrameKind::Survivors, None) => Some(self.state.add_survivors(index, payload_bytes)),
             (FrameKind::Compaction, None) => {
@@ -162,6 +168,11 @@ impl Tracker {
         self.unapplied.front()?.compaction.clone()
     }
 
+    /// The transactions after the next entry to be applied, if that entry changes them.
+    pub(crate) fn next_transactions(&self) -> Option<Arc<Transactions>> {
+        self.unapplied.front()?.transactions.clone()
+    }
+
     /// The outcome of the next entry to be applied; `None` if that is one of Raft's own.
     pub(crate) fn apply(&mut self, index: u64) -> Option<Outcome> {
         let next = self.unapplied.pop_front();
@@ -179,7 +190,9 @@ impl Tracker {
         assert!(self.unapplied.back().is_none_or(|last| last.index + 1 == index), "log indexes are consecutive");
         let compaction =
             matches!(decided, Some((Outcome::Compacted { .. }, _))).then(|| self.state.compaction().clone());
-        self.unapplied.push_back(Unapplied { index, decided, compaction });
+        let is_changed = decided.as_ref().is_some_and(|(_, undo)| undo.transactions.is_some());
+        let transactions = is_changed.then(|| self.state.transactions().clone());
+        self.unapplied.push_back(Unapplied { index, decided, compaction, transactions });
     }
 }
 

@@ -26,8 +26,8 @@ struct Packer {
     entries: VecDeque<(BytesMut, Contents)>,
     bytes: u64,
     record_count: u64,
-    /// The number of the next record in the current [`Dead`].
-    position: u64,
+    /// The number of the next record in the current [`Dead`] of a run. Original records are numbered by their offsets.
+    position: Option<u64>,
     /// The last offset of the first batch that has marked records and cannot be rewritten.
     kept_whole_at: Option<u64>,
 }
@@ -35,8 +35,8 @@ struct Packer {
 impl Packer {
     /// Adds the records of a batch that are neither marked nor below `start`.
     fn add(&mut self, batch: &StoredBatch, dead: &Dead, start: u64) {
-        let (first, count) = (self.position, batch.record_count());
-        self.position += count;
+        let (first, count) = (self.position.unwrap_or(batch.first_offset()), batch.record_count());
+        self.position = self.position.map(|position| position + count);
         let dead_count = (first..first + count).filter(|number| dead.records.contains(*number)).count() as u64;
         if dead_count == count || batch.next_offset() <= start {
             return;
@@ -104,7 +104,7 @@ impl Pass<'_> {
         let (offsets, mut new) = (first.offsets.start..last.offsets.end, NewRun::default());
         for (run, dead) in runs {
             let (dead, mut scan) = (Arc::new(dead), Scan::of_run(run));
-            (new.packer.position, new.dropped_to) = (0, new.dropped_to.max(dead.dropped_to));
+            (new.packer.position, new.dropped_to) = (Some(0), new.dropped_to.max(dead.dropped_to));
             while let Some(batches) = scan.next(self).await? {
                 self.copy(&mut new, batches, &dead).await?;
             }
@@ -119,7 +119,6 @@ impl Pass<'_> {
             && new.read_records < self.limits.run_records()
             && let Some(batches) = scan.next(self).await?
         {
-            new.packer.position = batches.first().map_or(0, StoredBatch::first_offset);
             self.copy(&mut new, batches, dead).await?;
         }
         self.replace(new, offsets.start..scan.offsets.start).await?;

@@ -20,6 +20,7 @@ mod survivors;
 pub(super) use lookups::select;
 pub use pass::{CleanerLimits, PassError, PassSummary};
 pub use plan::PassReason;
+pub(super) use read::release_surplus;
 pub use read::{CompactedRange, Fetched};
 pub(crate) use state::{Compaction, Position, Step};
 pub(super) use status::CleanerState;

@@ -183,7 +183,7 @@ impl PartitionReplica {
     async fn plan(&self, policy: &CompactionPolicy) -> Result<(Option<Plan>, Committed, Sizes), FetchError> {
         let segments = self.original_segments().await;
         let committed = self.machine.now();
-        let (compaction, high_watermark) = (&*committed.compaction, committed.high_watermark);
+        let (compaction, high_watermark) = (&*committed.compaction, committed.stable_end());
         let sizes = Sizes::new(&committed, &segments);
         let dirty_from = compaction.clean_to().max(committed.log_start_offset);
         let active_from = segments.last().map_or(0, |active| active.base_offset);
@@ -206,7 +206,10 @@ impl PartitionReplica {
             facts.young_from = match facts.now_ms.filter(|_| facts.is_older(facts.first_dirty_ms, policy.min_lag)) {
                 Some(now_ms) => {
                     let first_young_ms = now_ms.saturating_sub(ms(policy.min_lag)).saturating_add(1);
-                    self.first_offset_at(&committed, first_young_ms).await?.unwrap_or(high_watermark)
+                    self.first_offset_at(&committed, first_young_ms)
+                        .await?
+                        .unwrap_or(high_watermark)
+                        .min(high_watermark)
                 }
                 None => dirty_from,
             };
@@ -236,7 +239,7 @@ impl PartitionReplica {
         // Kafka never removes the last record of a partition. Kafka Connect and Faust rely on that: they wait for a record at
         // the offset before the end. It is removed only if the user has asked for removal.
         let keeps_last = plan.reason != PassReason::Requested && policy.max_lag.is_none();
-        let last = keeps_last.then(|| committed.high_watermark.saturating_sub(1));
+        let last = keeps_last.then(|| committed.stable_end().saturating_sub(1));
         let rules = Rules {
             dirty: dirty_from..clean_to,
             expired_to: self.clock.agreed().map_or(0, |time| expired_to(time.now_ms)),
@@ -315,14 +318,15 @@ fn first_index(runs: &[Run]) -> u64 {
 
 impl Pass<'_> {
     /// Copies the original batches and all runs, the oldest entries first. The log can then be purged after each step,
-    /// so a pass needs little disk space. Returns the log index of the `Seal`, if `seals` asks for one.
+    /// so a pass needs little disk space. Returns the log index of the `Seal`, if `seals` asks for one and all batches
+    /// before it were copied.
     async fn copy_all(
         &mut self,
         mut originals: Range<u64>,
         seals: bool,
         runs: &[Run],
     ) -> Result<Option<u64>, PassError> {
-        let mut sealed_at = None;
+        let (mut sealed_at, mut must_seal) = (None, seals);
         let records_max = self.limits.run_records();
         let mut merged = split(runs, |run| (run.bytes, run.record_count), (self.run_bytes as u64, records_max));
         merged.sort_by_key(|runs| first_index(runs));
@@ -335,10 +339,11 @@ impl Pass<'_> {
             let marked = originals.start..originals.end.min(self.rules.dirty.end);
             let (of_originals, of_runs) = self.mark(marked, &runs).await?;
             // As late as possible: a pass that keeps failing must not leave a segment behind each time.
-            if seals && sealed_at.is_none() {
+            if std::mem::take(&mut must_seal) {
                 self.reserve_space(ENTRY_BYTES_MAX as u64)?;
                 let (index, end_offset) = self.commit(&Step::Seal).await?;
-                (sealed_at, originals.end) = (Some(index), end_offset);
+                originals.end = self.wait_until_stable(end_offset).await?;
+                sealed_at = (originals.end == end_offset).then_some(index);
             }
             let (of_originals, mut of_runs) = (Arc::new(of_originals), of_runs.into_iter());
             for runs in group.iter().map(Some).chain([None]) {
@@ -353,6 +358,18 @@ impl Pass<'_> {
             next_group = groups.next();
         }
         Ok(sealed_at)
+    }
+
+    /// Waits for the transactions that are open below `end_offset`, since only their outcome decides what is copied.
+    /// Returns the offset up to which batches can be copied. Only a requested pass needs all of them.
+    async fn wait_until_stable(&self, end_offset: u64) -> Result<u64, PassError> {
+        let deadline = Instant::now()
+            + if self.summary.reason == PassReason::Requested { POSTPONED_MAX } else { FOLLOWER_TIMEOUT };
+        while self.replica.stable_end() < end_offset && Instant::now() < deadline {
+            self.check_term()?;
+            sleep(FOLLOWER_POLL_INTERVAL).await;
+        }
+        Ok(self.replica.stable_end().min(end_offset))
     }
 
     /// Skips trimmed offsets, and returns true if the first remaining one is in an entry before `index`.

@@ -29,6 +29,7 @@ pub(super) struct Facts<'a> {
     pub(super) dirty_from: u64,
     /// The first offset of the active segment.
     pub(super) active_from: u64,
+    /// The high watermark, or the first offset of an open transaction.
     pub(super) high_watermark: u64,
     /// The first offset that is younger than `min.compaction.lag.ms`, or the high watermark.
     pub(super) young_from: u64,
@@ -64,7 +65,8 @@ impl Facts<'_> {
         }
         let plan = |reason, clean_to: u64, seals| Plan { reason, clean_to: clean_to.max(dirty_from), seals };
         if let Some(request) = compaction.pending {
-            return Some(plan(PassReason::Requested, young_from.min(request.end_offset), true));
+            let is_stable = high_watermark >= request.end_offset;
+            return is_stable.then(|| plan(PassReason::Requested, young_from.min(request.end_offset), true));
         }
         // If both lags are nearly equal, another record is overdue as soon as a pass has ended.
         let has_paused = |lag: Duration| last_pass.is_none_or(|pass| self.is_older(Some(pass.time_ms), lag / 10));

@@ -27,7 +27,7 @@ const TABLES_CACHED: usize = 4;
 pub struct Fetched {
     /// The batches, in offset order.
     pub frames: Vec<Frame>,
-    /// Present if the read began in the compacted part of the log. Otherwise the batches have no gaps.
+    /// Present if the read began in the compacted part of the log, or has left out batches. Otherwise they have no gaps.
     pub compacted: Option<CompactedRange>,
 }
 
@@ -44,7 +44,8 @@ pub struct CompactedRange {
 
 impl PartitionReplica {
     /// Committed batches from the first one with a record at or after `offset` on, at most `bytes_max` bytes beyond the
-    /// first, as frames. Reads from the disk run off the async threads.
+    /// first, as frames. They include markers, and open and aborted transactions. Reads from the disk run off the async
+    /// threads.
     ///
     /// # Errors
     /// When the disk fails, the log is damaged there, this replica does not have the offset, or the read is cancelled.
@@ -66,14 +67,15 @@ impl PartitionReplica {
         }
     }
 
-    /// As [`read`](Self::read), but only original batches that are still in memory, without waiting. Empty if `offset`
-    /// is not in one.
+    /// As [`read_committed`](Self::read_committed), but only original batches that are still in memory, up to the first
+    /// gap and without waiting. Empty if `offset` is not in one.
     #[must_use]
     pub fn read_recent(&self, offset: u64, bytes_max: usize) -> Vec<Frame> {
         let committed = self.machine.now();
         match self.raft.store().log().plan_read(ReadStart::Offset(offset), committed.end_index, bytes_max) {
             ReadPlan::Ready(mut frames) if offset >= committed.compaction.copied_to() => {
                 frames.retain(|frame| frame.stamp.is_some());
+                committed.cut_at_hidden(&mut frames);
                 if begins_at(&frames, offset) { frames } else { Vec::new() }
             }
             _ => Vec::new(),
@@ -84,7 +86,12 @@ impl PartitionReplica {
         Attempts { replica: self, committed: self.machine.now(), left: OUTDATED_READS_MAX }
     }
 
-    async fn read_at(&self, committed: &Committed, offset: u64, bytes_max: usize) -> Result<Fetched, FetchError> {
+    pub(in crate::partition) async fn read_at(
+        &self,
+        committed: &Committed,
+        offset: u64,
+        bytes_max: usize,
+    ) -> Result<Fetched, FetchError> {
         let compaction = &committed.compaction;
         let copied_to = compaction.copied_to();
         if offset >= copied_to {
@@ -99,7 +106,8 @@ impl PartitionReplica {
             None => self.read_originals(committed, copied_to, bytes_max).await?,
         };
         let end = frames.last().map_or(copied_to, |last: &Frame| last.next_offset);
-        let range = CompactedRange { end, clean_to: compaction.clean_to(), dropped_to: compaction.dropped_to };
+        // At least 1, which is always true: 0 tells readers that a read has only the gaps of transactions.
+        let range = CompactedRange { end, clean_to: compaction.clean_to().max(1), dropped_to: compaction.dropped_to };
         Ok(Fetched { frames, compacted: Some(range) })
     }
 
@@ -209,7 +217,7 @@ fn begins_at(batches: &[Frame], offset: u64) -> bool {
 }
 
 /// Copies the parts if they would keep more than twice their size in memory, out of `read_bytes`.
-fn release_surplus<'a>(parts: impl Iterator<Item = &'a mut Bytes>, read_bytes: usize) {
+pub(in crate::partition) fn release_surplus<'a>(parts: impl Iterator<Item = &'a mut Bytes>, read_bytes: usize) {
     let parts: smallvec::SmallVec<[&mut Bytes; 16]> = parts.collect();
     if read_bytes > 2 * parts.iter().map(|part| part.len()).sum::<usize>() {
         parts.into_iter().for_each(|part| *part = Bytes::copy_from_slice(part));

@@ -8,7 +8,8 @@ use crate::cold_reads::FetchError;
 /// The bytes per read.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// A cursor over batches. It ends early, or skips ahead, where retention has deleted records meanwhile.
+/// A cursor over committed batches below the last stable offset.
+/// It ends early, or skips ahead, where retention has deleted records meanwhile.
 pub(super) struct Scan<'a> {
     /// The run to read from its first record on, trimmed or not. If `None`, whatever holds the offsets now is read.
     run: Option<&'a Run>,
@@ -29,7 +30,7 @@ impl<'a> Scan<'a> {
     pub(super) async fn next(&mut self, pass: &Pass<'_>) -> Result<Option<Vec<StoredBatch>>, FetchError> {
         let (replica, bytes_max) = (pass.replica, pass.limits.pace.step(CHUNK_BYTES).min(pass.run_bytes));
         let mut attempts = replica.attempts();
-        let mut batches = loop {
+        let (mut batches, end) = loop {
             let start = attempts.committed.log_start_offset;
             if self.run.is_none() {
                 self.offsets.start = self.offsets.start.max(start);
@@ -38,18 +39,20 @@ impl<'a> Scan<'a> {
                 return Ok(None);
             }
             let read = match self.run {
-                Some(run) => replica.read_run(run, self.offsets.start, bytes_max).await,
-                None => replica
-                    .read(self.offsets.start, bytes_max)
-                    .await
-                    .and_then(|frames| frames.into_iter().map(StoredBatch::of_frame).collect()),
+                Some(run) => replica.read_run(run, self.offsets.start, bytes_max).await.map(|batches| (batches, None)),
+                None => replica.read_committed(self.offsets.start, bytes_max).await.and_then(|read| {
+                    let batches: Result<Vec<_>, _> = read.frames.into_iter().map(StoredBatch::of_frame).collect();
+                    Ok((batches?, read.compacted.map(|range| range.end)))
+                }),
             };
             if !attempts.should_retry(&read) {
                 break read?;
             }
         };
         batches.retain(|batch| batch.first_offset() < self.offsets.end);
-        self.offsets.start = batches.last().map_or(self.offsets.end, StoredBatch::next_offset);
+        // A read may find only markers and aborted batches.
+        let skipped_to = end.unwrap_or(u64::MAX).min(self.offsets.end);
+        self.offsets.start = batches.last().map_or(skipped_to, StoredBatch::next_offset);
         let bytes = batches.iter().map(|batch| batch.size() as u64).sum();
         replica.cleaner.lock().count_read(bytes);
         pass.limits.pace.spend(bytes).await;

@@ -5,12 +5,14 @@
 
 use std::{ops::Range, sync::Arc};
 
-use bincode::Options;
 use bytes::Bytes;
 use quorate_log_engine::LogStart;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
-use crate::codec::bytes::DecodeError;
+use crate::{
+    codec::bytes::DecodeError,
+    partition::entries::{decode, encode},
+};
 
 /// The maximum number of runs. The cleaner chooses their size so that a partition has a few thousand at most.
 const RUNS_MAX: usize = 16_384;
@@ -162,19 +164,6 @@ pub(crate) struct Compaction {
     pub(super) pending: Option<Request>,
     /// The last request that has been served; zeros if none has.
     pub(super) served: Served,
-}
-
-fn format() -> impl Options {
-    bincode::DefaultOptions::new().with_fixint_encoding()
-}
-
-fn encode(value: &impl Serialize) -> Bytes {
-    #[expect(clippy::expect_used, reason = "these types have no unsized sequence and no fallible field")]
-    format().serialize(value).expect("bincode can encode integers and vectors").into()
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
-    format().deserialize(bytes).map_err(|_| DecodeError::Malformed(what))
 }
 
 impl Step {
