@@ -51,6 +51,12 @@ pub enum Refusal {
         /// The number of members.
         members: usize,
     },
+    /// A group with pending offsets cannot be reset or deleted.
+    #[error("an open transaction has offsets of group {0}; wait for it, or find it with `quorate transaction list`")]
+    InTransaction(Name),
+    /// The committed offsets may be about to change.
+    #[error("an open transaction has offsets of group {0}; try again")]
+    Unstable(Name),
     /// No such group.
     #[error("there is no group {0}")]
     UnknownGroup(Name),
@@ -69,7 +75,8 @@ impl Refusal {
         match self {
             Self::UnknownMember { .. } => ErrorCode::UnknownMember,
             Self::Fenced { .. } | Self::InstanceTaken { .. } => ErrorCode::MemberFenced,
-            Self::NotEmpty { .. } | Self::KafkaMembers { .. } => ErrorCode::GroupNotEmpty,
+            Self::NotEmpty { .. } | Self::KafkaMembers { .. } | Self::InTransaction(_) => ErrorCode::GroupNotEmpty,
+            Self::Unstable(_) => ErrorCode::NotReady,
             Self::UnknownGroup(_) => ErrorCode::UnknownGroup,
             Self::LimitReached(_) => ErrorCode::LimitReached,
             Self::Invalid(_) => ErrorCode::InvalidRequest,

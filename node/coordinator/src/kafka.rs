@@ -18,6 +18,7 @@ mod modern;
 mod requests;
 
 pub use committing::OffsetNote;
+pub(crate) use committing::check_room;
 #[cfg(test)]
 pub(crate) use consumers::{write_partitions, write_topics};
 pub use group::{KafkaGroup, KafkaMember, Phase};

@@ -190,7 +190,7 @@ impl CoordinatorState {
         }
     }
 
-    fn is_anothers(&self, by: &Requester, group: &Name, member: &str) -> bool {
+    pub(crate) fn is_anothers(&self, by: &Requester, group: &Name, member: &str) -> bool {
         // Rows may name owners of members that have since left.
         let owner = self.owners.of(group, member);
         owner.is_some_and(|owner| by.user.as_ref() != Some(owner) && self.has_member(group, member))

@@ -26,6 +26,7 @@ impl CoordinatorState {
                 self.modern.insert(name, group);
             }
             Row::MemberOwner { group, member, user } => self.owners.load(group, member, user),
+            Row::PendingOffsets { group, number, pending } => self.pending.load(group, number, pending),
             Row::OffsetNotes { group, notes } => {
                 if let Some(entry) = self.groups.get_mut(&group) {
                     entry.notes.extend(notes);
@@ -74,6 +75,7 @@ impl CoordinatorState {
             rows.extend(Row::notes(name, &entry.notes));
         }
         rows.extend(self.owners.rows());
+        rows.extend(self.pending.rows());
         rows
     }
 
@@ -99,6 +101,7 @@ impl CoordinatorState {
         // After the offsets, because a new offset removes the note of the previous one.
         rows.extend(std::mem::take(&mut self.notes).iter().flat_map(|(group, notes)| Row::notes(group, notes)));
         rows.extend(self.owners.take_changes());
+        rows.extend(self.pending.take_changes());
         rows
     }
 }

@@ -30,6 +30,13 @@ impl CoordinatorState {
                 self.commit(group, *committer, offsets, now_ms).map(GroupResponse::Committed)
             }
             GroupRequest::Committed { group, partitions } => {
+                let pending = self.pending.partitions(group);
+                if partitions
+                    .as_ref()
+                    .map_or(!pending.is_empty(), |asked| asked.iter().any(|asked| pending.contains(asked)))
+                {
+                    return Err(Refusal::Unstable(group.clone()));
+                }
                 Ok(GroupResponse::Committed(self.committed(group, partitions.as_deref())))
             }
             GroupRequest::Describe { group } => {

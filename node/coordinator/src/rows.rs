@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::{
     group::Group,
     kafka::{KafkaGroup, ModernGroup, OffsetNote},
+    pending::PendingOffsets,
 };
 
 /// A change of a group. New variants may only be appended, and are written only once all nodes support them: the Kafka
 /// variants need metadata level 2, `ModernGroup` level 3, and `MemberOwner` level 5. Free-form group names and
-/// negative offsets need level 7.
+/// negative offsets need level 7, and `PendingOffsets` level 9.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Row {
     /// The new state of a group, without its committed offsets.
@@ -73,6 +74,17 @@ pub enum Row {
         /// The user.
         user: Name,
     },
+    /// All offsets of a group in one transaction; none once it has ended. The rows of a committed transaction's offsets
+    /// precede that last one, so a repeated marker completes an interrupted write.
+    PendingOffsets {
+        /// The group, which exists.
+        #[serde(deserialize_with = "Name::deserialize_group")]
+        group: Name,
+        /// The number of the transaction.
+        number: u64,
+        /// The offsets.
+        pending: PendingOffsets,
+    },
 }
 
 impl Row {
@@ -84,7 +96,10 @@ impl Row {
             | Self::GroupGone { name }
             | Self::KafkaGroup { name, .. }
             | Self::ModernGroup { name, .. } => name,
-            Self::Offsets { group, .. } | Self::OffsetNotes { group, .. } | Self::MemberOwner { group, .. } => group,
+            Self::Offsets { group, .. }
+            | Self::OffsetNotes { group, .. }
+            | Self::MemberOwner { group, .. }
+            | Self::PendingOffsets { group, .. } => group,
         }
     }
 

@@ -16,6 +16,7 @@ use crate::{
     group::{Group, Member, Topics},
     kafka::{KafkaAnswer, KafkaGroup, KafkaRefusal, MemoryUsage, ModernGroup, OffsetNote, Patterns, Ticket},
     owners::Owners,
+    pending::Pending,
 };
 
 /// A group and its committed offsets.
@@ -68,6 +69,9 @@ pub struct CoordinatorState {
     pub(crate) answers: Vec<(Ticket, Result<KafkaAnswer, KafkaRefusal>)>,
     pub(crate) kept: MemoryUsage,
     pub(crate) owners: Owners,
+    pub(crate) pending: Pending,
+    /// The order of the connections on which producers that keep their epoch send offsets.
+    pub connections: crate::ConnectionOrder,
 }
 
 impl CoordinatorState {
@@ -268,6 +272,7 @@ impl CoordinatorState {
             );
             return Err(Refusal::LimitReached(message));
         }
+        self.pending.supersede(name, offsets.iter().map(|(partition, _)| *partition));
         let changes = self.offsets.entry(name.clone()).or_default();
         let mut now_committed = Vec::with_capacity(offsets.len());
         for (partition, offset) in offsets {
@@ -304,7 +309,7 @@ impl CoordinatorState {
         Ok(now_committed)
     }
 
-    fn check_committer(
+    pub(crate) fn check_committer(
         &self,
         name: &Name,
         committer: Committer,
@@ -314,7 +319,11 @@ impl CoordinatorState {
         let (id, epoch) = match committer {
             Committer::Outside => {
                 let members = self.member_count(name);
-                return if members == 0 { Ok(()) } else { Err(Refusal::NotEmpty { group: name.clone(), members }) };
+                return if members == 0 {
+                    self.check_nothing_pending(name)
+                } else {
+                    Err(Refusal::NotEmpty { group: name.clone(), members })
+                };
             }
             Committer::Member { member, epoch } => (member, epoch),
         };
@@ -349,6 +358,7 @@ impl CoordinatorState {
         }
         match self.member_count(name) {
             0 => {
+                self.check_nothing_pending(name)?;
                 self.groups.remove(name);
                 self.kafka.remove(name);
                 self.kafka_changed.remove(name);
@@ -362,6 +372,10 @@ impl CoordinatorState {
             }
             members => Err(Refusal::NotEmpty { group: name.clone(), members }),
         }
+    }
+
+    fn check_nothing_pending(&self, name: &Name) -> Result<(), Refusal> {
+        if self.pending.partitions(name).is_empty() { Ok(()) } else { Err(Refusal::InTransaction(name.clone())) }
     }
 
     /// The details of a group.

@@ -39,8 +39,20 @@ impl CoordinatorState {
             return Ok(KafkaAnswer::Done);
         }
         self.make_entry(name)?;
-        let Some(entry) = self.groups.get_mut(name) else { return Err(KafkaRefusal::UnknownGroup) };
-        check_room(name, entry, &offsets)?;
+        check_room(name, self.groups.get(name).ok_or(KafkaRefusal::UnknownGroup)?, &offsets)?;
+        self.pending.supersede(name, offsets.iter().map(|(partition, _)| *partition));
+        self.store_offsets(name, offsets, now_ms);
+        Ok(KafkaAnswer::Done)
+    }
+
+    /// Sets committed offsets of an existing group, without any check.
+    pub(crate) fn store_offsets(
+        &mut self,
+        name: &Name,
+        offsets: impl IntoIterator<Item = (PartitionId, KafkaOffset)>,
+        now_ms: i64,
+    ) {
+        let Some(entry) = self.groups.get_mut(name) else { return };
         for (partition, KafkaOffset { offset, leader_epoch, metadata }) in offsets {
             let before = entry.committed.get(&partition);
             let note = (leader_epoch >= 0 || !metadata.is_empty()).then_some(OffsetNote { leader_epoch, metadata });
@@ -64,10 +76,9 @@ impl CoordinatorState {
                 }
             }
         }
-        Ok(KafkaAnswer::Done)
     }
 
-    fn check_caller(
+    pub(crate) fn check_caller(
         &mut self,
         name: &Name,
         caller: &Caller,
@@ -101,7 +112,7 @@ impl CoordinatorState {
         if let (Some(group), Some((id, epoch))) = (self.modern.get(name), reader) {
             group.check_reader(&id, epoch)?;
         }
-        let Some(entry) = self.groups.get(name) else { return Ok(KafkaAnswer::Committed(Vec::new())) };
+        let Some(entry) = self.groups.get(name) else { return Ok(KafkaAnswer::Committed(Vec::new(), BTreeSet::new())) };
         let of = |(partition, committed): (PartitionId, CommittedOffset)| {
             let note = entry.notes.get(&partition);
             let offset = KafkaOffset {
@@ -111,22 +122,25 @@ impl CoordinatorState {
             };
             (partition, offset)
         };
-        Ok(KafkaAnswer::Committed(entry.offsets(partitions).into_iter().map(of).collect()))
+        Ok(KafkaAnswer::Committed(
+            entry.offsets(partitions).into_iter().map(of).collect(),
+            self.pending.partitions(name),
+        ))
     }
 
-    /// Removes committed offsets, except those of topics that members read.
+    /// Removes committed offsets, except those of topics that members read, and those with a pending offset.
     pub(super) fn delete_offsets(
         &mut self,
         name: &Name,
         partitions: &[PartitionId],
         topics: &impl Topics,
     ) -> Result<KafkaAnswer, KafkaRefusal> {
-        let read = self.topics_read(name)?;
+        let (read, pending) = (self.topics_read(name)?, self.pending.partitions(name));
         let read: BTreeSet<_> = read.iter().filter_map(|name| topics.find(name)).map(|(id, _)| id).collect();
         let Some(entry) = self.groups.get_mut(name) else { return Err(KafkaRefusal::UnknownGroup) };
         let mut deleted = Vec::with_capacity(partitions.len());
         for partition in partitions {
-            let is_free = !read.contains(&partition.topic);
+            let is_free = !read.contains(&partition.topic) && !pending.contains(partition);
             if is_free && entry.committed.remove(partition).is_some() {
                 entry.notes.remove(partition);
                 self.offsets.entry(name.clone()).or_default().insert(*partition, None);
@@ -156,7 +170,11 @@ impl CoordinatorState {
     }
 }
 
-fn check_room(name: &Name, entry: &Entry, offsets: &[(PartitionId, KafkaOffset)]) -> Result<(), KafkaRefusal> {
+pub(crate) fn check_room(
+    name: &Name,
+    entry: &Entry,
+    offsets: &[(PartitionId, KafkaOffset)],
+) -> Result<(), KafkaRefusal> {
     let added = offsets.iter().filter(|(partition, _)| !entry.committed.contains_key(partition)).count();
     if entry.committed.len() + added > limits::OFFSETS_PER_GROUP_MAX {
         let most = limits::OFFSETS_PER_GROUP_MAX;

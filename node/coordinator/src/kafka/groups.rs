@@ -151,7 +151,7 @@ impl CoordinatorState {
         }
     }
 
-    pub(super) fn check_no_own_members(&self, name: &Name) -> Result<(), KafkaRefusal> {
+    pub(crate) fn check_no_own_members(&self, name: &Name) -> Result<(), KafkaRefusal> {
         match self.groups.get(name).map_or(0, |entry| entry.group.members.len()) {
             0 => Ok(()),
             members => Err(KafkaRefusal::OwnMembers(members)),
@@ -159,7 +159,7 @@ impl CoordinatorState {
     }
 
     /// Creates the group entry for committed offsets or Kafka members, if it does not exist.
-    pub(super) fn make_entry(&mut self, name: &Name) -> Result<(), KafkaRefusal> {
+    pub(crate) fn make_entry(&mut self, name: &Name) -> Result<(), KafkaRefusal> {
         if !self.groups.contains_key(name) {
             self.check_room_for_group().map_err(|refusal| KafkaRefusal::LimitReached(refusal.to_string()))?;
             self.groups.insert(name.clone(), crate::state::Entry::default());

@@ -135,7 +135,7 @@ pub struct Caller {
 }
 
 /// A committed offset with its Kafka metadata.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct KafkaOffset {
     /// The next offset to read, or a negative number in two's complement.
     pub offset: u64,
@@ -190,7 +190,8 @@ pub enum KafkaAnswer {
     /// The result for each leaving member.
     Left(Vec<Result<(), KafkaRefusal>>),
     /// By partition, where there are any.
-    Committed(Vec<(PartitionId, KafkaOffset)>),
+    /// The second field has the partitions for which an open transaction has a pending offset.
+    Committed(Vec<(PartitionId, KafkaOffset)>, std::collections::BTreeSet<PartitionId>),
     /// For each partition, true if it has no offset now. False if a member reads its topic.
     OffsetsDeleted(Vec<bool>),
     /// A group.

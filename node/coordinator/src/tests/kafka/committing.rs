@@ -20,7 +20,7 @@ impl Coordinator {
 
     fn committed(&mut self) -> Vec<(u32, KafkaOffset)> {
         match self.call(KafkaRequest::Committed { group: group(), reader: None, partitions: None }) {
-            Ok(KafkaAnswer::Committed(committed)) => committed.into_iter().map(|(id, at)| (id.index, at)).collect(),
+            Ok(KafkaAnswer::Committed(committed, _)) => committed.into_iter().map(|(id, at)| (id.index, at)).collect(),
             other => panic!("{other:?}"),
         }
     }

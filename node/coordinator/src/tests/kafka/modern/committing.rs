@@ -37,7 +37,7 @@ fn a_lost_partition_can_be_committed_only_at_the_current_epoch() {
     }
     // Tools may look at any time.
     let asked = KafkaRequest::Committed { group: group(), reader: None, partitions: None };
-    assert!(matches!(coordinator.call(asked), Ok(KafkaAnswer::Committed(offsets)) if offsets.len() == 2));
+    assert!(matches!(coordinator.call(asked), Ok(KafkaAnswer::Committed(offsets, _)) if offsets.len() == 2));
     one.leave(&mut coordinator, -1).unwrap();
     assert_eq!(before.commit(&mut coordinator, kept, 1), Err(KafkaRefusal::UnknownMember));
 }

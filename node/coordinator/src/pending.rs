@@ -1,0 +1,237 @@
+//! Offsets that a transaction commits for a consumer group (KIP-447). They are pending until its marker arrives.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use quorate_cluster_config::{Name, PartitionId, limits};
+use quorate_protocol::{Committer, GroupRequest, MemberId};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Arrival, Caller, CoordinatorState, Enlistment, KafkaOffset, KafkaRefusal, Refusal, Requester, Row,
+    TransactionRefusal, kafka::check_room, state::is_position,
+};
+
+/// The offsets of one group in one transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingOffsets {
+    producer_id: i64,
+    offsets: BTreeMap<PartitionId, KafkaOffset>,
+}
+
+/// The group member whose offsets a transaction commits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OffsetsOf {
+    /// A native member, with the epoch of its assignment.
+    Native(MemberId, u64),
+    /// A Kafka client. Older ones name no member.
+    Kafka(Caller),
+}
+
+/// Offsets for a transaction in which the group's coordinator is enlisted.
+#[derive(Clone, Debug)]
+pub struct PendingCommit {
+    /// The group.
+    pub group: Name,
+    /// The sender.
+    pub by: Requester,
+    /// The member.
+    pub member: OffsetsOf,
+    /// The producer of the transaction.
+    pub producer_id: i64,
+    /// The transaction.
+    pub enlistment: Enlistment,
+    /// The position of the request on its connection.
+    pub arrival: Arrival,
+    /// The offsets.
+    pub offsets: Vec<(PartitionId, KafkaOffset)>,
+}
+
+/// The reason why offsets were not added to a transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PendingRefusal {
+    /// The reason concerns the transaction.
+    Transaction(TransactionRefusal),
+    /// The group has rejected a native member.
+    Group(Refusal),
+    /// The group has rejected a Kafka client.
+    KafkaGroup(KafkaRefusal),
+}
+
+/// The pending offsets of all groups of a coordinator, by group and transaction number.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pending {
+    offsets: BTreeMap<(Name, u64), PendingOffsets>,
+    changed: BTreeSet<(Name, u64)>,
+}
+
+impl Pending {
+    fn of(&self, group: &Name) -> impl Iterator<Item = (&(Name, u64), &PendingOffsets)> {
+        // Most coordinators have none, and this is asked for each commit.
+        let range =
+            (!self.offsets.is_empty()).then(|| self.offsets.range((group.clone(), 0)..=(group.clone(), u64::MAX)));
+        range.into_iter().flatten()
+    }
+
+    /// The partitions of a group that have a pending offset.
+    pub(crate) fn partitions(&self, group: &Name) -> BTreeSet<PartitionId> {
+        self.of(group).flat_map(|(_, pending)| pending.offsets.keys().copied()).collect()
+    }
+
+    /// Drops the pending offsets of these partitions, because a later plain commit wins.
+    pub(crate) fn supersede(&mut self, group: &Name, partitions: impl Iterator<Item = PartitionId> + Clone) {
+        for key in self.of(group).map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            let Some(pending) = self.offsets.get_mut(&key) else { continue };
+            if partitions.clone().filter(|partition| pending.offsets.remove(partition).is_some()).count() > 0 {
+                if pending.offsets.is_empty() {
+                    self.offsets.remove(&key);
+                }
+                self.changed.insert(key);
+            }
+        }
+    }
+
+    pub(crate) fn load(&mut self, group: Name, number: u64, pending: PendingOffsets) {
+        match pending.offsets.is_empty() {
+            true => self.offsets.remove(&(group, number)),
+            false => self.offsets.insert((group, number), pending),
+        };
+    }
+
+    fn row(&self, key: &(Name, u64)) -> Row {
+        Row::PendingOffsets {
+            group: key.0.clone(),
+            number: key.1,
+            pending: self.offsets.get(key).cloned().unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
+        self.offsets.keys().map(|key| self.row(key))
+    }
+
+    pub(crate) fn take_changes(&mut self) -> Vec<Row> {
+        std::mem::take(&mut self.changed).iter().map(|key| self.row(key)).collect()
+    }
+}
+
+impl CoordinatorState {
+    /// Adds offsets to a transaction. All checks happen here, since its marker cannot be rejected.
+    ///
+    /// # Errors
+    /// See [`PendingRefusal`].
+    pub fn commit_in_transaction(&mut self, commit: PendingCommit, now: Duration) -> Result<(), PendingRefusal> {
+        let PendingCommit { group, by, member, producer_id, enlistment, arrival, offsets } = commit;
+        if !enlistment.is_ordered {
+            self.connections.accept(producer_id, arrival);
+        } else if !self.connections.admit(producer_id, arrival) {
+            return Err(PendingRefusal::Transaction(TransactionRefusal::StaleConnection));
+        }
+        match member {
+            OffsetsOf::Native(member, epoch) => {
+                self.check_native_member(&group, &by, (member, epoch), &offsets).map_err(PendingRefusal::Group)?
+            }
+            OffsetsOf::Kafka(caller) => {
+                self.check_kafka_member(&group, &by, &caller, &offsets, now).map_err(PendingRefusal::KafkaGroup)?
+            }
+        }
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        self.make_entry(&group).map_err(PendingRefusal::KafkaGroup)?;
+        self.groups
+            .get(&group)
+            .map_or(Ok(()), |entry| check_room(&group, entry, &offsets))
+            .map_err(PendingRefusal::KafkaGroup)?;
+
+        let key = (group, enlistment.number);
+        let mut pending = self.pending.offsets.get(&key).cloned().unwrap_or_default();
+        pending.producer_id = producer_id;
+        pending.offsets.extend(offsets);
+        self.check_pending_limits(&key, &pending).map_err(PendingRefusal::Transaction)?;
+        self.pending.changed.insert(key.clone());
+        self.pending.offsets.insert(key, pending);
+        Ok(())
+    }
+
+    fn check_native_member(
+        &self,
+        group: &Name,
+        by: &Requester,
+        (member, epoch): (MemberId, u64),
+        offsets: &[(PartitionId, KafkaOffset)],
+    ) -> Result<(), Refusal> {
+        if offsets.iter().any(|(_, offset)| !is_position(offset.offset)) {
+            return Err(Refusal::Invalid(format!("an offset cannot be committed: the maximum is {}", i64::MAX)));
+        }
+        let committer = Committer::Member { member, epoch };
+        self.check_own(by, &GroupRequest::Commit { group: group.clone(), committer, offsets: Vec::new() })?;
+        let offsets: Vec<_> = offsets.iter().map(|(partition, offset)| (*partition, Some(offset.offset))).collect();
+        self.check_committer(group, committer, &offsets)
+    }
+
+    fn check_kafka_member(
+        &mut self,
+        group: &Name,
+        by: &Requester,
+        caller: &Caller,
+        offsets: &[(PartitionId, KafkaOffset)],
+        now: Duration,
+    ) -> Result<(), KafkaRefusal> {
+        if caller.generation < 0 && caller.member.is_empty() {
+            // Clients before KIP-447 cannot name their member.
+            return self.check_no_own_members(group).map_err(|_| KafkaRefusal::UnknownMember);
+        }
+        if self.is_anothers(by, group, &caller.member) {
+            return Err(KafkaRefusal::UnknownMember);
+        }
+        match self.check_caller(group, caller, offsets, now) {
+            // The next owners of the partitions wait for pending offsets.
+            Err(KafkaRefusal::Rebalancing) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    fn check_pending_limits(&self, key: &(Name, u64), pending: &PendingOffsets) -> Result<(), TransactionRefusal> {
+        let size = |pending: &PendingOffsets| {
+            (pending.offsets.len(), pending.offsets.values().map(|offset| offset.metadata.len()).sum::<usize>())
+        };
+        let (mut count, mut bytes) = size(pending);
+        if count > limits::OFFSETS_PER_TRANSACTION_MAX || bytes > limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX {
+            return Err(TransactionRefusal::LimitReached(format!(
+                "a transaction can commit at most {} offsets and {} bytes of metadata for a group; use smaller transactions",
+                limits::OFFSETS_PER_TRANSACTION_MAX,
+                limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX
+            )));
+        }
+        let others: Vec<_> =
+            self.pending.of(&key.0).filter(|(other, _)| *other != key).map(|(_, other)| size(other)).collect();
+        others.iter().for_each(|other| (count, bytes) = (count + other.0, bytes + other.1));
+        let fits = count <= limits::OFFSETS_PER_GROUP_MAX && bytes <= limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX;
+        if fits && others.len() < limits::OPEN_TRANSACTIONS_MAX { Ok(()) } else { Err(TransactionRefusal::Busy) }
+    }
+
+    /// Commits or drops the offsets of a transaction, in all groups. `now_event` is the position of its marker among the
+    /// node's [events](Arrival).
+    pub fn mark(&mut self, (number, producer_id): (u64, i64), commit: bool, now_ms: i64, now_event: u64) {
+        let marked: Vec<_> = self.pending.offsets.extract_if(.., |key, _| key.1 == number).collect();
+        if marked.is_empty() && !commit {
+            // The offsets may still be on their way, and must not become part of the next transaction.
+            self.connections.bar(producer_id, now_event);
+        }
+        for (key, pending) in marked {
+            if commit {
+                self.store_offsets(&key.0, pending.offsets, now_ms);
+            }
+            self.pending.changed.insert(key);
+        }
+    }
+
+    /// The numbers and producers of the transactions that have pending offsets.
+    #[must_use]
+    pub fn pending_transactions(&self) -> BTreeSet<(u64, i64)> {
+        self.pending.offsets.iter().map(|((_, number), pending)| (*number, pending.producer_id)).collect()
+    }
+}
