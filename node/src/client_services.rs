@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_metadata::AuditRecord;
 use quorate_node_broker::{Broker, audit, quotas};
@@ -28,5 +29,13 @@ impl ClientServices for BrokerServices {
         records: &'a [AuditRecord],
     ) -> BoxFuture<'a, Result<(), PeerFailure>> {
         Box::pin(audit::append_here(member, records))
+    }
+
+    fn transaction_call<'a>(
+        &'a self,
+        member: &'a Arc<Member>,
+        request: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, PeerFailure>> {
+        Box::pin(self.0.transactions.serve_peer(member, request))
     }
 }

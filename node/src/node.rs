@@ -169,6 +169,7 @@ impl Node {
         }
         self.tasks.shutdown().await;
         let Some(member) = self.broker.cluster.member().cloned() else { return };
+        self.broker.transactions.stop();
         self.broker.coordinators.stop();
         let groups = member.replicas.all_running();
         futures::future::join_all(groups.iter().map(|group| group.raft().shutdown())).await;

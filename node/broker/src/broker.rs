@@ -12,6 +12,7 @@ use crate::{
     limits::{ConnectionTable, RequestMemory},
     partitions::validation::VALIDATION_BYTES,
     quotas::Usage,
+    transaction_service::TransactionService,
 };
 
 /// The maximum number of fetches that wait on a node, over all connections. Each takes about half a KiB.
@@ -33,7 +34,9 @@ pub struct Broker {
     /// The audit events of this node's clients.
     pub audit: Arc<Audit>,
     /// The consumer group coordinators.
-    pub coordinators: Coordinators,
+    pub coordinators: Arc<Coordinators>,
+    /// The transaction coordinators, and the way to those on other nodes.
+    pub transactions: Arc<TransactionService>,
     pub(crate) request_memory: RequestMemory,
     /// Bytes of appends in flight.
     pub(crate) append_bytes: Arc<Budget>,
@@ -50,13 +53,15 @@ impl Broker {
     #[must_use]
     pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
         let (limits, audit) = (&cluster.config().limits, Arc::<Audit>::default());
+        let coordinators = Arc::<Coordinators>::default();
         Arc::new(Self {
             connections: ConnectionTable::new(limits.client_connections as usize),
             forwarded_connections: ConnectionTable::new(limits.http_connections as usize),
             usage: Arc::default(),
             logins: Logins::new(audit.clone()),
             audit,
-            coordinators: Coordinators::default(),
+            transactions: TransactionService::new(coordinators.clone()),
+            coordinators,
             request_memory: RequestMemory::default(),
             append_bytes: Budget::new(limits.append_bytes_in_flight),
             validation_bytes: Budget::new(VALIDATION_BYTES),
@@ -66,10 +71,12 @@ impl Broker {
         })
     }
 
-    /// Starts the background tasks of this layer, both of which write to the audit topic: one for the events of this
-    /// node's clients, and one, on the metadata leader only, for metadata changes.
+    /// Starts the background tasks of this layer. Two write to the audit topic: one for the events of this node's
+    /// clients, and one, on the metadata leader only, for metadata changes. Two see to it that no transaction hangs.
     pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
         tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
         tasks.spawn(audit::write_metadata_changes(member.clone()));
+        tasks.spawn(self.transactions.clone().start_led_coordinators(member.clone()));
+        tasks.spawn(self.transactions.clone().resolve_old_transactions(member.clone()));
     }
 }

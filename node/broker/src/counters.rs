@@ -21,6 +21,9 @@ pub static COUNTERS: Counters = Counters {
     fetched_bytes: AtomicU64::new(0),
     group_commits: AtomicU64::new(0),
     group_members_lost: AtomicU64::new(0),
+    transactions_committed: AtomicU64::new(0),
+    transactions_aborted: AtomicU64::new(0),
+    transactions_timed_out: AtomicU64::new(0),
     errors: Mutex::new(BTreeMap::new()),
 };
 
@@ -41,6 +44,12 @@ pub struct Counters {
     pub group_commits: AtomicU64,
     /// Members removed from consumer groups because they timed out, disconnected or did not release partitions.
     pub group_members_lost: AtomicU64,
+    /// Committed transactions whose markers coordinators have delivered.
+    pub transactions_committed: AtomicU64,
+    /// The same for aborted transactions.
+    pub transactions_aborted: AtomicU64,
+    /// Transactions that coordinators have aborted after their timeout or a recovery.
+    pub transactions_timed_out: AtomicU64,
     /// Rejected requests, by the name of the error code.
     pub errors: Mutex<BTreeMap<String, u64>>,
 }

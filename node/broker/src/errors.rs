@@ -2,7 +2,7 @@
 
 use quorate_cluster_config::{
     PartitionId, SYSTEM_STREAM, TopicName,
-    limits::{DELIVERY_TIMEOUT_MAX, PRODUCERS_PER_PARTITION_MAX},
+    limits::{DELIVERY_TIMEOUT_MAX, OPEN_TRANSACTIONS_MAX, PRODUCERS_PER_PARTITION_MAX},
 };
 use quorate_metadata::MetadataRefusal;
 use quorate_node_cluster::{ExecuteError, InviteError};
@@ -95,7 +95,23 @@ pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError
             ErrorCode::EndOffsetMismatch,
             format!("partition {index}: the end offset is {end_offset}, not the expected one"),
         ),
-        Outcome::Appended { .. }
+        // The retry asks the coordinator again, which knows the fate of the transaction.
+        Outcome::TransactionClosed => ApiError::new(
+            ErrorCode::Overloaded,
+            format!("partition {index}: the batch's transaction has ended; try again"),
+        ),
+        Outcome::OtherTransaction => ApiError::new(
+            ErrorCode::Overloaded,
+            format!(
+                "partition {index}: the batch does not belong to its producer's open transaction; end that, and try again"
+            ),
+        ),
+        Outcome::TooManyTransactions => ApiError::new(
+            ErrorCode::Overloaded,
+            format!("partition {index} has its maximum of {OPEN_TRANSACTIONS_MAX} open transactions; try again"),
+        ),
+        Outcome::Noted
+        | Outcome::Appended { .. }
         | Outcome::Duplicate { .. }
         | Outcome::Trimmed { .. }
         | Outcome::Expired { .. }

@@ -8,6 +8,8 @@
 //! * `partitions/`: appends, reads, offset lookups and trims.
 //! * `admin/`: administration of topics, nodes, users and certificates.
 //! * `coordinators/`: the consumer group coordinators on this node.
+//! * `transactions.rs`: the requests of transactional producers. `transaction_service/` has the coordinators on this node,
+//!   and their exchange with participants.
 //! * `system_topic.rs`: appends to system topics.
 
 pub mod access;
@@ -27,5 +29,7 @@ pub mod session;
 mod system_topic;
 #[cfg(test)]
 mod testing;
+pub mod transaction_service;
+pub mod transactions;
 
 pub use broker::Broker;

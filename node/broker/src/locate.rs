@@ -1,4 +1,4 @@
-//! Lookup of the local replica that serves a partition.
+//! Lookup of the local replica that serves a partition, and the check that it leads.
 
 use std::sync::Arc;
 
@@ -8,7 +8,9 @@ use quorate_node_cluster::{Member, Slot};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::PartitionReplica;
 
-use crate::errors::system_topic;
+use tokio::time::Instant;
+
+use crate::errors::{self, system_topic};
 
 /// Returns the replica of a partition that is running on this node.
 ///
@@ -16,6 +18,13 @@ use crate::errors::system_topic;
 /// If the topic or partition does not exist, or if the replica is on another node or has not started yet.
 pub(crate) fn find(member: &Member, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     find_in(&member.metadata.state(), member, id)
+}
+
+/// Like [`find`], but only if the replica considers itself the leader.
+pub(crate) fn find_led(member: &Member, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
+    let replica = find(member, id)?;
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    Ok(replica)
 }
 
 /// Like [`find`], for requests that modify the partition. Rejects system topics, which only the cluster may modify.
@@ -57,4 +66,16 @@ fn find_in(state: &MetadataState, member: &Member, id: PartitionId) -> Result<Ar
             Err(ApiError::new(ErrorCode::NotReady, format!("the replica of partition {} is starting", id.index)))
         }
     }
+}
+
+/// Returns the end offset of a partition, which covers all records acknowledged before this call.
+pub(crate) async fn confirmed_end(
+    replica: &PartitionReplica,
+    id: PartitionId,
+    deadline: Instant,
+) -> Result<u64, ApiError> {
+    tokio::time::timeout_at(deadline, replica.linearizable_end_offset())
+        .await
+        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "a majority of the replicas did not respond in time"))?
+        .map_err(|error| errors::of_proposal(id, &error))
 }

@@ -84,6 +84,7 @@ pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
 pub use peer_server::{ClientServices, PeerServer};
 pub use planner::system_topics::{replication_factor, set_leaving};
 pub use registry::{AnyReplica, Cleaner, CleanerTotals, Slot};
+pub use replicas::open_transactions::HeldPartition;
 pub use secrets::secret_file::SecretFileError;
 pub use tasks::start_all;
 pub use timer::every;

@@ -111,7 +111,8 @@ impl Member {
                 node: self.identity.node,
                 tail: replica.raft().log_tail(),
                 log_end_offset: replica.log_end_offset(),
-                high_watermark: replica.high_watermark(),
+                // A lost commit marker becomes an abort, so the records of open transactions are in doubt, too.
+                high_watermark: replica.stable_end(),
                 damaged: status.damage.is_some(),
                 quorums: replica.raft().ballot().quorums,
                 leader: leader(replica.raft()),

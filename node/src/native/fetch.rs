@@ -11,13 +11,13 @@ use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{ApiError, ErrorCode, FetchRequest, FetchResponse, SparseFetchResponse};
+use quorate_protocol::{ApiError, ErrorCode, FetchRequest, FetchResponse, Isolation, SparseFetchResponse};
 use tokio::time::{Instant, timeout_at};
 
 /// Responds when enough records are visible or the wait time has elapsed.
 pub(super) async fn fetch(
     session: &ClientSession,
-    (version, gaps): (u16, Gaps),
+    (version, gaps, isolation): (u16, Gaps, Isolation),
     request: FetchRequest,
     deadline: Instant,
 ) -> Result<SparseFetchResponse, ApiError> {
@@ -30,8 +30,10 @@ pub(super) async fn fetch(
     let bytes_min = (request.min_bytes as usize).clamp(1, bytes_max);
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let reader =
-        PartitionReader::open(member, id, request.offset, request.serve_from)?.for_version(version).with_gaps(gaps);
+    let reader = PartitionReader::open(member, id, request.offset, request.serve_from)?
+        .for_version(version)
+        .with_gaps(gaps)
+        .with_isolation(isolation);
     let mut wanted = request.offset;
     loop {
         reader.check()?;

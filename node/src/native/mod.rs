@@ -6,4 +6,5 @@ pub(crate) mod log;
 mod parked_fetches;
 mod permissions;
 pub(crate) mod server;
+mod transactions;
 mod transport;

@@ -95,7 +95,7 @@ pub(super) async fn fetch_any(
 ) -> Result<FetchAnyResponse, ApiError> {
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
     let (member, access, slots) = (session.member()?, &session.access, session.parking_budget());
-    let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, fetch));
+    let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, version, fetch));
     match parked.wait(request.restart, new, until).await {
         Some(completed) => Ok(respond(member, session, version, &completed)),
         None => {
@@ -115,11 +115,11 @@ fn reader(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<Parti
 }
 
 /// Parks a fetch until its partition has records, or this node can no longer serve it.
-fn park(member: &Member, slots: &ClientBudget, access: &Access, fetch: ParkedFetch) -> New {
+fn park(member: &Member, slots: &ClientBudget, access: &Access, version: u16, fetch: ParkedFetch) -> New {
     let reader = reader(member, access, &fetch).and_then(|reader| reader.finish(true).map(|()| reader));
     // If no slot is free, the client falls back to a separate fetch for this partition.
     let (Ok(reader), Some(slot)) = (reader, slots.try_claim(1)) else { return Err(fetch) };
-    let changed = reader.changed(fetch.offset);
+    let changed = reader.for_version(version).changed(fetch.offset);
     Ok(async move {
         let _slot = slot;
         changed.await;

@@ -7,7 +7,8 @@ use quorate_cluster_config::ClusterRight;
 use quorate_metadata::{GroupAccess, TopicAccess};
 use quorate_node_broker::access::Requirement;
 use quorate_protocol::{
-    ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest, WithOptions,
+    ApiError, Committer, GroupRequest, Heartbeat, QuorateApiRequest, QuorateApiResponse, SecurityRequest,
+    TransactionOperation, WithOptions,
 };
 
 /// Calls `require` for each requirement of a request, in order.
@@ -22,7 +23,26 @@ pub(crate) fn check<E>(
     let mut topic = |id, access| require(Requirement::Topic { id, named: None, access });
     match call {
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
-        Call::Fetch { request } | Call::FetchSparse { request } => topic(request.topic, TopicAccess::Read),
+        Call::ProduceInTransaction { request } => {
+            topic(request.request.topic, TopicAccess::Write)?;
+            require(Requirement::Transaction(&request.id))
+        }
+        Call::CommitInTransaction { request } => {
+            request.request.offsets.iter().try_for_each(|(partition, _)| topic(partition.topic, TopicAccess::Read))?;
+            require(Requirement::Group(&request.request.group, GroupAccess::Read))?;
+            require(Requirement::Transaction(&request.id))
+        }
+        Call::CoordinateTransaction { request } => match &request.operation {
+            TransactionOperation::Init { id, .. }
+            | TransactionOperation::End { id, .. }
+            | TransactionOperation::Abort { id } => require(Requirement::Transaction(id)),
+            // The `monitor` permission is sufficient for these, too.
+            TransactionOperation::Describe { .. } | TransactionOperation::List { .. } => require(Requirement::Known),
+        },
+        Call::PartitionTransactions { partition } => topic(partition.topic, TopicAccess::See),
+        Call::Fetch { request } | Call::FetchSparse { request } | Call::FetchUncommitted { request } => {
+            topic(request.topic, TopicAccess::Read)
+        }
         Call::Offsets { request } => topic(request.topic, TopicAccess::See),
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
@@ -51,6 +71,7 @@ pub(crate) fn check<E>(
         | Call::TopicsPage { .. }
         | Call::Tasks { .. }
         | Call::ConsumerGroupsTopic {}
+        | Call::TransactionsTopic { .. }
         | Call::Authority {}
         | Call::Certificate {}
         | Call::AllocateProducerId {} => require(Requirement::Known),
@@ -127,7 +148,8 @@ macro_rules! with_all_calls {
             OffsetAtTimestamp ArrivalTime
             CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate TopicsPage Conditions PartitionCount
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
-            CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure)
+            CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
+            TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions)
     };
 }
 

@@ -3,7 +3,9 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use quorate_cluster_config::{NodeId, ProducerId, TopicId, TopicName, TopicOptions, limits};
+use quorate_cluster_config::{
+    NodeId, PartitionId, ProducerId, TopicId, TopicName, TopicOptions, TransactionalId, limits,
+};
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
     access,
@@ -18,17 +20,19 @@ use quorate_node_broker::{
     },
     quotas::Gate,
     session::ClientSession,
+    transactions::Writer,
 };
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
     ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
     CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE,
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, OffsetsRequest, OffsetsResponse,
-    OutlookInfo, PartitionCountRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
-    QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse,
-    SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
-    TopicsPageRequest, TopicsRequest, TopicsResponse, TrimRequest, TrimResponse, WithOptions,
+    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, Isolation,
+    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, ProduceRequest,
+    ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest,
+    TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -39,7 +43,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     fetch, log,
     parked_fetches::{self, Parked},
-    permissions,
+    permissions, transactions,
     transport::{ObservedTransport, count_error},
 };
 
@@ -104,8 +108,10 @@ impl Server {
             }
             let busy = self.session.activity.begin();
             // Appends are queued here, in arrival order. Requests may complete in any order.
-            if let QuorateApiRequest::Produce { request: append } = &request.get().message {
-                let queued = match self.check(append.clone()) {
+            if let Some((append, id)) = append_of(&request.get().message) {
+                let respond =
+                    if id.is_some() { QuorateApiResponse::ProduceInTransaction } else { QuorateApiResponse::Produce };
+                let queued = match self.check(append.clone(), id.cloned()) {
                     Ok(checked) => appends.take(checked.partition, checked.append()).await,
                     Err(error) => QueuedAppend::Taken(Err(error)),
                 };
@@ -115,7 +121,7 @@ impl Server {
                         Err(rejection) => Err(rejection.into()),
                     };
                     drop(busy);
-                    Ok(QuorateApiResponse::Produce(result))
+                    Ok(respond(result))
                 })));
             } else {
                 let serving = request.execute(self.clone().serve());
@@ -132,7 +138,7 @@ impl Server {
         // A registered node has all users that existed when it registered. Before that, its metadata may contain no
         // users, like that of a cluster without authentication.
         let state = self.session.member()?.metadata.state();
-        let records = if let QuorateApiRequest::Produce { request } = request { request.batch.len() } else { 0 };
+        let records = append_of(request).map_or(0, |(append, _)| append.batch.len());
         self.session.account.charge_request(&state, records);
         let allowed = permissions::check(request, |requirement| self.session.access.check(&state, requirement));
         allowed.map_err(|error| error.for_version(self.version))
@@ -143,10 +149,24 @@ impl Server {
         |state, topic| self.session.access.sees(state, topic)
     }
 
-    fn check(&self, append: ProduceRequest) -> Result<append::Checked, append::AppendRejection> {
+    fn check(
+        &self,
+        append: ProduceRequest,
+        id: Option<TransactionalId>,
+    ) -> Result<append::Checked, append::AppendRejection> {
         let member = self.session.member()?;
         let (budget, validation) = (self.session.append_budget(), self.session.validation_budget());
-        append::check(member, &budget, validation, append, append::Author::Sdk(self.version), None)
+        let transaction = id.map(|id| (self.session.broker.transactions.clone(), Writer { id, adds: true }));
+        append::check(member, &budget, validation, append, append::Author::Sdk(self.version), transaction, None)
+    }
+}
+
+/// Returns the append in a request, with its transactional id.
+fn append_of(request: &QuorateApiRequest) -> Option<(&ProduceRequest, Option<&TransactionalId>)> {
+    match request {
+        QuorateApiRequest::Produce { request } => Some((request, None)),
+        QuorateApiRequest::ProduceInTransaction { request } => Some((&request.request, Some(&request.id))),
+        _ => None,
     }
 }
 
@@ -163,7 +183,7 @@ impl QuorateApi for Server {
         // A user without any permission must reach a coordinator, too: it names the permission that is missing.
         let is_by_id = matches!(request.selector, TopicSelector::Id(_));
         let is_visible = |state: &MetadataState, topic: &TopicRow| {
-            self.session.access.sees(state, topic) || is_by_id && topic.name == TopicName::consumer_groups()
+            self.session.access.sees(state, topic) || is_by_id && topic.name.has_coordinators()
         };
         let mut found = member.topics(&request, is_visible).await.map_err(|error| match &request.selector {
             TopicSelector::Name(name) => self.session.access.explain_unknown(&member.metadata.state(), name, error),
@@ -271,17 +291,60 @@ impl QuorateApi for Server {
     }
 
     async fn produce(self, _: Context, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
-        self.check(request)?.append().await?.finish().await
+        self.check(request, None)?.append().await?.finish().await
     }
 
     async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
-        let client = (self.version, Gaps::Unsupported);
+        let client = (self.version, Gaps::Unsupported, Isolation::Committed);
         let fetched = fetch::fetch(&self.session, client, request, work_until(context.deadline)).await;
         fetched.map(|sparse| sparse.response).map_err(|error| error.for_version(self.version))
     }
 
     async fn fetch_sparse(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
-        fetch::fetch(&self.session, (self.version, Gaps::Reported), request, work_until(context.deadline)).await
+        fetch::fetch(
+            &self.session,
+            (self.version, Gaps::Reported, Isolation::Committed),
+            request,
+            work_until(context.deadline),
+        )
+        .await
+    }
+
+    async fn fetch_uncommitted(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
+        let client = (self.version, Gaps::Reported, Isolation::Uncommitted);
+        fetch::fetch(&self.session, client, request, work_until(context.deadline)).await
+    }
+
+    async fn transactions_topic(self, context: Context, create: bool) -> Result<Option<TopicId>, ApiError> {
+        let member = self.session.member()?;
+        match create {
+            true => quorate_node_broker::transactions::topic(member, work_until(context.deadline)).await.map(Some),
+            false => Ok(member.metadata.state().topic_named(&TopicName::transactions()).map(|topic| topic.id)),
+        }
+    }
+
+    async fn coordinate_transaction(
+        self,
+        context: Context,
+        request: TransactionRequest,
+    ) -> Result<TransactionResponse, ApiError> {
+        transactions::coordinate(&self.session, request, work_until(context.deadline)).await
+    }
+
+    async fn commit_in_transaction(
+        self,
+        context: Context,
+        request: InTransaction<TransactionOffsets>,
+    ) -> Result<(), ApiError> {
+        transactions::commit_offsets(&self.session, request, work_until(context.deadline)).await
+    }
+
+    async fn partition_transactions(
+        self,
+        context: Context,
+        partition: PartitionId,
+    ) -> Result<PartitionTransactions, ApiError> {
+        lookups::transactions(self.session.member()?, partition, work_until(context.deadline)).await
     }
 
     async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {

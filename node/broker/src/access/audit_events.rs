@@ -1,7 +1,7 @@
 //! Audit events for client operations other than metadata changes.
 
 use quorate_cluster_config::{
-    ClusterRight, Grant, GroupRight, Name, NamePattern, NodeId, PartitionId, TopicId, TopicRight,
+    ClusterRight, Grant, GroupRight, Name, NamePattern, NodeId, PartitionId, TopicId, TopicRight, TransactionalId,
 };
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
@@ -110,6 +110,14 @@ impl Access {
         if change.is_frequent { self.audit().count(event) } else { self.audit().record(event) }
     }
 
+    /// Records that this client has aborted the transaction of another producer.
+    pub(crate) fn audit_abort(&self, id: &TransactionalId, outcome: AuditOutcome) {
+        if self.audit().is_on() {
+            let resource = format!("transaction:{}", NamePattern::Exactly(id.as_name().clone()));
+            self.audit().record(self.event("transaction.abort", resource, outcome));
+        }
+    }
+
     /// Records that this client was denied an operation that requires the permission `wanted`.
     pub fn audit_denial(&self, wanted: &Grant) {
         if !self.audit().is_on() {
@@ -121,6 +129,7 @@ impl Access {
         let (action, resource) = match wanted {
             Grant::Cluster(ClusterRight::Monitor) => ("monitor", "cluster".to_owned()),
             Grant::Cluster(ClusterRight::Admin) => ("admin", "cluster".to_owned()),
+            _ if let Some(ids) = wanted.transactional_ids() => ("write", format!("transaction:{ids}")),
             Grant::Topics(right, topics) => (action_of(*right), format!("topic:{topics}")),
             Grant::Groups(GroupRight::Read, groups) => ("read", format!("group:{groups}")),
             Grant::Groups(GroupRight::Manage, groups) => ("manage", format!("group:{groups}")),

@@ -9,7 +9,8 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{
-    ClientKey, ClusterRight, Grant, GroupRight, Name, NamePattern, TopicId, TopicName, TopicRight, limits,
+    ClientKey, ClusterRight, Grant, GroupRight, Name, NamePattern, TopicId, TopicName, TopicRight, TransactionalId,
+    limits,
 };
 use quorate_coordinator::Requester;
 use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Rights, TopicAccess, TopicRow};
@@ -190,13 +191,11 @@ impl Access {
         access
     }
 
-    /// Returns true if a topic is visible to the client. Group members need to see the consumer groups topic to find
-    /// their coordinator.
+    /// Returns true if a topic is visible to the client. Group members and transactional producers need to see
+    /// the topics of their coordinators to find them.
     pub fn sees(&self, state: &MetadataState, topic: &TopicRow) -> bool {
         self.on_topic(state, topic) >= TopicAccess::See
-            || topic.name.is_system()
-                && topic.name == TopicName::consumer_groups()
-                && self.rights(state).is_some_and(Rights::are_any)
+            || topic.name.has_coordinators() && self.rights(state).is_some_and(Rights::are_any)
     }
 
     /// Returns the client's access to the topic with this name, whether or not it exists.
@@ -221,6 +220,11 @@ impl Access {
     /// Returns the client's access to a consumer group.
     pub fn on_group(&self, state: &MetadataState, group: &Name) -> GroupAccess {
         self.rights(state).map_or(GroupAccess::Hidden, |rights| rights.on_group(group))
+    }
+
+    /// Returns true if the client may list and describe a transactional id.
+    pub fn sees_transaction(&self, state: &MetadataState, id: &TransactionalId) -> bool {
+        self.rights(state).is_some_and(|rights| rights.on_cluster().is_some() || rights.hold(&on_transaction(id)))
     }
 
     /// Returns the client's identity as a member of a consumer group.
@@ -274,6 +278,8 @@ impl Access {
             Requirement::TopicNamed(name, access) => on_topic(name, access),
             Requirement::Group(group, access) if rights.on_group(group) >= access => return Ok(()),
             Requirement::Group(group, access) => on_group(group, access),
+            Requirement::Transaction(id) if rights.hold(&on_transaction(id)) => return Ok(()),
+            Requirement::Transaction(id) => on_transaction(id),
         };
         self.audit_denial(&wanted);
         Err(denial::missing(state, &identity, &wanted))
@@ -297,4 +303,9 @@ pub fn on_group(group: &Name, access: GroupAccess) -> Grant {
         GroupAccess::Manage => GroupRight::Manage,
     };
     Grant::Groups(right, NamePattern::Exactly(group.clone()))
+}
+
+/// Returns the permission to write transactions under an id.
+fn on_transaction(id: &TransactionalId) -> Grant {
+    Grant::transactions(NamePattern::Exactly(id.as_name().clone()))
 }

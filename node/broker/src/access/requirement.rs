@@ -1,6 +1,6 @@
 //! The permissions that a request can require.
 
-use quorate_cluster_config::{ClusterRight, Name, TopicId, TopicName};
+use quorate_cluster_config::{ClusterRight, Name, TopicId, TopicName, TransactionalId};
 use quorate_metadata::{GroupAccess, TopicAccess};
 
 /// One authorization requirement of a request.
@@ -24,4 +24,6 @@ pub enum Requirement<'a> {
     TopicNamed(&'a TopicName, TopicAccess),
     /// A permission on the consumer group with this name, whether or not it exists.
     Group(&'a Name, GroupAccess),
+    /// The permission to write transactions under this id.
+    Transaction(&'a TransactionalId),
 }

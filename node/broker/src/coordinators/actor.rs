@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_cluster_config::{Name, PartitionId};
-use quorate_coordinator::{KafkaRequest, Refusal, Topics};
+use quorate_coordinator::{CoordinatorState, KafkaRequest, Refusal, Row, Topics};
 use quorate_node_cluster::{Member, every};
 use quorate_protocol::{ApiError, GroupRequest, GroupResponse, MemberId};
 use quorate_raft::PartitionReplica;
@@ -17,13 +17,14 @@ use tokio::{
 };
 
 use super::{
-    GroupCounts, Job, NativeJob,
+    Call, GroupCounts, Job, NativeJob,
     kafka::{TicketedRequest, Waiting},
+    next_event,
     rows::Rows,
     sessions::Sessions,
     topics::KnownTopics,
 };
-use crate::{counters::COUNTERS, errors, locate::find};
+use crate::{counters::COUNTERS, locate::find_led};
 
 /// The interval between liveness checks of members.
 const TICK: Duration = Duration::from_millis(100);
@@ -35,7 +36,9 @@ type Responder = oneshot::Sender<Result<GroupResponse, ApiError>>;
 struct Actor {
     member: Weak<Member>,
     partition: PartitionId,
-    rows: Rows,
+    rows: Rows<CoordinatorState>,
+    /// The term in which the rows were last read.
+    term: u64,
     sessions: Sessions,
     /// The Kafka requests that are waiting for a response. The state of their group determines their timeout.
     waiting: Waiting,
@@ -55,7 +58,7 @@ pub(super) async fn run(
 ) {
     let (rows, sessions, waiting) = (Rows::default(), Sessions::default(), Waiting::default());
     let mut actor =
-        Actor { member, partition, rows, sessions, waiting, started: Instant::now(), topics_as_of: 0, counts };
+        Actor { member, partition, rows, term: 0, sessions, waiting, started: Instant::now(), topics_as_of: 0, counts };
     let mut ticks = every(TICK);
     let mut jobs = Vec::new();
     loop {
@@ -74,24 +77,17 @@ impl Actor {
     async fn turn(&mut self, member: &Arc<Member>, queued: Vec<Job>) {
         // If more requests may be queued, they may include heartbeats of members that appear to have timed out.
         let may_remove = queued.len() < JOBS_PER_TURN_MAX;
-        let (mut jobs, mut requests, mut offset_queries) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut jobs, mut requests, mut calls) = (Vec::new(), Vec::new(), Vec::new());
         for job in queued {
             match job {
                 Job::Native(job) => jobs.push(job),
                 Job::Kafka(job) => requests.push(self.waiting.admit(job)),
-                Job::Offsets(responder) => offset_queries.push(responder),
+                Job::Call(call) => calls.push(call),
             }
         }
-        if !offset_queries.is_empty() {
-            // Force a catch-up, to include offsets that another coordinator has written since this one's last request.
-            self.topics_as_of = 0;
-        }
-        let led = find(member, self.partition).and_then(|group| {
-            group.check_leader().map_err(|error| errors::of_proposal(self.partition, &error))?;
-            Ok(group)
-        });
-        let outcome = match led {
-            Ok(group) => self.decide_all(member, &group, jobs, requests, may_remove).await,
+
+        let outcome = match find_led(member, self.partition) {
+            Ok(group) => self.decide_all(member, &group, jobs, requests, calls, may_remove).await,
             Err(error) => Err((error, jobs.into_iter().map(|job| job.responder).collect())),
         };
         if let Err((error, responders)) = outcome {
@@ -103,10 +99,6 @@ impl Actor {
             self.sessions.end(&error);
             self.waiting.end(&error);
             self.rows = Rows::default();
-            return;
-        }
-        for responder in offset_queries {
-            drop(responder.send(self.rows.state.committed_offsets().collect()));
         }
     }
 
@@ -116,6 +108,7 @@ impl Actor {
         group: &PartitionReplica,
         jobs: Vec<NativeJob>,
         requests: Vec<TicketedRequest>,
+        calls: Vec<Call>,
         may_remove: bool,
     ) -> Result<(), (ApiError, Vec<Responder>)> {
         let now = Instant::now();
@@ -129,7 +122,8 @@ impl Actor {
                 self.sessions.refresh_heartbeat(heartbeat, &job.connection, now);
             }
         }
-        let is_idle = jobs.is_empty() && requests.is_empty() && !is_stale && !self.rows.state.is_due(elapsed);
+        let is_idle =
+            jobs.is_empty() && requests.is_empty() && calls.is_empty() && !is_stale && !self.rows.state.is_due(elapsed);
         if is_idle && self.sessions.expired(&self.rows.state, now).is_empty() {
             self.forget_abandoned(elapsed);
             self.sessions.respond(&self.rows.state, now);
@@ -140,6 +134,9 @@ impl Actor {
             Ok(was_behind) => was_behind,
             Err(error) => return Err((error, jobs.into_iter().map(|job| job.responder).collect())),
         };
+        if std::mem::replace(&mut self.term, group.term()) != self.term || was_behind {
+            self.rows.state.connections.restart(next_event());
+        }
         if was_behind {
             self.sessions.follow(&self.rows.state, Instant::now());
             for ticket in self.waiting.restart(&requests) {
@@ -171,6 +168,7 @@ impl Actor {
             commits += u64::from(matches!(request, KafkaRequest::Commit { .. }));
             self.rows.state.ask_for(&by, ticket, request, &topics, elapsed);
         }
+        let called: Vec<_> = calls.into_iter().map(|call| call(&mut self.rows.state, now_ms, elapsed)).collect();
         // This follows the requests of this turn, because their clients may also have disconnected.
         self.forget_abandoned(elapsed);
         let expired = if may_remove { self.rows.state.expire(elapsed) } else { Vec::new() };
@@ -178,10 +176,14 @@ impl Actor {
         for (group, id, reason) in expired {
             tracing::info!(%group, member = id, reason, "a Kafka client was removed from its consumer group");
         }
-        let members_changed = match self.rows.write(group, self.partition, now_ms).await {
-            Ok(members_changed) => members_changed,
-            Err(error) => return Err((error, responses.into_iter().map(|(responder, _)| responder).collect())),
-        };
+        let changes = self.rows.state.take_changes();
+        if let Err(error) = self.rows.append(group, self.partition, &changes, now_ms).await {
+            return Err((error, responses.into_iter().map(|(responder, _)| responder).collect()));
+        }
+        let is_offsets =
+            |row: &Row| matches!(row, Row::Offsets { .. } | Row::OffsetNotes { .. } | Row::PendingOffsets { .. });
+        let members_changed = !changes.iter().all(is_offsets);
+        called.into_iter().for_each(|respond| respond());
         COUNTERS.group_commits.fetch_add(commits, Relaxed);
         COUNTERS.group_members_lost.fetch_add(lost, Relaxed);
         let now = Instant::now();
@@ -204,7 +206,10 @@ impl Actor {
             drop(responder.send(outcome));
         }
         self.sessions.respond(&self.rows.state, now);
-        self.rows.rewrite(group, self.partition, &topics, now_ms).await.map_err(|error| (error, Vec::new()))
+        self.rows
+            .rewrite(group, self.partition, |state| state.snapshot(&topics), now_ms)
+            .await
+            .map_err(|error| (error, Vec::new()))
     }
 
     fn forget_abandoned(&mut self, elapsed: Duration) {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use futures::future::join_all;
 use quorate_cluster_config::{PartitionId, TopicName};
 use quorate_node_cluster::Member;
-use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use super::{Coordinators, GroupOffset, Job};
-use crate::locate::find;
+use super::{Coordinators, GroupOffset};
+use crate::system_topic::MAJORITY_TIMEOUT;
 
 /// The committed offsets of many groups.
 #[derive(Debug, Default)]
@@ -26,12 +26,11 @@ impl Coordinators {
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()) else { return Committed::default() };
         let query = |(index, _)| {
             let coordinator = PartitionId { topic: topic.id, index };
-            find(member, coordinator).ok()?.check_leader().ok()?;
-            let (responder, response) = oneshot::channel();
-            self.enqueue(member, coordinator, Job::Offsets(responder)).ok()?;
-            Some(response)
+            self.call(member, coordinator, Instant::now() + 2 * MAJORITY_TIMEOUT, |state, _, _| {
+                state.committed_offsets().collect::<Vec<_>>()
+            })
         };
-        let responses: Vec<_> = (0..).zip(&topic.partitions).filter_map(query).collect();
+        let responses: Vec<_> = (0..).zip(&topic.partitions).map(query).collect();
         let mut offsets: Vec<GroupOffset> = join_all(responses).await.into_iter().flatten().flatten().collect();
         let left_out = offsets.len().saturating_sub(most);
         offsets.truncate(most);

@@ -11,18 +11,22 @@
 mod actor;
 pub mod committed;
 mod kafka;
-mod rows;
+pub(crate) mod rows;
 mod sessions;
-mod topics;
+pub(crate) mod topics;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicConfig, TopicId, TopicName, limits};
-use quorate_coordinator::{KafkaRequest, Requester};
+use quorate_coordinator::{CoordinatorState, KafkaRequest, Requester};
 use quorate_metadata::{KafkaBatches, MetadataCommand, MetadataRefusal, MetadataReply};
 use quorate_node_cluster::{Member, budget::Claim, replication_factor as system_replication_factor};
 use quorate_protocol::{ApiError, CoordinatorRequest, ErrorCode, GroupRequest, GroupResponse, coordinator_of};
@@ -36,7 +40,7 @@ use self::kafka::KafkaJob;
 use crate::{
     access::{self, Access, GroupChange, PendingAudit},
     errors,
-    locate::find,
+    locate::{find, find_led},
 };
 
 pub use committed::Committed;
@@ -55,8 +59,17 @@ pub type Connection = Weak<()>;
 enum Job {
     Native(NativeJob),
     Kafka(KafkaJob),
-    /// A query for the committed offsets of all groups.
-    Offsets(oneshot::Sender<Vec<GroupOffset>>),
+    Call(Call),
+}
+
+/// Other work on the state. It is given the time in milliseconds since 1970 and the time of the Kafka groups, and returns
+/// the function that responds once the changes are durable.
+type Call = Box<dyn FnOnce(&mut CoordinatorState, i64, Duration) -> Box<dyn FnOnce() + Send> + Send>;
+
+/// Returns the next position in the order of the openings of connections and the arrivals of requests.
+pub(crate) fn next_event() -> u64 {
+    static EVENTS: AtomicU64 = AtomicU64::new(1);
+    EVENTS.fetch_add(1, Relaxed)
 }
 
 /// A group and its committed offset in a partition.
@@ -169,6 +182,24 @@ impl Coordinators {
         wait(receiver, deadline).await
     }
 
+    /// Runs a function on the current state of a coordinator that this node must lead.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        member: &Arc<Member>,
+        coordinator: PartitionId,
+        deadline: Instant,
+        work: impl FnOnce(&mut CoordinatorState, i64, Duration) -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        find_led(member, coordinator)?;
+        let (responder, receiver) = oneshot::channel();
+        let call: Call = Box::new(move |state, now_ms, elapsed| {
+            let result = work(state, now_ms, elapsed);
+            Box::new(move || drop(responder.send(Ok(result))))
+        });
+        self.enqueue(member, coordinator, Job::Call(call))?;
+        wait(receiver, deadline).await
+    }
+
     fn enqueue(&self, member: &Arc<Member>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
         self.jobs(member, coordinator).try_send(job).map_err(|_| {
             ApiError::new(ErrorCode::Overloaded, format!("coordinator {} is overloaded; try again", coordinator.index))
@@ -214,7 +245,10 @@ impl Coordinators {
     }
 }
 
-async fn wait<T>(receiver: oneshot::Receiver<Result<T, ApiError>>, deadline: Instant) -> Result<T, ApiError> {
+pub(crate) async fn wait<T>(
+    receiver: oneshot::Receiver<Result<T, ApiError>>,
+    deadline: Instant,
+) -> Result<T, ApiError> {
     match tokio::time::timeout_at(deadline, receiver).await {
         Ok(Ok(response)) => response,
         Ok(Err(_)) => Err(ApiError::new(
@@ -244,7 +278,11 @@ fn check_size(request: &GroupRequest) -> Result<(), ApiError> {
 
 /// Returns the consumer groups topic, and creates it if it does not exist.
 pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
-    let name = TopicName::consumer_groups();
+    topic_named(member, TopicName::consumer_groups(), deadline).await
+}
+
+/// Returns a topic of coordinators, and creates it if it does not exist.
+pub(crate) async fn topic_named(member: &Arc<Member>, name: TopicName, deadline: Instant) -> Result<TopicId, ApiError> {
     let known = || member.metadata.state().topic_named(&name).map(|topic| topic.id);
     if let Some(topic) = known() {
         return Ok(topic);
@@ -263,7 +301,7 @@ pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, A
     match reply {
         MetadataReply::TopicCreated { topic } => Ok(topic),
         MetadataReply::Refused(MetadataRefusal::TopicExists(_)) => known().ok_or_else(|| {
-            ApiError::new(ErrorCode::NotReady, "the consumer groups topic is not in this node's metadata yet")
+            ApiError::new(ErrorCode::NotReady, format!("topic {name} is not in this node's metadata yet"))
         }),
         MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
         reply => Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}"))),

@@ -2,14 +2,15 @@
 
 use bytes::{Bytes, BytesMut};
 use quorate_cluster_config::PartitionId;
-use quorate_coordinator::{CoordinatorState, Row, Topics};
+use quorate_coordinator::{CoordinatorState, Row, TransactionCoordinator, TransactionRow};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::PartitionReplica;
 use quorate_record::{BatchBuilder, Compression, DecodeLimits, Record, decode_batch};
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    partitions::lookups::confirmed_end,
+    locate::confirmed_end,
     system_topic::{self, MAJORITY_TIMEOUT},
 };
 
@@ -22,10 +23,44 @@ const BATCH_BYTES: usize = 1 << 20;
 const REWRITE_FACTOR: u64 = 4;
 const REWRITE_BYTES_MIN: u64 = 1 << 20;
 
+/// The state of a coordinator.
+pub(crate) trait Stored: Default + Send {
+    type Row: Serialize + DeserializeOwned + Send + Sync;
+
+    fn load(&mut self, row: Self::Row);
+
+    /// The key of a row's record, for people who inspect the log.
+    fn key(row: &Self::Row) -> &str;
+}
+
+impl Stored for CoordinatorState {
+    type Row = Row;
+
+    fn load(&mut self, row: Row) {
+        self.load(row);
+    }
+
+    fn key(row: &Row) -> &str {
+        row.group().as_str()
+    }
+}
+
+impl Stored for TransactionCoordinator {
+    type Row = TransactionRow;
+
+    fn load(&mut self, row: TransactionRow) {
+        self.load(row);
+    }
+
+    fn key(row: &TransactionRow) -> &str {
+        row.id().map_or("", |id| id.as_str())
+    }
+}
+
 /// The state that results from the rows up to an offset.
 #[derive(Debug, Default)]
-pub(super) struct Rows {
-    pub(super) state: CoordinatorState,
+pub(crate) struct Rows<S> {
+    pub(crate) state: S,
     /// The offset of the next row; `None` if nothing was read, or decisions could not be written.
     end: Option<u64>,
     /// Bytes of rows since the last rewrite.
@@ -34,9 +69,14 @@ pub(super) struct Rows {
     rewritten: u64,
 }
 
-impl Rows {
+impl<S: Stored> Rows<S> {
+    /// Returns true if no row is missing, as far as this replica knows without asking a majority.
+    pub(crate) fn seem_current(&self, group: &PartitionReplica) -> bool {
+        self.end == Some(group.high_watermark())
+    }
+
     /// Reads the rows that other leaders have written. Returns true if there were any.
-    pub(super) async fn catch_up(&mut self, group: &PartitionReplica, id: PartitionId) -> Result<bool, ApiError> {
+    pub(crate) async fn catch_up(&mut self, group: &PartitionReplica, id: PartitionId) -> Result<bool, ApiError> {
         let end = confirmed_end(group, id, Instant::now() + MAJORITY_TIMEOUT).await?;
         let start = group.log_start_offset();
         let mut next = match self.end.filter(|next| (start..=end).contains(next)) {
@@ -68,66 +108,51 @@ impl Rows {
         Ok(true)
     }
 
-    /// Writes the decisions. Returns true if groups or members changed, rather than only committed offsets. On failure,
-    /// the caller must discard the decisions.
-    pub(super) async fn write(
-        &mut self,
-        group: &PartitionReplica,
-        id: PartitionId,
-        now_ms: i64,
-    ) -> Result<bool, ApiError> {
-        let changes = self.state.take_changes();
-        if changes.is_empty() {
-            return Ok(false);
-        }
-        self.append(group, id, &changes, now_ms).await?;
-        Ok(changes.iter().any(|row| !matches!(row, Row::Offsets { .. } | Row::OffsetNotes { .. })))
-    }
-
     /// Rewrites all rows and trims the older ones, if enough have accumulated.
     ///
     /// # Errors
     /// If the rows cannot be written. If only the trim fails, the next rewrite also trims these rows.
-    pub(super) async fn rewrite(
+    pub(crate) async fn rewrite(
         &mut self,
         group: &PartitionReplica,
         id: PartitionId,
-        topics: &impl Topics,
+        snapshot: impl FnOnce(&mut S) -> Vec<S::Row>,
         now_ms: i64,
     ) -> Result<(), ApiError> {
         let Some(start) = self.end.filter(|_| self.written >= REWRITE_BYTES_MIN.max(REWRITE_FACTOR * self.rewritten))
         else {
             return Ok(());
         };
-        let rows = self.state.snapshot(topics);
+        let rows = snapshot(&mut self.state);
         self.written = 0;
         self.append(group, id, &rows, now_ms).await?;
         self.rewritten = std::mem::take(&mut self.written);
         match timeout(MAJORITY_TIMEOUT, group.trim(start)).await {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => tracing::debug!(partition = %id, ?error, "cannot trim old consumer group rows"),
-            Err(_) => tracing::debug!(partition = %id, "the trim of old consumer group rows timed out"),
+            Ok(Err(error)) => tracing::debug!(partition = %id, ?error, "cannot trim the old rows of a coordinator"),
+            Err(_) => tracing::debug!(partition = %id, "the trim of the old rows of a coordinator timed out"),
         }
         Ok(())
     }
 
-    async fn append(
+    /// Writes rows, unless another leader has written any. On failure, the caller must discard the state.
+    pub(crate) async fn append(
         &mut self,
         group: &PartitionReplica,
         id: PartitionId,
-        rows: &[Row],
+        rows: &[S::Row],
         now_ms: i64,
     ) -> Result<(), ApiError> {
         let mut end = self
             .end
             .take()
-            .ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the consumer group state is not loaded"))?;
+            .ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the coordinator's state is not loaded"))?;
         let mut rows = rows.iter().peekable();
         while rows.peek().is_some() {
             let mut builder = BatchBuilder::new(Compression::None);
             while builder.is_empty() || builder.estimated_size() < BATCH_BYTES {
                 let Some(row) = rows.next() else { break };
-                builder.push(&record(row, now_ms)?);
+                builder.push(&record::<S>(row, now_ms)?);
             }
             let count = builder.len() as u64;
             let appended = system_topic::append(group, id, builder, Some(end)).await;
@@ -139,13 +164,13 @@ impl Rows {
     }
 }
 
-fn record(row: &Row, now_ms: i64) -> Result<Record, ApiError> {
+fn record<S: Stored>(row: &S::Row, now_ms: i64) -> Result<Record, ApiError> {
     let value = quorate_protocol::encode(row).map_err(internal)?;
-    Ok(Record::new(value, now_ms).with_key(Bytes::copy_from_slice(row.group().as_str().as_bytes())))
+    Ok(Record::new(value, now_ms).with_key(Bytes::copy_from_slice(S::key(row).as_bytes())))
 }
 
 /// Loads the rows of a batch, starting at offset `next`. Returns the offset after them.
-fn load(state: &mut CoordinatorState, batch: Bytes, mut next: u64) -> Result<u64, String> {
+fn load(state: &mut impl Stored, batch: Bytes, mut next: u64) -> Result<u64, String> {
     let records = decode_batch(batch, &DecodeLimits::default()).map_err(|error| error.to_string())?;
     for record in records {
         let record = record.map_err(|error| error.to_string())?;
@@ -173,10 +198,10 @@ fn superseded(id: PartitionId, error: ApiError) -> ApiError {
 }
 
 fn unreadable(id: PartitionId, offset: u64, reason: &str) -> ApiError {
-    let message = format!("the consumer groups in partition {} cannot be read at offset {offset}: {reason}", id.index);
+    let message = format!("the state of coordinator {} cannot be read at offset {offset}: {reason}", id.index);
     ApiError::new(ErrorCode::Storage, message)
 }
 
 fn internal(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, format!("cannot encode the change to the group: {error}"))
+    ApiError::new(ErrorCode::InvalidRequest, format!("cannot encode the change: {error}"))
 }

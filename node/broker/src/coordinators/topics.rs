@@ -7,14 +7,14 @@ use quorate_coordinator::{Recovered, Topics};
 use quorate_metadata::{MetadataState, RecoveryRow};
 use quorate_node_cluster::Member;
 
-pub(super) struct KnownTopics {
+pub(crate) struct KnownTopics {
     index: u64,
     state: Arc<MetadataState>,
     now_ms: i64,
 }
 
 impl KnownTopics {
-    pub(super) fn of(member: &Member) -> Self {
+    pub(crate) fn of(member: &Member) -> Self {
         // Read the index first, so that metadata applied in between is examined again.
         let index = *member.metadata.applied_end().borrow();
         Self { index, state: member.metadata.state(), now_ms: member.replicas.environment().clock.now_ms() }

@@ -8,14 +8,23 @@ use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, is_key};
-use quorate_raft::{AppendKind, AppendTicket, Appended, PartitionReplica, ProposeError};
-use quorate_record::{BatchHeader, BatchLimits, log_append_time, validate, validate_of_kafka, with_log_append_time};
+use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, ProducerEpoch, is_key};
+use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, PartitionReplica, ProposeError};
+use quorate_record::{
+    BatchHeader, BatchLimits, log_append_time, validate, validate_of_kafka, validate_transactional,
+    with_log_append_time,
+};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub use super::validation::AppendRejection;
 use super::validation::{Records, TopicRules};
-use crate::{counters::COUNTERS, errors, limits::MemoryTimeout, locate::find_to_change};
+use crate::{
+    counters::COUNTERS,
+    errors,
+    limits::MemoryTimeout,
+    locate::find_to_change,
+    transaction_service::{TransactionService, Writer},
+};
 
 /// The maximum number of records in a batch, in addition to the limit on its size.
 const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
@@ -54,7 +63,11 @@ pub struct Checked {
     arrived: Instant,
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
+    transaction: Option<Box<Transaction>>,
 }
+
+/// The transaction of a batch, and the way to its coordinator.
+type Transaction = (Arc<Member>, Arc<TransactionService>, Writer);
 
 /// An append whose position in the partition's order is fixed.
 pub struct Admitted {
@@ -117,11 +130,12 @@ pub fn leads(member: &Member, partition: PartitionId) -> bool {
 /// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from `budget`.
 /// All checks that need no waiting happen here.
 pub fn check(
-    member: &Member,
+    member: &Arc<Member>,
     budget: &ClientBudget,
     validation_memory: ClientBudget,
     request: ProduceRequest,
     author: Author,
+    transaction: Option<(Arc<TransactionService>, Writer)>,
     claimed: Option<&mut Claim>,
 ) -> Result<Checked, AppendRejection> {
     let partition = PartitionId { topic: request.topic, index: request.partition };
@@ -130,9 +144,17 @@ pub fn check(
         BatchLimits { batch_bytes_max: limits::BATCH_BYTES_MAX, record_count_max: RECORDS_PER_BATCH_MAX };
     let header = match author {
         Author::Sdk(_) | Author::Keyed(_) => validate(&request.batch, &batch_limits),
+        Author::Kafka(_) if transaction.is_some() => validate_transactional(&request.batch, &batch_limits),
         Author::Kafka(_) => validate_of_kafka(&request.batch, &batch_limits),
     };
     let header = header.map_err(AppendRejection::Batch)?;
+    if transaction.is_some()
+        && (header.producer_id < 0 || is_key(header.producer_id) || request.expected_end_offset.is_some())
+    {
+        let message = "a batch in a transaction must have its producer, and neither an idempotency key nor a condition";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
+    }
+    let transaction = transaction.map(|(service, writer)| Box::new((member.clone(), service, writer)));
     let author = match author {
         Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(member, version)?),
         author => author,
@@ -162,7 +184,19 @@ pub fn check(
     member.space.take(size as u64);
     let rules = TopicRules::of(member.metadata.state().topic_options(partition.topic));
     let arrived = Instant::now();
-    Ok(Checked { partition, replica, request, header, author, rules, bytes, validation_memory, arrived, term: None })
+    Ok(Checked {
+        partition,
+        replica,
+        request,
+        header,
+        author,
+        rules,
+        bytes,
+        validation_memory,
+        arrived,
+        term: None,
+        transaction,
+    })
 }
 
 /// Checks that a client with this protocol version may append batches with idempotency keys.
@@ -221,6 +255,13 @@ impl Checked {
     pub async fn append(self) -> Result<Admitted, AppendRejection> {
         let (mut until, batch_bytes) = (self.arrived + ADMISSION_MAX, self.request.batch.len() as u64);
         let validated = self.validate(&mut until).await;
+        let mut kind = self.kind();
+        if let Some(transaction) = &self.transaction {
+            // Boxed, to keep the future of all other appends small.
+            let enlisted = Box::pin(self.enlist(transaction)).await?;
+            kind = AppendKind::Transactional { enlisted, is_from_kafka: matches!(self.author, Author::Kafka(_)) };
+            until = Instant::now() + ADMISSION_MAX;
+        }
         let time_ms = self.replica.now_ms();
         let append_time = self.rules.has_append_times.then(|| AppendTime {
             time_ms,
@@ -229,11 +270,28 @@ impl Checked {
         });
         let (partition, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
         let ticket = match validated {
-            Ok(()) => self.submit(time_ms, until).await?,
+            Ok(()) => self.submit(kind, time_ms, until).await?,
             // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
-            Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt().await?.ok_or(rejection)?)),
+            Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt(kind).await?.ok_or(rejection)?)),
         };
         Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, append_time })
+    }
+
+    /// Finds the batch's transaction. Only its first batch in this partition has to ask the coordinator.
+    async fn enlist(&self, (member, service, writer): &Transaction) -> Result<Enlisted, AppendRejection> {
+        let producer = ProducerEpoch { id: self.header.producer_id, epoch: self.header.producer_epoch };
+        let ask = || async move {
+            let enlistment = service.enlist(member, writer, producer, self.partition).await?;
+            enlistment.map(|enlistment| enlistment.number).map_err(AppendRejection::Transaction)
+        };
+        match self.replica.enlist(&writer.id, (producer.id, producer.epoch), ask).await? {
+            Some(enlisted) if self.term.is_none_or(|term| term == enlisted.term()) => Ok(enlisted),
+            _ => Err(ApiError::new(
+                ErrorCode::Overloaded,
+                "the transaction or the leader has changed meanwhile; try again",
+            )
+            .into()),
+        }
     }
 
     fn kind(&self) -> AppendKind {
@@ -263,13 +321,12 @@ impl Checked {
         timestamps.map_or(Ok(()), |timestamps| self.rules.check_timestamps(&timestamps, self.replica.now_ms()))
     }
 
-    async fn earlier_attempt(&self) -> Result<Option<Appended>, ApiError> {
-        let found = timeout(ADMISSION_MAX, self.replica.earlier_attempt(self.kind(), &self.header)).await;
+    async fn earlier_attempt(&self, kind: AppendKind) -> Result<Option<Appended>, ApiError> {
+        let found = timeout(ADMISSION_MAX, self.replica.earlier_attempt(kind, &self.header)).await;
         found.map_err(|_| errors::timeout("the append"))?.map_err(|error| errors::of_proposal(self.partition, &error))
     }
 
-    async fn submit(self, time_ms: i64, until: Instant) -> Result<AppendTicket, ApiError> {
-        let kind = self.kind();
+    async fn submit(self, kind: AppendKind, time_ms: i64, until: Instant) -> Result<AppendTicket, ApiError> {
         let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, .. } = self;
         if rules.has_append_times {
             batch = with_log_append_time(&batch, time_ms);

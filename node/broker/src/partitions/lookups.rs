@@ -1,4 +1,5 @@
 //! Offset lookups on the leader of a partition: by position, by time, by record timestamp and by leader epoch.
+//! Also its open transactions and its producers.
 
 use std::sync::Arc;
 
@@ -6,14 +7,18 @@ use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
-    ApiError, ArrivalRequest, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse, TimestampRequest,
+    ApiError, ArrivalRequest, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse, OpenTransaction,
+    PartitionTransactions, ProducerEpoch, TimestampRequest,
 };
-use quorate_raft::{LookupError, PartitionReplica};
+use quorate_raft::LookupError;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{errors, locate::find};
+use crate::{
+    errors,
+    locate::{confirmed_end, find},
+};
 
-pub use quorate_raft::EpochEnd;
+pub use quorate_raft::{EpochEnd, ProducerStatus};
 
 /// Finds a record by its timestamp.
 pub async fn record_at(
@@ -93,14 +98,27 @@ pub async fn arrival_time(
     Ok(with_deadline(id, read, deadline).await?.first().map(|frame| frame.leader_time_ms))
 }
 
-/// Returns the end offset of a partition, which covers all records acknowledged before this call.
-pub(crate) async fn confirmed_end(
-    replica: &PartitionReplica,
+/// Looks up the last stable offset and the open transactions. They cover all appends and commits acknowledged before.
+pub async fn transactions(
+    member: &Member,
     id: PartitionId,
     deadline: Instant,
-) -> Result<u64, ApiError> {
-    tokio::time::timeout_at(deadline, replica.linearizable_end_offset())
-        .await
-        .map_err(|_| ApiError::new(ErrorCode::Unavailable, "a majority of the replicas did not respond in time"))?
-        .map_err(|error| errors::of_proposal(id, &error))
+) -> Result<PartitionTransactions, ApiError> {
+    let replica = find(member, id)?;
+    confirmed_end(&replica, id, deadline).await?;
+    // Read in this order, so that the last stable offset is not beyond the end.
+    let (last_stable_offset, open) = (replica.stable_end(), replica.open_transactions());
+    let open = open.into_iter().map(|open| OpenTransaction {
+        producer: ProducerEpoch { id: open.producer_id, epoch: open.epoch },
+        first_offset: open.first_offset,
+        started_at_ms: open.started_at_ms,
+    });
+    Ok(PartitionTransactions { last_stable_offset, end_offset: replica.high_watermark(), open: open.collect() })
+}
+
+/// Lists the producers that a partition knows.
+pub async fn producers(member: &Member, id: PartitionId, deadline: Instant) -> Result<Vec<ProducerStatus>, ApiError> {
+    let replica = find(member, id)?;
+    confirmed_end(&replica, id, deadline).await?;
+    Ok(replica.producers())
 }

@@ -7,18 +7,22 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_cluster_config::PartitionId;
-use quorate_log_engine::Frame;
+use quorate_log_engine::{Frame, FrameKind};
 use quorate_node_cluster::{
     Member,
     budget::{Claim, ClientBudget},
 };
-use quorate_protocol::{APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, ServeFrom};
+use quorate_protocol::{
+    APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
+};
 use quorate_raft::{FetchError, Fetched, PartitionReplica, ProposeError};
-use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, without_log_append_time};
+use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, is_transactional, without_log_append_time};
 use tokio::time::Instant;
 
-use super::lookups;
-use crate::{errors, locate::find};
+use crate::{
+    errors,
+    locate::{confirmed_end, find},
+};
 
 /// The minimum time that a fetch waits for memory before it is rejected.
 const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
@@ -38,16 +42,19 @@ pub struct PartitionReader {
     /// False if the client rejects batches with a log-append time.
     has_append_times: bool,
     gaps: Gaps,
+    isolation: Isolation,
+    /// False if the client rejects transactional batches, and the gaps of markers.
+    has_transactions: bool,
 }
 
-/// The way in which a client reads across the gaps that compaction leaves.
+/// The way in which a client reads across the gaps that compaction, markers and aborted transactions leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gaps {
     /// It cannot. It gets the records before the first gap, and then an error.
     Unsupported,
     /// It is told which offsets a response covers: [`Batches::compacted`].
     Reported,
-    /// It skips to the next batch, as Kafka clients do. If there is none, it gets a [`filler`].
+    /// It skips to the next batch, as Kafka clients do. After the last one, it gets a [`filler`].
     Filled,
 }
 
@@ -58,7 +65,7 @@ pub struct Batches {
     pub parts: Vec<Bytes>,
     /// True if more visible records follow.
     pub is_cut: bool,
-    /// Present if gaps are [reported](Gaps::Reported), and the read began in the compacted part of the partition.
+    /// Present if gaps are [reported](Gaps::Reported), and the read may have any.
     pub compacted: Option<CompactedRange>,
 }
 
@@ -80,7 +87,14 @@ impl PartitionReader {
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
     pub fn open(member: &Member, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        Ok(Self { replica: find(member, id)?, id, offset, serve_from, has_append_times: true, gaps: Gaps::Filled })
+        let (replica, gaps, isolation) = (find(member, id)?, Gaps::Filled, Isolation::Committed);
+        Ok(Self { replica, id, offset, serve_from, has_append_times: true, gaps, isolation, has_transactions: true })
+    }
+
+    /// Selects the records of transactions that are visible. The default is those of committed ones.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Self {
+        Self { isolation, ..self }
     }
 
     /// Adapts the batches to the client's handling of gaps. The default is that of Kafka clients.
@@ -90,10 +104,19 @@ impl PartitionReader {
     }
 
     /// Adapts the batches to a native client of this protocol version. Clients that do not support log-append times get
-    /// the producer's timestamps.
+    /// the producer's timestamps. Those that do not support transactions get an error at the first transactional batch.
     #[must_use]
     pub fn for_version(self, version: u16) -> Self {
-        Self { has_append_times: version >= APPEND_TIMES_SINCE, ..self }
+        Self {
+            has_append_times: version >= APPEND_TIMES_SINCE,
+            has_transactions: version >= TRANSACTIONS_SINCE,
+            ..self
+        }
+    }
+
+    /// Returns true if the client stops at the last stable offset. One without transactions gets its error instead.
+    fn is_stable(&self) -> bool {
+        self.isolation == Isolation::Committed && self.has_transactions
     }
 
     /// The first offset that is retained.
@@ -102,21 +125,33 @@ impl PartitionReader {
         self.replica.log_start_offset()
     }
 
-    /// The offset after the last record that clients may read: the high watermark.
+    /// The offset after the last record that the client may read: the last stable offset, or the high watermark.
     #[must_use]
     pub fn visible_end(&self) -> u64 {
+        if self.is_stable() { self.stable_end() } else { self.high_watermark() }
+    }
+
+    /// The first offset that is not committed.
+    #[must_use]
+    pub fn high_watermark(&self) -> u64 {
         self.replica.high_watermark()
     }
 
-    /// Returns the visible end, confirmed by a majority if the offset is beyond it. A new leader learns the high
+    /// The last stable offset.
+    #[must_use]
+    pub fn stable_end(&self) -> u64 {
+        self.replica.stable_end()
+    }
+
+    /// Returns the high watermark, confirmed by a majority if the offset is beyond it. A new leader learns the high
     /// watermark with a short delay, and a consumer resets its position if its offset is reported as out of range.
     ///
     /// # Errors
     /// If this replica is not the leader, or no majority responds before the deadline.
     pub async fn confirmed_end(&self, deadline: Instant) -> Result<u64, ApiError> {
-        match self.visible_end() {
+        match self.high_watermark() {
             end if self.offset <= end => Ok(end),
-            _ => lookups::confirmed_end(&self.replica, self.id, deadline).await,
+            _ => confirmed_end(&self.replica, self.id, deadline).await,
         }
     }
 
@@ -160,11 +195,21 @@ impl PartitionReader {
     /// If the log cannot be read, or the client cannot read across a gap at the offset.
     pub async fn read(&self, bytes_max: usize) -> Result<Batches, ApiError> {
         let (offset, visible_end) = (self.offset, self.visible_end());
-        let Fetched { mut frames, compacted } = match self.replica.read_sparse(offset, bytes_max).await {
+        let fetched = match self.isolation {
+            _ if !self.has_transactions => self.replica.read_sparse(offset, bytes_max).await,
+            Isolation::Committed => self.replica.read_committed(offset, bytes_max).await,
+            Isolation::Uncommitted => self.replica.read_uncommitted(offset, bytes_max).await,
+        };
+        let Fetched { mut frames, mut compacted } = match fetched {
             Ok(fetched) => fetched,
             Err(error) => return Err(self.check().err().unwrap_or_else(|| self.unreadable(&error))),
         };
-        let mut reported = None;
+        if self.cut_at_transaction(&mut frames) {
+            let end = frames.last().ok_or_else(|| self.needs_upgrade())?.next_offset;
+            compacted.iter_mut().for_each(|range| range.end = end);
+        }
+        let last_end = frames.last().map_or(offset, |last| last.next_offset);
+        let (mut reported, mut filled) = (None, None);
         match (compacted, self.gaps) {
             (None, _) => {}
             (Some(_), Gaps::Unsupported) => self.cut_at_gap(&mut frames)?,
@@ -174,15 +219,33 @@ impl PartitionReader {
             }
             #[cfg(feature = "planted-bugs")]
             (Some(_), Gaps::Filled) if quorate_planted_bugs::PlantedBug::NoFiller.is_planted() => {}
-            (Some(range), Gaps::Filled) if frames.is_empty() => {
-                let parts = vec![filler(range.end.cast_signed() - 1)];
-                // A client that asks for more bytes than a filler has need not wait for them.
-                return Ok(Batches { parts, is_cut: true, compacted: None });
-            }
-            (Some(_), Gaps::Filled) => {}
+            (Some(range), Gaps::Filled) => filled = Some(range.end).filter(|end| *end > last_end),
         }
-        let end = frames.last().map_or(offset, |last| last.next_offset);
-        Ok(Batches { parts: parts(self.visible_batches(frames)), is_cut: end < visible_end, compacted: reported })
+        // A client that asks for more bytes than a filler has need not wait for them.
+        let is_cut = match frames.last() {
+            Some(last) => filled.unwrap_or(last.next_offset) < visible_end,
+            None => filled.is_some() || offset < visible_end,
+        };
+        let mut parts = parts(self.visible_batches(frames));
+        parts.extend(filled.map(|end| filler(end.cast_signed() - 1)));
+        Ok(Batches { parts, is_cut, compacted: reported })
+    }
+
+    /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there is one.
+    fn cut_at_transaction(&self, frames: &mut Vec<Frame>) -> bool {
+        let is_unreadable = |frame: &Frame| {
+            frame.kind.is_transactional() || frame.kind == FrameKind::Marker || is_transactional(&frame.payload)
+        };
+        let first = if self.has_transactions { None } else { frames.iter().position(is_unreadable) };
+        first.inspect(|first| frames.truncate(*first)).is_some()
+    }
+
+    fn needs_upgrade(&self) -> ApiError {
+        let message = format!(
+            "partition {} has a transaction at offset {}, which this client cannot read; upgrade the client",
+            self.id.index, self.offset
+        );
+        ApiError::new(ErrorCode::InvalidRequest, message)
     }
 
     fn unreadable(&self, error: &FetchError) -> ApiError {
@@ -216,7 +279,9 @@ impl PartitionReader {
     /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their
     /// size, or `None` if nothing was added. Includes the check of [`finish`](Self::finish).
     pub fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
-        let batches = self.visible_batches(self.replica.read_recent(self.offset, bytes_max.min(space)));
+        let mut frames = self.replica.read_recent(self.offset, bytes_max.min(space));
+        self.cut_at_transaction(&mut frames);
+        let batches = self.visible_batches(frames);
         self.finish(false).ok()?;
         let size = batches.iter().map(|(head, rest)| head.len() + rest.len()).sum();
         (1..=space).contains(&size).then(|| {
@@ -227,13 +292,13 @@ impl PartitionReader {
 
     /// Waits until the record at `offset` is visible, or until the leader is deposed.
     pub async fn wait_for(&self, offset: u64) {
-        self.unless_deposed(self.replica.wait_for(offset)).await;
+        self.unless_deposed(self.replica.wait_for_visible(offset, self.is_stable())).await;
     }
 
     /// Waits until the visible end differs from `end`, or until the leader is deposed. The future does not keep the
     /// replica open.
     pub fn changed(&self, end: u64) -> impl Future<Output = ()> + Send + use<> {
-        self.unless_deposed(self.replica.moved_from(end))
+        self.unless_deposed(self.replica.moved_from(end, self.is_stable()))
     }
 
     fn unless_deposed<W: Future<Output = ()>>(&self, wait: W) -> impl Future<Output = ()> + use<W> {

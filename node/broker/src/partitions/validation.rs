@@ -4,6 +4,7 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use bytes::Bytes;
 use quorate_cluster_config::{TopicOptions, limits::BATCH_BYTES_MAX};
+use quorate_coordinator::TransactionRefusal;
 use quorate_node_cluster::budget::ClientBudget;
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck, for_each_key};
@@ -30,6 +31,8 @@ pub enum AppendRejection {
     Timestamp(String),
     /// The topic is compacted, and some records have no key. Lists the first of their positions in the batch.
     NoKey(Vec<i32>),
+    /// The coordinator of its transaction has rejected it.
+    Transaction(TransactionRefusal),
     /// Any other error.
     Refused(ApiError),
 }
@@ -59,6 +62,7 @@ impl From<AppendRejection> for ApiError {
                 );
                 Self::new(ErrorCode::InvalidRequest, message)
             }
+            AppendRejection::Transaction(refusal) => refusal.into(),
             AppendRejection::Refused(error) => error,
         }
     }

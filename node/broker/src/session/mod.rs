@@ -17,6 +17,7 @@ use crate::{
     access::Access,
     auth::allows_anonymous,
     caller::Caller,
+    coordinators::next_event,
     counters::COUNTERS,
     errors,
     limits::{ClientMemory, ConnectionActivity},
@@ -43,6 +44,8 @@ pub struct ClientSession {
     pub account: Arc<Account>,
     /// False if the node is at its connection limit. Then only an administrator is admitted.
     pub has_slot: bool,
+    /// The position of the connection's opening among the node's [events](next_event).
+    pub(crate) opened: u64,
     /// The key by which the node's memory is shared among clients.
     origin: Origin,
 }
@@ -61,6 +64,7 @@ impl ClientSession {
             access,
             account: Arc::default(),
             has_slot: true,
+            opened: next_event(),
             origin,
         }
     }

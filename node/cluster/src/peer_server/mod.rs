@@ -80,6 +80,13 @@ pub trait ClientServices: Debug + Send + Sync {
         member: &'a Member,
         records: &'a [AuditRecord],
     ) -> BoxFuture<'a, Result<(), PeerFailure>>;
+
+    /// Serves a request between the coordinator and a participant of a transaction.
+    fn transaction_call<'a>(
+        &'a self,
+        member: &'a Arc<Member>,
+        request: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, PeerFailure>>;
 }
 
 /// Serves the peer port.
@@ -432,6 +439,14 @@ impl PeerApi for PeerServer {
 
     async fn incomplete_replicas(self, _: Context, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure> {
         Ok(self.member()?.incomplete_replicas(replicas))
+    }
+
+    async fn transaction_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
+        self.clients.transaction_call(self.member()?, request).await
+    }
+
+    async fn stable_ends(self, _: Context) -> Vec<(PartitionId, u64)> {
+        self.member().map(|member| member.own_stable_ends()).unwrap_or_default()
     }
 }
 

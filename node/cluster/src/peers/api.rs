@@ -90,7 +90,7 @@ pub struct Survey {
     pub tail: LogTail,
     /// The end of its log on stable storage.
     pub log_end_offset: u64,
-    /// The first offset that is not known to be committed.
+    /// The first offset that is not known to be committed, or that of its oldest open transaction.
     pub high_watermark: u64,
     /// True if its log is damaged.
     pub damaged: bool,
@@ -304,6 +304,11 @@ pub(crate) trait PeerApi {
     async fn erase(partition: PartitionId, index: u64) -> bool;
     /// Since version 14: returns those of the node's replicas that lack retained records after a snapshot.
     async fn incomplete_replicas(replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure>;
+    /// Since version 15: delivers a request between the coordinator and a participant of a transaction. The broker layer
+    /// defines its encoding.
+    async fn transaction_call(request: Bytes) -> Result<Bytes, PeerFailure>;
+    /// Since version 15: returns the last stable offsets of the partitions with open transactions that the node leads.
+    async fn stable_ends() -> Vec<(PartitionId, u64)>;
 }
 
 impl Carrier for PeerApiRequest {

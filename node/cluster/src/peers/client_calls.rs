@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_cluster_config::NodeId;
 use quorate_metadata::AuditRecord;
 use quorate_protocol::AnonymousClient;
@@ -30,6 +31,26 @@ impl RpcPool {
             Ok(response) => response,
             Err(error) => {
                 self.forget_after(&error, leader).await;
+                Err(PeerFailure::Unknown(error.to_string()))
+            }
+        }
+    }
+
+    /// Sends a request about transactions. The metadata level guarantees that the node supports it.
+    ///
+    /// # Errors
+    /// Fails if the node cannot be reached, or is not ready.
+    pub async fn transaction_call(
+        &self,
+        node: NodeId,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, PeerFailure> {
+        let client = self.get(node).await.map_err(PeerFailure::Unknown)?;
+        match client.transaction_call(within(timeout), request).await {
+            Ok(response) => response,
+            Err(error) => {
+                self.forget_after(&error, node).await;
                 Err(PeerFailure::Unknown(error.to_string()))
             }
         }

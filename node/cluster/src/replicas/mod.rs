@@ -3,6 +3,7 @@
 
 pub(crate) mod compaction;
 pub(crate) mod maintenance;
+pub(crate) mod open_transactions;
 pub(crate) mod orphan_learners;
 pub(crate) mod reconciler;
 pub(crate) mod restarts;

@@ -69,13 +69,18 @@ fn allowed(call: &Call, access: &Access, state: &MetadataState) -> Result<(), Ap
 }
 
 fn all() -> Vec<Sample> {
-    samples(&Targets { topic: ORDERS, groups: TopicId(9), peer: Address::parse("127.0.0.1:1").unwrap() })
+    samples(&Targets {
+        topic: ORDERS,
+        groups: TopicId(9),
+        transactions: TopicId(10),
+        peer: Address::parse("127.0.0.1:1").unwrap(),
+    })
 }
 
 #[test]
 fn each_request_is_rejected_without_sufficient_permissions() {
     let kinds: BTreeSet<String> = all().iter().map(Sample::kind).collect();
-    assert_eq!(kinds.len(), 38, "{kinds:?}");
+    assert_eq!(kinds.len(), 44, "{kinds:?}");
     for Sample { call, needed, too_few } in all() {
         let unauthenticated = allowed(&call, &Access::default(), &state(&["admin"])).unwrap_err();
         assert_eq!(unauthenticated.code, ErrorCode::NotAuthenticated, "{call:?}");
