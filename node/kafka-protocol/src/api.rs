@@ -82,7 +82,8 @@ macro_rules! apis {
 // brackets is the first flexible version.
 //
 // Version 10 of OffsetCommit and OffsetFetch has ids instead of names of topics. Kafka 4.1 knows it, but offers it from
-// 4.2 on only.
+// 4.2 on only. Versions 4 and 5 of AddPartitionsToTxn are sent only between Kafka's brokers. Version 2 of
+// ListTransactions adds a filter by regular expression, which is not implemented.
 apis! {
      0 Produce                  3..=13 [9]  ProduceRequest                ProduceResponse;
      1 Fetch                    4..=18 [12] FetchRequest                  FetchResponse;
@@ -104,6 +105,10 @@ apis! {
     21 DeleteRecords            0..=2  [2]  DeleteRecordsRequest          DeleteRecordsResponse;
     22 InitProducerId           0..=5  [2]  InitProducerIdRequest         InitProducerIdResponse;
     23 OffsetForLeaderEpoch     2..=4  [4]  OffsetForLeaderEpochRequest   OffsetForLeaderEpochResponse;
+    24 AddPartitionsToTxn       0..=3  [3]  AddPartitionsToTxnRequest     AddPartitionsToTxnResponse;
+    25 AddOffsetsToTxn          0..=4  [3]  AddOffsetsToTxnRequest        AddOffsetsToTxnResponse;
+    26 EndTxn                   0..=5  [3]  EndTxnRequest                 EndTxnResponse;
+    28 TxnOffsetCommit          0..=5  [3]  TxnOffsetCommitRequest        TxnOffsetCommitResponse;
     29 DescribeAcls             1..=3  [2]  DescribeAclsRequest           DescribeAclsResponse;
     30 CreateAcls               1..=3  [2]  CreateAclsRequest             CreateAclsResponse;
     31 DeleteAcls               1..=3  [2]  DeleteAclsRequest             DeleteAclsResponse;
@@ -125,6 +130,9 @@ apis! {
     51 AlterUserScramCredentials    0..=0 [0] AlterUserScramCredentialsRequest    AlterUserScramCredentialsResponse;
     55 DescribeQuorum           0..=2  [0]  DescribeQuorumRequest         DescribeQuorumResponse;
     60 DescribeCluster          0..=2  [0]  DescribeClusterRequest        DescribeClusterResponse;
+    61 DescribeProducers        0..=0  [0]  DescribeProducersRequest      DescribeProducersResponse;
+    65 DescribeTransactions     0..=0  [0]  DescribeTransactionsRequest   DescribeTransactionsResponse;
+    66 ListTransactions         0..=1  [0]  ListTransactionsRequest       ListTransactionsResponse;
     68 ConsumerGroupHeartbeat   0..=1  [0]  ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
     69 ConsumerGroupDescribe    0..=1  [0]  ConsumerGroupDescribeRequest  ConsumerGroupDescribeResponse;
     74 ListConfigResources      0..=1  [0]  ListConfigResourcesRequest    ListConfigResourcesResponse;

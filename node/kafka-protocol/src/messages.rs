@@ -20,6 +20,8 @@ mod quorum;
 mod scram_users;
 mod shared;
 mod topics;
+mod transaction_admin;
+mod transactions;
 
 pub use acls::*;
 pub use client_quotas::*;
@@ -39,3 +41,5 @@ pub use quorum::*;
 pub use scram_users::*;
 pub use shared::*;
 pub use topics::*;
+pub use transaction_admin::*;
+pub use transactions::*;

@@ -24,6 +24,10 @@ macro_rules! each_api {
             delete_records DeleteRecordsRequest DeleteRecordsResponse;
             init_producer_id InitProducerIdRequest InitProducerIdResponse;
             offset_for_leader_epoch OffsetForLeaderEpochRequest OffsetForLeaderEpochResponse;
+            add_partitions_to_txn AddPartitionsToTxnRequest AddPartitionsToTxnResponse;
+            add_offsets_to_txn AddOffsetsToTxnRequest AddOffsetsToTxnResponse;
+            end_txn EndTxnRequest EndTxnResponse;
+            txn_offset_commit TxnOffsetCommitRequest TxnOffsetCommitResponse;
             describe_acls DescribeAclsRequest DescribeAclsResponse;
             create_acls CreateAclsRequest CreateAclsResponse;
             delete_acls DeleteAclsRequest DeleteAclsResponse;
@@ -45,6 +49,9 @@ macro_rules! each_api {
             alter_user_scram_credentials AlterUserScramCredentialsRequest AlterUserScramCredentialsResponse;
             describe_quorum DescribeQuorumRequest DescribeQuorumResponse;
             describe_cluster DescribeClusterRequest DescribeClusterResponse;
+            describe_producers DescribeProducersRequest DescribeProducersResponse;
+            describe_transactions DescribeTransactionsRequest DescribeTransactionsResponse;
+            list_transactions ListTransactionsRequest ListTransactionsResponse;
             consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
             consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
             list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse;

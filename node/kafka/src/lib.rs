@@ -5,6 +5,7 @@
 //!
 //! * `records/`: Produce, Fetch and the other APIs on partitions.
 //! * `groups/`: consumer groups and committed offsets.
+//! * `transactions/`: transactional producers, and the description of their transactions.
 //! * `admin/`: metadata, topics and configuration.
 //! * `security/`: ACLs, SCRAM credentials and quotas.
 //!
@@ -21,6 +22,7 @@ mod security;
 mod session;
 #[cfg(test)]
 mod testing;
+mod transactions;
 mod wire;
 
 pub use connection::serve;

@@ -21,6 +21,7 @@ const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
+const TRANSACTIONAL_ID: i8 = 5;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const ALL: i8 = 2;
@@ -138,6 +139,22 @@ async fn rights_are_given_listed_and_taken_back_in_the_same_words() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn acls_on_transactional_ids_map_to_the_permission_to_write_transactions() {
+    let (server, mut client) = administered().await;
+    let prefixed =
+        |operation| CreateAclsRequestAcl { resource_pattern_type: PREFIXED, ..acl(TRANSACTIONAL_ID, "pay", operation) };
+    // As `kafka-acls --producer --transactional-id` does.
+    let asked = [prefixed(WRITE), prefixed(DESCRIBE)];
+    assert_eq!(create(&mut client, &asked).await, vec![(ErrorCode::NONE, String::new()); 2]);
+    assert_eq!(rights(&server).await, ["write transaction:pay*"]);
+    let found = client.call(3, &everything()).await.resources.pop().unwrap();
+    assert_eq!((found.resource_type, found.pattern_type, &*found.resource_name), (TRANSACTIONAL_ID, PREFIXED, "pay"));
+    client.call(3, &DeleteAclsRequest { filters: asked.iter().map(filter).collect() }).await;
+    assert!(rights(&server).await.is_empty());
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_done() {
     let (server, mut client) = administered().await;
     let (read, cluster) = (|| acl(TOPIC, "orders", READ), "kafka-cluster");
@@ -146,7 +163,8 @@ async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_don
         (CreateAclsRequestAcl { host: "10.0.0.1".to_owned(), ..read() }, "10.0.0.1"),
         (CreateAclsRequestAcl { principal: "Group:staff".to_owned(), ..read() }, "User:NAME"),
         (acl(CLUSTER, cluster, 9), "ClusterAction"),
-        (acl(5, "payments", WRITE), "transactional ids"),
+        (acl(TRANSACTIONAL_ID, "payments", READ), "transactional ids"),
+        (acl(TRANSACTIONAL_ID, "payments", DESCRIBE), "allow bob to Write"),
         (acl(TOPIC, "returns", DESCRIBE), "allow bob to Read"),
     ];
     let asked: Vec<_> = refused.iter().map(|(acl, _)| acl.clone()).chain([read()]).collect();

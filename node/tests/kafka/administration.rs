@@ -88,6 +88,13 @@ async fn everything_advertised_is_answered_in_every_version() {
             ApiKey::AlterUserScramCredentials => call_all(client, AlterUserScramCredentialsRequest::default()).await,
             ApiKey::ConsumerGroupHeartbeat => call_all(client, ConsumerGroupHeartbeatRequest::default()).await,
             ApiKey::ConsumerGroupDescribe => call_all(client, ConsumerGroupDescribeRequest::default()).await,
+            ApiKey::AddPartitionsToTxn => call_all(client, messages::AddPartitionsToTxnRequest::default()).await,
+            ApiKey::AddOffsetsToTxn => call_all(client, messages::AddOffsetsToTxnRequest::default()).await,
+            ApiKey::EndTxn => call_all(client, messages::EndTxnRequest::default()).await,
+            ApiKey::TxnOffsetCommit => call_all(client, messages::TxnOffsetCommitRequest::default()).await,
+            ApiKey::DescribeProducers => call_all(client, messages::DescribeProducersRequest::default()).await,
+            ApiKey::DescribeTransactions => call_all(client, messages::DescribeTransactionsRequest::default()).await,
+            ApiKey::ListTransactions => call_all(client, messages::ListTransactionsRequest::default()).await,
             ApiKey::SaslHandshake => call_all(client, SaslHandshakeRequest::default()).await,
             ApiKey::SaslAuthenticate => call_all(client, SaslAuthenticateRequest::default()).await,
         }

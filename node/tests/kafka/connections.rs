@@ -74,10 +74,10 @@ async fn a_client_of_the_future_is_told_the_versions_and_goes_on() {
 async fn what_is_not_served_closes_the_connection_after_the_answers_before_it() {
     let server = Server::start().await;
     for unknown in [
-        // Version 2 of Produce, version 99 of Metadata, an API of transactions, and one that does not exist.
+        // Version 2 of Produce, version 99 of Metadata, WriteTxnMarkers, and one that does not exist.
         [0, 0, 0, 10, 0, 0, 0, 2, 0, 0, 0, 7, 0xff, 0xff],
         [0, 0, 0, 10, 0, 3, 0, 99, 0, 0, 0, 7, 0xff, 0xff],
-        [0, 0, 0, 10, 0, 24, 0, 0, 0, 0, 0, 7, 0xff, 0xff],
+        [0, 0, 0, 10, 0, 27, 0, 0, 0, 0, 0, 7, 0xff, 0xff],
         [0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 7, 0xff, 0xff],
     ] {
         let mut client = Client::connect(&server.address).await;

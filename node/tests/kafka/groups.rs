@@ -311,9 +311,8 @@ async fn tools_change_and_delete_groups_without_members() {
         let codes: Vec<_> = client.call(2, &delete).await.results.iter().map(|result| result.error_code).collect();
         assert_eq!(codes, [expected, ErrorCode::INVALID_GROUP_ID]);
     }
-    let transaction = FindCoordinatorRequest { key: "t".to_owned(), key_type: 1, ..FindCoordinatorRequest::default() };
-    let refused = client.call(2, &transaction).await;
-    assert_eq!(refused.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    let share = FindCoordinatorRequest { key: "t".to_owned(), key_type: 2, ..FindCoordinatorRequest::default() };
+    assert_eq!(client.call(2, &share).await.error_code, ErrorCode::INVALID_REQUEST);
     server.stop().await;
 }
 

@@ -28,5 +28,6 @@ mod streams;
 mod tools;
 mod topic_configs;
 mod topic_uuids;
+mod transactions;
 mod validation;
 mod versions;

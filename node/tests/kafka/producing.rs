@@ -15,10 +15,7 @@ use quorate::{NodeId, Position, ProducerRecord, Record, TopicConfig, TopicName};
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
-    messages::{
-        InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceRequestPartition, ProduceRequestTopic,
-        ProduceResponse,
-    },
+    messages::{InitProducerIdRequest, MetadataRequest, ProduceRequestPartition, ProduceRequestTopic, ProduceResponse},
 };
 use quorate_node::{Build, Levels};
 use quorate_record::ProducerStamp;
@@ -92,17 +89,11 @@ async fn a_client_without_acknowledgements_gets_no_answer_and_a_closed_connectio
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_acknowledgements_and_transactions_are_refused_by_name() {
+async fn other_acknowledgements_are_refused_by_name() {
     let server = Server::start().await;
     let mut client = server.with_topic("refused", 1).await;
     let response: ProduceResponse = client.call(PRODUCE, &produce("refused", [(0, one())], 2)).await;
     assert_eq!(codes(&response), [ErrorCode::INVALID_REQUIRED_ACKS]);
-    let transactional_id = Some("bank".to_owned());
-    let request = ProduceRequest { transactional_id: transactional_id.clone(), ..produce("refused", [(0, one())], -1) };
-    let response: ProduceResponse = client.call(PRODUCE, &request).await;
-    assert_eq!(codes(&response), [ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED]);
-    let request = InitProducerIdRequest { transactional_id, ..InitProducerIdRequest::default() };
-    assert_eq!(client.call(4, &request).await.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     assert_eq!(client.produce("refused", 0, one()).await.base_offset, 0, "nothing was appended");
     server.stop().await;
 }

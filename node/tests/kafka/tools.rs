@@ -70,7 +70,7 @@ async fn features_and_the_configurations_of_brokers_and_groups_are_described() {
     let mut client = server.with_topic(TOPIC, 1).await;
     let features = client.call(3, &ApiVersionsRequest::default()).await.supported_features;
     let features: Vec<_> = features.iter().map(|feature| (&*feature.name, feature.min_version)).collect();
-    assert_eq!(features, [("group.version", 1), ("quorate.metadata.level", 1)]);
+    assert_eq!(features, [("group.version", 1), ("quorate.metadata.level", 1), ("transaction.version", 2)]);
     assert_eq!(
         config(&mut client, 4, "1", "advertised.listeners").await,
         Ok(Some(format!("CLIENT://{}", server.address)))

@@ -34,7 +34,7 @@ async fn set(server: &Server, topic: &str, option: &str, value: &str) {
 }
 
 /// Changes a batch and repairs its checksum.
-fn changed(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
+pub(crate) fn changed(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
     let mut batch = batch.to_vec();
     change(&mut batch);
     let crc = crc32c::crc32c(&batch[layout::ATTRIBUTES..]);

@@ -15,12 +15,15 @@ const CASES: u32 = 32;
 const CHOICES_MAX: usize = 150;
 
 /// Fields of versions that are not supported here, and what that crate keeps of unknown fields.
-const THEIRS_ONLY: [&str; 5] = [
+const THEIRS_ONLY: [&str; 8] = [
     "unknown_tagged_fields",
     "enable_2_pc",
     "keep_prepared_txn",
     "ongoing_txn_producer_id",
     "ongoing_txn_producer_epoch",
+    "transactional_id_pattern",
+    "transactions",
+    "results_by_transaction",
 ];
 
 /// Both crates make the same bytes of a message, and the same fields of the bytes.
@@ -49,6 +52,10 @@ fn compare(field: &str, ours: &Tree, theirs: &Tree) -> Result<(), TestCaseError>
     match (ours, theirs) {
         (Tree::Struct(ours), Tree::Struct(theirs)) => {
             for (name, theirs) in theirs.iter().filter(|(name, _)| !THEIRS_ONLY.contains(&name.as_str())) {
+                // Version 4 of AddPartitionsToTxn adds a top-level error code.
+                if name == "error_code" && ours.contains_key("results_by_topic_v3_and_below") {
+                    continue;
+                }
                 let Some(ours) = ours.get(name) else { return Err(TestCaseError::fail(format!("{name} is missing"))) };
                 compare(name, ours, theirs)?;
             }

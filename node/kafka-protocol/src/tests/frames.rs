@@ -29,8 +29,14 @@ fn headers_are_those_of_kafka_protocol() {
         assert_eq!(format!("{api:?}"), format!("{their_api:?}"));
         let their_versions = their_api.valid_versions();
         assert_eq!(*api.versions().start(), their_versions.min, "{api:?}");
-        // Version 6 of InitProducerId is for transactions over several systems, and not stable yet.
-        assert_eq!(*api.versions().end(), their_versions.max - i16::from(api == ApiKey::InitProducerId), "{api:?}");
+        let omitted = match api {
+            // Version 6 is for transactions over several systems, and not stable yet.
+            ApiKey::InitProducerId => 1,
+            ApiKey::AddPartitionsToTxn => 2,
+            ApiKey::ListTransactions => 1,
+            _ => 0,
+        };
+        assert_eq!(*api.versions().end(), their_versions.max - omitted, "{api:?}");
         for version in api.versions() {
             let header = header(api, version);
             let mut ours = BytesMut::new();

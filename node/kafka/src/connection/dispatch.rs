@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use quorate_kafka_protocol::{ApiKey, Request};
 use quorate_node_cluster::{Member, budget::Claim};
 
@@ -18,6 +19,9 @@ use crate::{
     records::{delete_records, fetch, init_producer_id, list_offsets, offset_for_leader_epoch},
     security::{alter_scram_users, client_quotas, create_acls, delete_acls, describe_acls, describe_scram_users},
     session::{Session, reauthentication},
+    transactions::{
+        add_participants, describe_producers, describe_transactions, end_txn, list_transactions, txn_offset_commit,
+    },
     wire::{EncodedResponse, api_versions, close_reason::CloseReason, frames::Frame},
 };
 
@@ -75,7 +79,28 @@ pub(super) async fn handle(session: Arc<Session>, frame: Frame) -> EncodedRespon
         ApiKey::AlterUserScramCredentials => {
             respond(session, frame, |request| alter_scram_users::handle(session, member, request)).await
         }
-        ApiKey::InitProducerId => respond(session, frame, |request| init_producer_id::handle(member, request)).await,
+        ApiKey::InitProducerId => {
+            respond_or_close(session, frame, |request| init_producer_id::handle(session, member, version, request))
+                .await
+        }
+        ApiKey::AddPartitionsToTxn => {
+            respond_or_close(session, frame, |request| add_participants::partitions(session, member, version, request))
+                .await
+        }
+        ApiKey::AddOffsetsToTxn => {
+            respond_or_close(session, frame, |request| add_participants::offsets(session, member, version, request))
+                .await
+        }
+        ApiKey::TxnOffsetCommit => {
+            respond_or_close(session, frame, |request| txn_offset_commit::handle(session, member, version, request))
+                .await
+        }
+        ApiKey::EndTxn => {
+            respond_or_close(session, frame, |request| end_txn::handle(session, member, version, request)).await
+        }
+        ApiKey::DescribeProducers => describe_producers::respond(session, member, frame).await,
+        ApiKey::DescribeTransactions => describe_transactions::respond(session, member, frame).await,
+        ApiKey::ListTransactions => list_transactions::respond(session, member, frame).await,
         ApiKey::FindCoordinator => {
             respond(session, frame, |request| find_coordinator::handle(session, member, version, request)).await
         }
@@ -131,9 +156,18 @@ async fn respond<R: Request, F: Future<Output = R::Response>>(
     frame: Frame,
     handler: impl FnOnce(R) -> F,
 ) -> EncodedResponse {
+    respond_or_close(session, frame, |request| handler(request).map(Ok)).await
+}
+
+/// Like [`respond`], for handlers that may close the connection instead of responding.
+async fn respond_or_close<R: Request, F: Future<Output = Result<R::Response, CloseReason>>>(
+    session: &Session,
+    frame: Frame,
+    handler: impl FnOnce(R) -> F,
+) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<R>()?;
-    let response = handler(request).await;
+    let response = handler(request).await?;
     drop(claim);
     session.encode(&header, response, 0).await
 }

@@ -146,7 +146,13 @@ async fn read(
         } else {
             let (unsent, sent) = oneshot::channel();
             last_non_produce = Some(sent);
-            let last = [ApiKey::OffsetCommit, ApiKey::LeaveGroup, ApiKey::ConsumerGroupHeartbeat];
+            let last = [
+                ApiKey::OffsetCommit,
+                ApiKey::LeaveGroup,
+                ApiKey::ConsumerGroupHeartbeat,
+                ApiKey::TxnOffsetCommit,
+                ApiKey::EndTxn,
+            ];
             let abort_on_close = !last.contains(&prefix.api);
             let task = tokio::spawn(dispatch::handle(session.clone(), frame));
             InFlightRequest { task, abort_on_close, _unsent: Some(unsent), _active: active }

@@ -1,15 +1,16 @@
-//! FindCoordinator: finds the node that coordinates a consumer group.
+//! FindCoordinator: finds the node that coordinates a consumer group or a transactional id.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use quorate_cluster_config::{Name, PartitionIndex};
+use quorate_cluster_config::{PartitionIndex, TopicId};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{FindCoordinatorRequest, FindCoordinatorResponse, FindCoordinatorResponseCoordinator},
 };
-use quorate_node_broker::coordinators;
+use quorate_node_broker::{coordinators, transactions};
 use quorate_node_cluster::Member;
-use quorate_protocol::coordinator_of;
+use quorate_protocol::{coordinator_of, transaction_coordinator_of};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     admin::describe_cluster::{self, brokers},
@@ -24,6 +25,14 @@ use crate::{
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
+/// The longest wait for the election of a transaction coordinator. The first request creates the transactions topic, and
+/// some clients give up after a few quick attempts.
+const ELECTION_WAIT_MAX: Duration = Duration::from_secs(2);
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The known coordinators, by partition of their topic.
+type Coordinators = HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>;
+
 /// Handles the request. Up to version 3, it has one key and the response has one coordinator.
 pub(crate) async fn handle(
     session: &Session,
@@ -32,15 +41,20 @@ pub(crate) async fn handle(
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     let keys = if version < 4 { vec![request.key] } else { distinct(request.coordinator_keys, String::clone) };
-    let groups: Vec<_> = keys.iter().map(|key| group(session, member, request.key_type, key)).collect();
+    let indexes: Vec<_> = keys.iter().map(|key| index(session, member, request.key_type, key)).collect();
     // One lookup serves all keys, because it scans all replicas.
-    let known =
-        if groups.iter().any(Result::is_ok) { find_coordinators(session, member).await } else { Ok(HashMap::new()) };
-    let find = |(key, group): (String, Result<Name, KafkaError>)| {
-        let found = group.and_then(|group| {
-            let coordinator = known.as_ref()?.get(&coordinator_of(&group));
-            coordinator.cloned().ok_or_else(|| {
-                KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group currently has no coordinator")
+    let wanted: Vec<_> = indexes.iter().flatten().copied().collect();
+    let known = match request.key_type {
+        _ if wanted.is_empty() => Ok(Coordinators::new()),
+        GROUP => of_groups(session, member).await,
+        _ => of_transactions(session, member, &wanted).await,
+    };
+    let subject = if request.key_type == GROUP { "group" } else { "transactional id" };
+    let find = |(key, index): (String, Result<PartitionIndex, KafkaError>)| {
+        let found = index.and_then(|index| {
+            known.as_ref()?.get(&index).cloned().ok_or_else(|| {
+                let message = format!("the {subject} currently has no coordinator");
+                KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, message)
             })
         });
         let found = found.unwrap_or_else(|KafkaError { code, message }| FindCoordinatorResponseCoordinator {
@@ -52,7 +66,7 @@ pub(crate) async fn handle(
         });
         FindCoordinatorResponseCoordinator { key, ..found }
     };
-    let mut coordinators: Vec<_> = keys.into_iter().zip(groups).map(find).collect();
+    let mut coordinators: Vec<_> = keys.into_iter().zip(indexes).map(find).collect();
     if version >= 4 {
         return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
     }
@@ -67,28 +81,47 @@ pub(crate) async fn handle(
     }
 }
 
-/// Returns the group that a coordinator key identifies.
-fn group(session: &Session, member: &Member, kind: i8, key: &str) -> Result<Name, KafkaError> {
+/// Returns the partition that coordinates a key.
+fn index(session: &Session, member: &Member, kind: i8, key: &str) -> Result<PartitionIndex, KafkaError> {
+    let (names, api) = (&session.names, ApiKey::FindCoordinator);
     match kind {
-        GROUP => groups::parse(member, &session.names, ApiKey::FindCoordinator, key),
-        // The only error code that all clients treat as fatal instead of retrying forever.
-        TRANSACTION => {
-            Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported"))
+        GROUP => Ok(coordinator_of(&groups::parse(member, names, api, key)?)),
+        TRANSACTION => Ok(transaction_coordinator_of(&names.transactional_id(&member.metadata.state(), key, api)?)),
+        _ => {
+            Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "only consumer groups and transactions have coordinators"))
         }
-        _ => Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "only consumer groups have coordinators")),
     }
 }
 
-/// Returns the coordinator for each partition of the internal consumer groups topic.
-async fn find_coordinators(
-    session: &Session,
-    member: &Arc<Member>,
-) -> Result<HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>, KafkaError> {
+async fn of_groups(session: &Session, member: &Arc<Member>) -> Result<Coordinators, KafkaError> {
     member.meet_others().await;
     member.metadata.state().kafka_batches().map_err(groups::not_upgraded)?;
-    let groups = coordinators::topic(member, default_deadline()).await.map_err(groups::unavailable)?;
-    let (nodes, topics) =
-        describe_cluster::cluster_view(session, member, &member.metadata.state(), |topic| topic == groups);
+    let topic = coordinators::topic(member, default_deadline()).await.map_err(groups::unavailable)?;
+    Ok(leaders(session, member, topic))
+}
+
+async fn of_transactions(
+    session: &Session,
+    member: &Arc<Member>,
+    wanted: &[PartitionIndex],
+) -> Result<Coordinators, KafkaError> {
+    member.meet_others().await;
+    let topic = transactions::topic(member, default_deadline()).await;
+    // Clients do not retry this request after `NOT_COORDINATOR`.
+    let topic = topic.map_err(|error| KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.message))?;
+    let until = Instant::now() + ELECTION_WAIT_MAX;
+    loop {
+        let known = leaders(session, member, topic);
+        if wanted.iter().all(|index| known.contains_key(index)) || Instant::now() >= until {
+            return Ok(known);
+        }
+        sleep(ELECTION_POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the leaders of the partitions of an internal topic.
+fn leaders(session: &Session, member: &Member, topic: TopicId) -> Coordinators {
+    let (nodes, topics) = describe_cluster::cluster_view(session, member, &member.metadata.state(), |id| id == topic);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions.filter_map(|partition| {
         let (node, node_id) = brokers(&nodes).find(|(node, _)| Some(node.id) == partition.leader)?;
@@ -100,5 +133,5 @@ async fn find_coordinators(
         };
         Some((partition.index, coordinator))
     });
-    Ok(led.collect())
+    led.collect()
 }

@@ -30,21 +30,28 @@ pub(crate) async fn handle(
 ) -> OffsetCommitResponse {
     let state = member.metadata.state();
     let mut offsets = Vec::new();
-    let mut topics: Vec<OffsetCommitResponseTopic> =
-        request.topics.into_iter().map(|topic| check(&session.names, &state, topic, &mut offsets)).collect();
+    let mut topics: Vec<OffsetCommitResponseTopic> = request
+        .topics
+        .into_iter()
+        .map(|topic| check(&session.names, &state, ApiKey::OffsetCommit, topic, &mut offsets))
+        .collect();
     let caller = Caller {
         member: request.member_id,
         instance: request.group_instance_id,
         generation: request.generation_id_or_member_epoch,
     };
     if let Err(error) = commit(member, session, &request.group_id, caller, offsets).await {
-        // Partitions without an error of their own get the error of the request.
-        let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        partitions
-            .filter(|partition| partition.error_code == ErrorCode::NONE)
-            .for_each(|partition| partition.error_code = error.code);
+        fail(&mut topics, error.code);
     }
     OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
+}
+
+/// Gives the error of the request to the partitions without an error of their own.
+pub(crate) fn fail(topics: &mut [OffsetCommitResponseTopic], code: ErrorCode) {
+    let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    partitions
+        .filter(|partition| partition.error_code == ErrorCode::NONE)
+        .for_each(|partition| partition.error_code = code);
 }
 
 async fn commit(
@@ -61,13 +68,14 @@ async fn commit(
 }
 
 /// Adds the valid offsets of a topic to `offsets`, and returns the topic's response with errors for the others.
-fn check(
+pub(crate) fn check(
     names: &Names,
     state: &MetadataState,
+    api: ApiKey,
     topic: OffsetCommitRequestTopic,
     offsets: &mut Vec<(PartitionId, KafkaOffset)>,
 ) -> OffsetCommitResponseTopic {
-    let found = names.find(state, &topic.name, topic.topic_id, ApiKey::OffsetCommit);
+    let found = names.find(state, &topic.name, topic.topic_id, api);
     let result = |partition: OffsetCommitRequestPartition| {
         let partition_index = partition.partition_index;
         let checked = found.and_then(|topic| {

@@ -1,6 +1,9 @@
 //! OffsetFetch: returns the committed offsets of groups.
+//!
+//! A consumer that starts at a committed offset while a transaction is about to replace it processes records twice. Such
+//! an offset is unstable (KIP-447).
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{PartitionId, TopicId};
 use quorate_coordinator::{KafkaAnswer, KafkaOffset, KafkaRequest};
@@ -13,6 +16,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_cluster::Member;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     groups,
@@ -20,8 +24,22 @@ use crate::{
         Session,
         names::{self, Names},
     },
-    wire::{EncodedResponse, error::KafkaError, frames::Frame, memory::IncrementalClaim, request_limits::distinct},
+    wire::{
+        EncodedResponse,
+        error::KafkaError,
+        frames::Frame,
+        memory::IncrementalClaim,
+        request_limits::{default_deadline, distinct},
+    },
 };
+
+/// The first version in which a client can ask for stable offsets. Older clients always wait for them.
+const REQUIRE_STABLE_SINCE: i16 = 7;
+/// The interval at which their requests poll the coordinator.
+const UNSTABLE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The offsets of a group. `None` is an unstable one.
+type Offsets = BTreeMap<PartitionId, Option<KafkaOffset>>;
 
 /// Handles the request and encodes the response.
 pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
@@ -53,7 +71,10 @@ async fn handle(
     for OffsetFetchRequestGroup { group_id, member_id, member_epoch, topics } in requested {
         let reader = member_id.map(|id| (id, member_epoch));
         let found = async {
-            let found = for_group(member, session, &group_id, reader, topics.as_deref()).await?;
+            let found = match version {
+                ..REQUIRE_STABLE_SINCE => once_stable(member, session, &group_id, topics.as_deref()).await?,
+                _ => for_group(member, session, &group_id, reader, topics.as_deref(), request.require_stable).await?,
+            };
             memory.take(size(&found)).await.map(|()| found)
         };
         let response = match found.await {
@@ -100,19 +121,43 @@ fn error_response(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -
     }
 }
 
+/// Waits until none of the requested offsets is unstable.
+async fn once_stable(
+    member: &Arc<Member>,
+    session: &Session,
+    group: &str,
+    requested: Option<&[OffsetFetchRequestTopic]>,
+) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
+    let deadline = default_deadline();
+    while Instant::now() < deadline {
+        let topics = for_group(member, session, group, None, requested, true).await?;
+        let is_stable = |found: &OffsetFetchResponsePartition| found.error_code != ErrorCode::UNSTABLE_OFFSET_COMMIT;
+        if topics.iter().all(|topic| topic.partitions.iter().all(is_stable)) {
+            return Ok(topics);
+        }
+        sleep(UNSTABLE_POLL_INTERVAL).await;
+    }
+    Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS.into())
+}
+
 async fn for_group(
     member: &Arc<Member>,
     session: &Session,
     group: &str,
     reader: Option<(String, i32)>,
     requested: Option<&[OffsetFetchRequestTopic]>,
+    require_stable: bool,
 ) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
     let group = groups::parse(member, &session.names, ApiKey::OffsetFetch, group)?;
     let request = KafkaRequest::Committed { group: group.clone(), reader, partitions: None };
-    let committed: BTreeMap<PartitionId, KafkaOffset> = match groups::send(member, session, &group, request).await? {
-        KafkaAnswer::Committed(committed) => committed.into_iter().collect(),
+    let (committed, pending) = match groups::send(member, session, &group, request).await? {
+        KafkaAnswer::Committed(committed, pending) => (committed, pending),
         other => return Err(groups::unexpected(&other)),
     };
+    let mut committed: Offsets = committed.into_iter().map(|(id, offset)| (id, Some(offset))).collect();
+    if require_stable {
+        committed.extend(pending.into_iter().map(|id| (id, None)));
+    }
     let state = member.metadata.state();
     // The offsets may belong to a topic that is not yet in this node's metadata. Reporting no committed offset could
     // make the consumer skip records.
@@ -136,13 +181,13 @@ fn for_topic(
     names: &Names,
     state: &MetadataState,
     requested: &OffsetFetchRequestTopic,
-    committed: &BTreeMap<PartitionId, KafkaOffset>,
+    committed: &Offsets,
 ) -> OffsetFetchResponseTopic {
     let topic = names.find(state, &requested.name, requested.topic_id, ApiKey::OffsetFetch).map(|topic| topic.id);
     let partition = |number: &i32| {
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(*number)? }));
         match id {
-            Ok(id) => committed.get(&id).map_or_else(|| none(*number), |offset| some(*number, offset)),
+            Ok(id) => committed.get(&id).map_or_else(|| none(*number), |offset| some(*number, offset.as_ref())),
             // An unknown topic id is an error. An unknown topic name is not: it has no offsets.
             Err(ErrorCode::UNKNOWN_TOPIC_ID) => {
                 OffsetFetchResponsePartition { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(*number) }
@@ -158,15 +203,11 @@ fn for_topic(
 }
 
 /// Returns the offsets of all topics that still exist and are visible to the client.
-fn all(
-    names: &Names,
-    state: &MetadataState,
-    committed: &BTreeMap<PartitionId, KafkaOffset>,
-) -> Vec<OffsetFetchResponseTopic> {
+fn all(names: &Names, state: &MetadataState, committed: &Offsets) -> Vec<OffsetFetchResponseTopic> {
     let mut by_topic: BTreeMap<TopicId, Vec<OffsetFetchResponsePartition>> = BTreeMap::new();
     for (id, offset) in committed {
         if let Ok(number) = i32::try_from(id.index) {
-            by_topic.entry(id.topic).or_default().push(some(number, offset));
+            by_topic.entry(id.topic).or_default().push(some(number, offset.as_ref()));
         }
     }
     let described = |(id, partitions)| {
@@ -177,7 +218,10 @@ fn all(
     by_topic.into_iter().filter_map(described).collect()
 }
 
-fn some(partition_index: i32, offset: &KafkaOffset) -> OffsetFetchResponsePartition {
+fn some(partition_index: i32, offset: Option<&KafkaOffset>) -> OffsetFetchResponsePartition {
+    let Some(offset) = offset else {
+        return OffsetFetchResponsePartition { error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT, ..none(partition_index) };
+    };
     OffsetFetchResponsePartition {
         partition_index,
         committed_offset: offset.offset.cast_signed(),

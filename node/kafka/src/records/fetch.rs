@@ -2,6 +2,8 @@
 //!
 //! The leader serves a fetch, unless the client names a rack that has a follower in sync (KIP-392). A follower never
 //! reports an offset as out of range, because the consumer would reset its position. It sends the client to the leader.
+//!
+//! The node omits aborted records for `read_committed`, so the list of aborted transactions is always empty.
 
 use std::{cmp::Ordering, sync::Arc, time::Duration};
 
@@ -19,7 +21,7 @@ use quorate_node_broker::partitions::{
     read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
-use quorate_protocol::ServeFrom;
+use quorate_protocol::{Isolation, ServeFrom};
 use tokio::{
     task::consume_budget,
     time::{Instant, sleep, sleep_until, timeout_at},
@@ -55,8 +57,8 @@ struct PartitionFetch {
     offset: u64,
     bytes_max: usize,
     reader: Result<PartitionReader, KafkaError>,
-    /// The high watermark at the last refresh.
-    high_watermark: u64,
+    /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
+    visible_end: u64,
     records: Vec<Bytes>,
     /// Set if a follower serves the partition.
     follower: Option<LocalFollower>,
@@ -117,7 +119,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
     let until = Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX);
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX);
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
-    let state = member.metadata.state();
+    let (state, isolation) = (member.metadata.state(), super::isolation(request.isolation_level));
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
     let rack = match [request.replica_id, request.replica_state.replica_id].contains(&DEBUGGING_REPLICA) {
         true => Some(RackView::of_this_node(member)),
@@ -136,6 +138,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
                 found.and_then(|id| seen.add(id, requested.partition)),
                 requested,
                 rack.as_ref(),
+                isolation,
             ));
         }
         topics.push((topic.topic, topic.topic_id, topic.partitions.len()));
@@ -165,7 +168,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
         fetches.iter_mut().for_each(|partition| partition.records.clear());
         wait(found, changed(&session.client.parking_budget(), &fetches), until).await;
     }
-    let mut fetches = fetches.into_iter().map(PartitionFetch::into_response);
+    let mut fetches = fetches.into_iter().map(|partition| partition.into_response(isolation));
     let responses = topics.into_iter().map(|(topic, topic_id, count)| FetchResponseTopic {
         topic,
         topic_id,
@@ -186,7 +189,7 @@ async fn wait(found: ReadTotals, changed: impl Future<Output = ()>, until: Insta
 async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
     let Some(_claim) = budget.try_claim(fetches.len()) else { return sleep(FALLBACK_POLL_INTERVAL).await };
     let changes =
-        fetches.iter().filter_map(|partition| Some(partition.reader.as_ref().ok()?.changed(partition.high_watermark)));
+        fetches.iter().filter_map(|partition| Some(partition.reader.as_ref().ok()?.changed(partition.visible_end)));
     let mut changes: FuturesUnordered<_> = changes.collect();
     if changes.next().await.is_none() {
         // The request has no partitions. It still waits for `max_wait_ms`.
@@ -200,6 +203,7 @@ impl PartitionFetch {
         topic: Result<TopicId, ErrorCode>,
         requested: &FetchRequestPartition,
         rack: Option<&RackView>,
+        isolation: Isolation,
     ) -> Self {
         let offset = u64::try_from(requested.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE);
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(requested.partition)? }));
@@ -216,8 +220,8 @@ impl PartitionFetch {
             index: requested.partition,
             offset: offset.unwrap_or(0),
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
-            reader: reader(),
-            high_watermark: 0,
+            reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation)),
+            visible_end: 0,
             records: Vec::new(),
             follower,
             preferred: rack.and_then(|rack| rack.preferred_follower(id.ok()?, offset.ok()?)),
@@ -225,10 +229,10 @@ impl PartitionFetch {
     }
 
     fn has_records(&self) -> bool {
-        self.reader.is_ok() && self.preferred.is_none() && self.offset < self.high_watermark
+        self.reader.is_ok() && self.preferred.is_none() && self.offset < self.visible_end
     }
 
-    /// Refreshes the high watermark after confirming that this node may serve the partition.
+    /// Refreshes the visible end after confirming that this node may serve the partition.
     async fn refresh(&mut self, confirmed_until: Instant) {
         let Ok(reader) = &self.reader else { return };
         let refreshed = async {
@@ -237,30 +241,33 @@ impl PartitionFetch {
                 // The client may have read further on the leader. The fetch then waits for this replica.
                 return Ok(reader.visible_end());
             }
-            let end = reader.confirmed_end(confirmed_until).await?;
-            if self.offset <= end { Ok(end) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
+            // An offset between the last stable offset and the high watermark is valid.
+            let is_in_range = self.offset <= reader.confirmed_end(confirmed_until).await?;
+            if is_in_range { Ok(reader.visible_end()) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
         match refreshed.await {
-            Ok(high_watermark) => self.high_watermark = high_watermark,
+            Ok(visible_end) => self.visible_end = visible_end,
             Err(error) => self.reader = Err(error),
         }
     }
 
-    fn into_response(self) -> FetchResponsePartition {
+    fn into_response(self, isolation: Isolation) -> FetchResponsePartition {
         let Self { index, offset, reader, records, follower, preferred, .. } = self;
         let broker = |node: Option<NodeId>| node.and_then(names::broker).unwrap_or(-1);
         let finished = reader.and_then(|reader| {
             reader.finish(records.is_empty())?;
-            let is_early = follower.is_some() && offset > reader.visible_end();
+            let is_early = follower.is_some() && offset > reader.high_watermark();
             if is_early { Err(ErrorCode::OFFSET_NOT_AVAILABLE.into()) } else { Ok(reader) }
         });
         match finished {
             Ok(reader) => {
-                let high_watermark = reader.visible_end().cast_signed();
+                // Read first, so that it cannot exceed the high watermark.
+                let last_stable_offset = reader.stable_end().cast_signed();
                 FetchResponsePartition {
                     partition_index: index,
-                    high_watermark,
-                    last_stable_offset: high_watermark,
+                    high_watermark: reader.high_watermark().cast_signed(),
+                    last_stable_offset,
+                    aborted_transactions: (isolation == Isolation::Committed).then(Vec::new),
                     log_start_offset: reader.log_start_offset().cast_signed(),
                     preferred_read_replica: broker(preferred),
                     records: Some(records.into()),

@@ -9,23 +9,31 @@ use quorate_kafka_protocol::{
 use quorate_node_broker::admin;
 use quorate_node_cluster::Member;
 
-use crate::{log, wire::request_limits::default_deadline};
+use crate::{
+    log,
+    session::Session,
+    transactions::init_producer,
+    wire::{close_reason::CloseReason, request_limits::default_deadline},
+};
 
-/// Allocates a producer id. A producer that requests an epoch bump for its existing id gets a new id, which serves the
-/// same purpose.
-pub(crate) async fn handle(member: &Arc<Member>, request: InitProducerIdRequest) -> InitProducerIdResponse {
-    let error_response = |error_code| InitProducerIdResponse { error_code, ..InitProducerIdResponse::default() };
-    if let Some(id) = request.transactional_id {
-        log::REJECTED_KAFKA_REQUEST.count(format_args!("transactional id {id:?}: transactions are not supported"));
-        // The only error code that all clients treat as fatal instead of retrying forever.
-        return error_response(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+/// Allocates a producer id. Without a transactional id, a producer that requests an epoch bump for its existing id gets
+/// a new id, which serves the same purpose.
+pub(crate) async fn handle(
+    session: &Session,
+    member: &Arc<Member>,
+    version: i16,
+    request: InitProducerIdRequest,
+) -> Result<InitProducerIdResponse, CloseReason> {
+    if let Some(id) = &request.transactional_id {
+        return init_producer::handle(session, member, version, id, &request).await;
     }
-    match admin::allocate_producer_id(member, default_deadline()).await {
+    Ok(match admin::allocate_producer_id(member, default_deadline()).await {
         Ok(id) => InitProducerIdResponse { producer_id: id.0.cast_signed(), ..InitProducerIdResponse::default() },
         Err(error) => {
             tracing::debug!(target: log::TARGET, %error, "cannot allocate a producer id for a Kafka client");
             // The client retries.
-            error_response(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+            let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+            InitProducerIdResponse { error_code, ..InitProducerIdResponse::default() }
         }
-    }
+    })
 }

@@ -1,6 +1,7 @@
 //! ListOffsets: looks up the earliest offset, the latest offset, or an offset by record timestamp.
 //!
-//! Lookups by time use the producers' timestamps, never the time at which the leader received the records.
+//! Lookups by time use the producers' timestamps, never the time at which the leader received the records. For
+//! `read_committed`, a partition ends at its last stable offset.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use quorate_kafka_protocol::{
 use quorate_log_engine::RecordTime;
 use quorate_node_broker::partitions::lookups;
 use quorate_node_cluster::Member;
-use quorate_protocol::{OffsetQuery, OffsetsRequest};
+use quorate_protocol::{Isolation, OffsetQuery, OffsetsRequest};
 use tokio::{task::consume_budget, time::Instant};
 
 use crate::{
@@ -44,7 +45,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListOffsetsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let deadline = default_deadline();
+    let (isolation, deadline) = (super::isolation(request.isolation_level), default_deadline());
     let state = member.metadata.state();
     let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
@@ -52,7 +53,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
             session.names.find_for_group(&state, &topic.name, 0, ApiKey::ListOffsets),
             topic.partitions.iter().map(|requested| requested.partition_index),
         );
-        for_topic(member, ids, topic, deadline)
+        for_topic(member, ids, topic, isolation, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -66,12 +67,13 @@ async fn for_topic(
     member: &Arc<Member>,
     ids: Vec<Result<TopicId, ErrorCode>>,
     requested: ListOffsetsRequestTopic,
+    isolation: Isolation,
     deadline: Instant,
 ) -> ListOffsetsResponseTopic {
     let ListOffsetsRequestTopic { name, partitions } = requested;
     let found = partitions.into_iter().zip(ids).map(async |(partition, id)| {
         consume_budget().await;
-        let found = find(member, id, &partition, deadline).await;
+        let found = find(member, id, &partition, isolation, deadline).await;
         let partition_index = partition.partition_index;
         match found {
             Ok(found) => ListOffsetsResponsePartition { partition_index, ..found },
@@ -90,6 +92,7 @@ async fn find(
     member: &Arc<Member>,
     topic: Result<TopicId, ErrorCode>,
     requested: &ListOffsetsRequestPartition,
+    isolation: Isolation,
     deadline: Instant,
 ) -> Result<ListOffsetsResponsePartition, KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(requested.partition_index)? };
@@ -98,10 +101,15 @@ async fn find(
         let offset = lookups::offsets(member, request, deadline).await?.offset.cast_signed();
         Ok::<_, KafkaError>(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
     };
+    let is_committed = isolation == Isolation::Committed;
+    let stable_end = async || lookups::transactions(member, id, deadline).await.map(|found| found.last_stable_offset);
     let record = async |wanted| {
         let Some(found) = lookups::record_at(member, id, wanted, deadline).await? else {
             return Ok::<_, KafkaError>(ListOffsetsResponsePartition::default());
         };
+        if is_committed && found.offset >= stable_end().await? {
+            return Ok(ListOffsetsResponsePartition::default());
+        }
         Ok(ListOffsetsResponsePartition {
             offset: found.offset.cast_signed(),
             timestamp: found.timestamp_ms,
@@ -110,6 +118,10 @@ async fn find(
         })
     };
     match requested.timestamp {
+        LATEST if is_committed => {
+            let offset = stable_end().await?.cast_signed();
+            Ok(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
+        }
         LATEST => boundary(OffsetQuery::Last).await,
         EARLIEST | EARLIEST_LOCAL => boundary(OffsetQuery::First).await,
         LATEST_TIERED => Ok(ListOffsetsResponsePartition::default()),

@@ -8,3 +8,10 @@ pub(crate) mod list_offsets;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 mod producer_order;
+
+use quorate_protocol::Isolation;
+
+/// Converts the `isolation_level` of a request.
+fn isolation(level: i8) -> Isolation {
+    if level == 0 { Isolation::Uncommitted } else { Isolation::Committed }
+}

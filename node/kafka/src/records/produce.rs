@@ -18,9 +18,13 @@ use quorate_kafka_protocol::{
         ProduceRequest, ProduceResponse, ProduceResponsePartition, ProduceResponseRecord, ProduceResponseTopic,
     },
 };
-use quorate_node_broker::partitions::{
-    append::{self, Admitted, AppendRejection, Author, Checked},
-    append_order::{AppendQueue, QueuedAppend},
+use quorate_metadata::MetadataState;
+use quorate_node_broker::{
+    partitions::{
+        append::{self, Admitted, AppendRejection, Author, Checked},
+        append_order::{AppendQueue, QueuedAppend},
+    },
+    transactions::Writer,
 };
 use quorate_node_cluster::Member;
 use quorate_protocol::ProduceRequest as Append;
@@ -51,6 +55,9 @@ const ACKS: [i16; 3] = [ACKS_NONE, 1, -1];
 
 /// The first version whose response can include partition leaders.
 const LEADER_HINTS_SINCE: i16 = 10;
+
+/// The first version that needs no AddPartitionsToTxn.
+const ADDS_SINCE: i16 = 12;
 
 /// The maximum number of invalid records that a response lists. Each partition gets an equal share, but at least one.
 const RECORD_ERRORS_MAX: usize = 10_000;
@@ -108,8 +115,10 @@ pub(crate) async fn begin(
     let mut claimed = if is_oversized { None } else { append::claim(&budget, size, is_led).await? };
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
-    let request_error = validate(&request).or_else(|| is_oversized.then(|| too_large(size)));
     let state = member.metadata.state();
+    let writer = validate(&session, &state, header.version, &request);
+    let request_error = writer.as_ref().err().cloned().or_else(|| is_oversized.then(|| too_large(size)));
+    let writer = writer.ok().flatten();
     let author = state.kafka_batches().map(Author::Kafka);
     // All clients retry after this code.
     let author = author.map_err(|error| KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
@@ -134,7 +143,9 @@ pub(crate) async fn begin(
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
                 let validation = session.client.validation_budget();
-                Ok::<_, KafkaError>(append::check(member, &budget, validation, append, author, claimed.as_mut())?)
+                let transaction = writer.clone().map(|writer| (session.client.broker.transactions.clone(), writer));
+                let claimed = claimed.as_mut();
+                Ok::<_, KafkaError>(append::check(member, &budget, validation, append, author, transaction, claimed)?)
             };
             let started = match check() {
                 Ok(checked) => {
@@ -174,14 +185,23 @@ fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bo
     })
 }
 
-/// Returns the error that applies to the whole request, if any.
-fn validate(request: &ProduceRequest) -> Option<KafkaError> {
-    if request.transactional_id.is_some() {
-        let message = "transactions are not supported: do not set transactional.id";
-        return Some(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
+/// Checks the fields that apply to the whole request. Returns the writer of its transaction, if it is in one.
+fn validate(
+    session: &Session,
+    state: &MetadataState,
+    version: i16,
+    request: &ProduceRequest,
+) -> Result<Option<Writer>, KafkaError> {
+    if !ACKS.contains(&request.acks) {
+        let message = format!("acks is {}, but must be 0, 1 or all", request.acks);
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message));
     }
-    let message = || format!("acks is {}, but must be 0, 1 or all", request.acks);
-    (!ACKS.contains(&request.acks)).then(|| KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message()))
+    let Some(name) = &request.transactional_id else { return Ok(None) };
+    let id = session.names.transactional_id(state, name, ApiKey::Produce).map_err(|error| match error.code {
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => KafkaError { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..error },
+        _ => error,
+    })?;
+    Ok(Some(Writer { id, adds: version >= ADDS_SINCE }))
 }
 
 fn too_large(size: usize) -> KafkaError {

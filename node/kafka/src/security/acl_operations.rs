@@ -1,7 +1,7 @@
 //! The mapping between Kafka's ACL operations and permissions.
 //!
 //! An ACL allows one operation. A permission allows several and includes the lower permissions. It is listed as the
-//! first of its operations in the tables below. Any permission on a topic or group allows describing it.
+//! first of its operations in the tables below. Any permission on a resource allows describing it.
 
 use quorate_cluster_config::{ClusterRight, Grant, GroupRight, TopicRight};
 
@@ -39,6 +39,7 @@ const ON_TOPICS: [(TopicRight, Operations); 3] = [
 ];
 const ON_GROUPS: [(GroupRight, Operations); 2] =
     [(GroupRight::Read, &[READ]), (GroupRight::Manage, &[ALL, DELETE, ALTER, ALTER_CONFIGS])];
+const ON_TRANSACTIONS: Operations = &[WRITE, ALL];
 /// Alter on the cluster maps to `admin`, because it lets users grant themselves any permission.
 const ON_CLUSTER: [(ClusterRight, Operations); 2] =
     [(ClusterRight::Monitor, &[DESCRIBE, DESCRIBE_CONFIGS]), (ClusterRight::Admin, &[ALL, ALTER])];
@@ -72,12 +73,16 @@ pub(super) fn allow(resource: Resource, operation: i8) -> Result<RequiredPermiss
         Resource::Groups(groups) if is_description => {
             return Ok(RequiredPermission::Any(Grant::Groups(GroupRight::Read, groups)));
         }
+        Resource::Transactions(ids) if is_description => return Ok(RequiredPermission::Any(Grant::transactions(ids))),
         Resource::Cluster if operation == IDEMPOTENT_WRITE => return Ok(RequiredPermission::Nothing),
         Resource::Topics(topics) => {
             (permission(&ON_TOPICS, operation).map(|permission| Grant::Topics(permission, topics)), "topics")
         }
         Resource::Groups(groups) => {
             (permission(&ON_GROUPS, operation).map(|permission| Grant::Groups(permission, groups)), "groups")
+        }
+        Resource::Transactions(ids) => {
+            (ON_TRANSACTIONS.contains(&operation).then(|| Grant::transactions(ids)), "transactional ids")
         }
         Resource::Cluster => (permission(&ON_CLUSTER, operation).map(Grant::Cluster), "the cluster"),
     };
@@ -90,6 +95,7 @@ pub(super) fn allow(resource: Resource, operation: i8) -> Result<RequiredPermiss
 /// Returns the operations that map to a permission. It is listed as the first of them.
 pub(super) fn of_permission(grant: &Grant) -> Operations {
     match grant {
+        _ if grant.transactional_ids().is_some() => ON_TRANSACTIONS,
         Grant::Topics(permission, _) => operations(&ON_TOPICS, permission),
         Grant::Groups(permission, _) => operations(&ON_GROUPS, permission),
         Grant::Cluster(permission) => operations(&ON_CLUSTER, permission),

@@ -1,8 +1,9 @@
-//! Permissions represented as Kafka ACLs: principals, and resource patterns for topics, groups and the cluster.
+//! Permissions represented as Kafka ACLs: principals, and resource patterns for topics, groups, transactional ids and the
+//! cluster.
 //!
 //! Operations are mapped in `acl_operations`, and each ACL API has its own module.
 
-use quorate_cluster_config::{ANONYMOUS, Grant, Name, NamePattern, TopicPattern};
+use quorate_cluster_config::{ANONYMOUS, Grant, Name, NamePattern, TopicPattern, TransactionalId};
 use quorate_metadata::MetadataState;
 
 use super::acl_operations;
@@ -14,8 +15,9 @@ pub(super) const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
+const TRANSACTIONAL_ID: i8 = 5;
 /// The resource types that have permissions.
-pub(super) const RESOURCES: [i8; 3] = [TOPIC, GROUP, CLUSTER];
+pub(super) const RESOURCES: [i8; 4] = [TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID];
 /// The resource name of the cluster.
 const CLUSTER_NAME: &str = "kafka-cluster";
 
@@ -32,6 +34,7 @@ pub(super) const ANY_HOST: &str = "*";
 pub(super) enum Resource {
     Topics(TopicPattern),
     Groups(NamePattern),
+    Transactions(NamePattern),
     Cluster,
 }
 
@@ -55,7 +58,11 @@ impl Resource {
         name: &str,
     ) -> Result<Self, String> {
         let text = match pattern_type {
-            LITERAL | PREFIXED if resource_type == GROUP => return groups(pattern_type, name).map(Self::Groups),
+            LITERAL | PREFIXED if resource_type == GROUP => return free_form(pattern_type, name).map(Self::Groups),
+            LITERAL | PREFIXED if resource_type == TRANSACTIONAL_ID => {
+                TransactionalId::parse(name).map_err(|error| error.to_string())?;
+                return free_form(pattern_type, name).map(Self::Transactions);
+            }
             LITERAL => name.to_owned(),
             PREFIXED if name.is_empty() || name.contains('*') => {
                 return Err(format!(
@@ -79,12 +86,13 @@ impl Resource {
             (CLUSTER, _) => Err(format!("the cluster resource must be named {CLUSTER_NAME}, not {name:?}")),
             (other, _) => {
                 let what = match other {
-                    5 => "transactional ids",
                     6 => "delegation tokens",
                     7 => "users",
                     _ => "this resource type",
                 };
-                Err(format!("ACLs are not supported on {what}, only on topics, groups and the cluster"))
+                Err(format!(
+                    "ACLs are not supported on {what}, only on topics, groups, transactional ids and the cluster"
+                ))
             }
         }
     }
@@ -93,7 +101,9 @@ impl Resource {
     pub(super) fn covers(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Topics(topics), Self::Topics(others)) => topics.covers(others),
-            (Self::Groups(groups), Self::Groups(others)) => groups.covers(others),
+            (Self::Groups(names), Self::Groups(others)) | (Self::Transactions(names), Self::Transactions(others)) => {
+                names.covers(others)
+            }
             _ => self == other,
         }
     }
@@ -104,16 +114,22 @@ impl Resource {
         let (resource_type, (pattern_type, name)) = match self {
             Self::Topics(topics) => (TOPIC, shown_topics(stream, topics)?),
             // Kafka cannot express a permission on only the group `*`: it would read as one on all groups.
-            Self::Groups(NamePattern::Exactly(name)) if name.as_str() == "*" => return None,
+            Self::Groups(NamePattern::Exactly(name)) | Self::Transactions(NamePattern::Exactly(name))
+                if name.as_str() == "*" =>
+            {
+                return None;
+            }
             Self::Groups(groups) => (GROUP, shown_names(groups)),
+            Self::Transactions(ids) => (TRANSACTIONAL_ID, shown_names(ids)),
             Self::Cluster => (CLUSTER, (LITERAL, CLUSTER_NAME.to_owned())),
         };
         Some((resource_type, pattern_type, name))
     }
 }
 
-/// Parses a group pattern. As in Kafka, `*` is a wildcard only as the whole name of a literal pattern.
-fn groups(pattern_type: i8, name: &str) -> Result<NamePattern, String> {
+/// Parses a pattern of groups or transactional ids. As in Kafka, `*` is a wildcard only as the whole name of a literal
+/// pattern.
+fn free_form(pattern_type: i8, name: &str) -> Result<NamePattern, String> {
     let group = Name::parse_group(name).map_err(|error| error.to_string())?;
     Ok(match pattern_type {
         PREFIXED => NamePattern::Prefix(name.to_owned()),
@@ -153,10 +169,11 @@ impl Acl {
     }
 
     fn new(stream: Option<&Name>, user: Name, grant: Grant) -> Option<Self> {
-        let resource = match &grant {
-            Grant::Topics(_, topics) => Resource::Topics(topics.clone()),
-            Grant::Groups(_, groups) => Resource::Groups(groups.clone()),
-            Grant::Cluster(_) => Resource::Cluster,
+        let resource = match (grant.transactional_ids(), &grant) {
+            (Some(ids), _) => Resource::Transactions(ids.clone()),
+            (None, Grant::Topics(_, topics)) => Resource::Topics(topics.clone()),
+            (None, Grant::Groups(_, groups)) => Resource::Groups(groups.clone()),
+            (None, Grant::Cluster(_)) => Resource::Cluster,
         };
         let (resource_type, pattern_type, resource_name) = resource.to_kafka(stream)?;
         Some(Self { user, grant, resource, resource_type, pattern_type, resource_name })
@@ -217,6 +234,9 @@ mod tests {
             "read group:shop::a b/$c",
             r"read group:bill\*",
             r"read group:\*\\\u{a}*",
+            "write transaction:pay ments",
+            "write transaction:pay*",
+            "write transaction:*",
             "monitor",
             "admin",
         ] {
@@ -269,7 +289,7 @@ mod tests {
     #[test]
     fn unsupported_acls_are_rejected_with_a_reason() {
         for (resource_type, pattern_type, name, part) in [
-            (5, LITERAL, "payments", "transactional ids"),
+            (TRANSACTIONAL_ID, LITERAL, "", "1 to 249 bytes"),
             (6, LITERAL, "token", "delegation tokens"),
             (TOPIC, PREFIXED, "or*", "not a valid prefix"),
             (TOPIC, PREFIXED, "", "not a valid prefix"),

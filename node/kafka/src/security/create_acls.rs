@@ -85,9 +85,10 @@ fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), KafkaErr
     if permissions.hold(least) || permissions.on_cluster() >= Some(ClusterRight::Monitor) {
         return Ok(());
     }
+    let operation = if least.transactional_ids().is_some() { "Write" } else { "Read" };
     let message = format!(
-        "there is no describe-only permission on a topic or group: allow {user} to Read it, or to Describe the \
-         cluster, which shows all topics and groups without their records"
+        "there is no describe-only permission: allow {user} to {operation} the resource, or to Describe the cluster, \
+         which shows all topics, groups and transactions, but no records"
     );
     Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message))
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_cluster_config::{
-    ClusterId, DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName,
+    ClusterId, DEFAULT_STREAM, Name, NodeId, PartitionId, PartitionIndex, TopicId, TopicName, TransactionalId,
 };
 use quorate_coordinator::{check_pattern, expand_quotes};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
@@ -11,7 +11,7 @@ use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
 use quorate_node_broker::access::{self, Access, Requirement};
 
 use super::permissions;
-use crate::wire::error::KafkaError;
+use crate::{log, wire::error::KafkaError};
 
 /// The upper half of the UUIDs of topics that were created before UUIDs depended on the cluster.
 const SHARED_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
@@ -123,6 +123,37 @@ impl Names {
     /// Checks that the client has the cluster permission that `api` requires.
     pub(crate) fn check_cluster(&self, state: &MetadataState, api: ApiKey) -> Result<(), KafkaError> {
         Ok(self.access.check(state, Requirement::Cluster(permissions::on_cluster(api)))?)
+    }
+
+    /// Parses a transactional id, and checks that the client has the permission that `api` requires and that the cluster
+    /// supports transactions.
+    pub(crate) fn transactional_id(
+        &self,
+        state: &MetadataState,
+        name: &str,
+        api: ApiKey,
+    ) -> Result<TransactionalId, KafkaError> {
+        // Few clients show the message.
+        let logged = |code, message: String| {
+            log::REJECTED_KAFKA_REQUEST.count(format_args!("{message}"));
+            KafkaError::new(code, message)
+        };
+        let denied = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        let id = TransactionalId::parse(name).map_err(|error| logged(ErrorCode::INVALID_REQUEST, error.to_string()))?;
+        match state.transactions() {
+            Ok(_) => {}
+            // The level is about to be raised.
+            Err(not_yet) if not_yet.older.is_empty() => {
+                return Err(KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, not_yet.to_string()));
+            }
+            // The only error code that all clients treat as fatal instead of retrying forever.
+            Err(not_yet) => return Err(logged(denied, not_yet.to_string())),
+        }
+        if !(permissions::describes_transaction(api) && self.access.sees_transaction(state, &id)) {
+            let allowed = self.access.check(state, Requirement::Transaction(&id));
+            allowed.map_err(|error| KafkaError::new(denied, error.message))?;
+        }
+        Ok(id)
     }
 
     /// Parses a topic name. Fails if it is invalid or names an internal topic that is hidden from clients.

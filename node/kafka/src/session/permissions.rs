@@ -15,6 +15,11 @@ pub(crate) fn on_groups(api: ApiKey) -> GroupAccess {
     needs(api).1
 }
 
+/// Returns true if a request only looks at a transactional id, which `monitor` also allows.
+pub(crate) fn describes_transaction(api: ApiKey) -> bool {
+    matches!(api, ApiKey::FindCoordinator | ApiKey::DescribeTransactions)
+}
+
 /// Returns the cluster permission required by a request that concerns neither topics nor groups.
 pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
     match api {
@@ -63,13 +68,20 @@ pub(crate) fn on_cluster(api: ApiKey) -> ClusterRight {
         | ApiKey::ListGroups
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::DeleteGroups
+        | ApiKey::AddPartitionsToTxn
+        | ApiKey::AddOffsetsToTxn
+        | ApiKey::EndTxn
+        | ApiKey::TxnOffsetCommit
+        | ApiKey::DescribeProducers
+        | ApiKey::DescribeTransactions
+        | ApiKey::ListTransactions
         | ApiKey::OffsetDelete => ClusterRight::Monitor,
     }
 }
 
 fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
     match api {
-        ApiKey::Produce => (TopicAccess::Write, GroupAccess::Manage),
+        ApiKey::Produce | ApiKey::AddPartitionsToTxn => (TopicAccess::Write, GroupAccess::Manage),
         ApiKey::Fetch => (TopicAccess::Read, GroupAccess::Manage),
         // Requests for cluster or topic metadata, without records.
         ApiKey::Metadata
@@ -82,6 +94,10 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
         | ApiKey::ListPartitionReassignments
+        | ApiKey::EndTxn
+        | ApiKey::DescribeProducers
+        | ApiKey::DescribeTransactions
+        | ApiKey::ListTransactions
         // These require a cluster permission.
         | ApiKey::AlterPartitionReassignments
         | ApiKey::AlterReplicaLogDirs
@@ -108,6 +124,8 @@ fn needs(api: ApiKey) -> (TopicAccess, GroupAccess) {
         | ApiKey::Heartbeat
         | ApiKey::LeaveGroup
         | ApiKey::OffsetCommit
+        | ApiKey::AddOffsetsToTxn
+        | ApiKey::TxnOffsetCommit
         | ApiKey::ConsumerGroupHeartbeat => (TopicAccess::Read, GroupAccess::Read),
         ApiKey::FindCoordinator
         | ApiKey::OffsetFetch

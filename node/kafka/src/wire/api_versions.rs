@@ -14,7 +14,7 @@ use quorate_node_cluster::Member;
 use super::{close_reason::CloseReason, frames::Frame};
 
 /// The APIs that the node supports, in all versions that the codec implements.
-pub(super) const SUPPORTED_APIS: [ApiKey; 44] = [
+pub(super) const SUPPORTED_APIS: [ApiKey; 51] = [
     ApiKey::Produce,
     ApiKey::Fetch,
     ApiKey::ListOffsets,
@@ -59,6 +59,13 @@ pub(super) const SUPPORTED_APIS: [ApiKey; 44] = [
     ApiKey::ListPartitionReassignments,
     ApiKey::DescribeQuorum,
     ApiKey::ListConfigResources,
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::AddOffsetsToTxn,
+    ApiKey::EndTxn,
+    ApiKey::TxnOffsetCommit,
+    ApiKey::DescribeProducers,
+    ApiKey::DescribeTransactions,
+    ApiKey::ListTransactions,
 ];
 
 /// Handles ApiVersions, including versions that this build does not support, because a client starts with its newest
@@ -93,10 +100,11 @@ fn list(error_code: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse { error_code, api_keys: api_keys.collect(), ..ApiVersionsResponse::default() }
 }
 
-/// Adds the features: Quorate's metadata level, and `group.version`, whose level 1 is `group.protocol=consumer`.
+/// Adds the features: Quorate's metadata level, `group.version`, whose level 1 is `group.protocol=consumer`, and
+/// `transaction.version`, whose level 2 is the protocol of KIP-890.
 ///
-/// Kafka's other features are omitted. Clients infer support for transactions and share groups from them, and a whole
-/// Kafka release from `metadata.version`.
+/// Kafka's other features are omitted. Clients infer support for share groups from them, and a whole Kafka release from
+/// `metadata.version`.
 fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
     let (state, levels) = (member.metadata.state(), member.replicas.environment().levels);
     let short = |level: u32| i16::try_from(level).unwrap_or(i16::MAX);
@@ -104,6 +112,7 @@ fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
     for (name, min, max, level) in [
         ("group.version", 1, 1, u32::from(state.modern_groups().is_ok())),
         ("quorate.metadata.level", levels.min, levels.max, state.level()),
+        ("transaction.version", 2, 2, state.transactions().map_or(0, |_| 2)),
     ] {
         let (name, min_version, max_version, level) = (name.to_owned(), short(min), short(max), short(level));
         response.supported_features.push(ApiVersionsResponseSupportedFeature {
@@ -115,7 +124,7 @@ fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
             ApiVersionsResponseFinalizedFeature { name, max_version_level: level, min_version_level: level };
         response.finalized_features.extend((level > 0).then_some(finalized));
     }
-    // Both features change only with the level, which never falls.
+    // The features change only with the level, which never falls.
     response.finalized_features_epoch = state.level().into();
 }
 

@@ -48,6 +48,10 @@ pub(crate) enum CloseReason {
     TooManyRejections(usize),
     #[error("{0}")]
     Revoked(String),
+    #[error(
+        "the transactional producer has used another connection since it opened this one, or its coordinator has moved"
+    )]
+    StaleConnection,
     #[error("a request failed with an internal error")]
     Failed,
 }

@@ -3,6 +3,7 @@
 //! Codes are chosen by how clients react to them. All clients retry after codes 6, 7, 19 and 56 without losing data.
 //! Some clients fail immediately on other codes that Kafka's documentation lists as retriable.
 
+use quorate_coordinator::TransactionRefusal;
 use quorate_kafka_protocol::ErrorCode;
 use quorate_node_broker::{counters::COUNTERS, partitions::append::AppendRejection};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode};
@@ -50,10 +51,30 @@ impl From<AppendRejection> for KafkaError {
             }
             AppendRejection::Timestamp(_) => Some(ErrorCode::INVALID_TIMESTAMP),
             AppendRejection::NoKey(_) => Some(ErrorCode::INVALID_RECORD),
+            AppendRejection::Transaction(TransactionRefusal::Busy | TransactionRefusal::StaleConnection) => {
+                Some(ErrorCode::NOT_ENOUGH_REPLICAS)
+            }
+            AppendRejection::Transaction(rejection) => Some(Self::from(rejection).code),
             _ => None,
         };
         let error = Self::from(ApiError::from(rejection));
         Self { code: code.unwrap_or(error.code), ..error }
+    }
+}
+
+impl From<&TransactionRefusal> for KafkaError {
+    fn from(rejection: &TransactionRefusal) -> Self {
+        let code = match rejection {
+            // Kafka also fences the producer of a transaction that has timed out. Kafka Streams recovers from that, but
+            // not from `TRANSACTION_ABORTABLE`.
+            TransactionRefusal::Fenced | TransactionRefusal::Aborted => ErrorCode::INVALID_PRODUCER_EPOCH,
+            TransactionRefusal::UnknownProducer => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+            TransactionRefusal::InvalidState(_) => ErrorCode::INVALID_TXN_STATE,
+            TransactionRefusal::Busy | TransactionRefusal::StaleConnection => ErrorCode::CONCURRENT_TRANSACTIONS,
+            TransactionRefusal::InvalidTimeout(_) => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
+            TransactionRefusal::LimitReached(_) => ErrorCode::POLICY_VIOLATION,
+        };
+        Self::new(code, rejection.to_string())
     }
 }
 

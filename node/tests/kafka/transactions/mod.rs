@@ -1,0 +1,7 @@
+//! Transactions in both versions of Kafka's protocol.
+
+mod administration;
+mod fencing;
+mod offsets;
+mod producer;
+mod records;
