@@ -68,11 +68,37 @@ pub enum PlantedBug {
     CleanerStopsSilently,
     /// See [`what`](Self::what).
     JournalNotReplaced,
+    /// See [`what`](Self::what).
+    LsoOffByOne,
+    /// See [`what`](Self::what).
+    LsoFromTracker,
+    /// See [`what`](Self::what).
+    AbortsLostInSnapshot,
+    /// See [`what`](Self::what).
+    StaleConnectionAccepted,
+    /// See [`what`](Self::what).
+    MarkerBeforeDecision,
+    /// See [`what`](Self::what).
+    MarkerIgnoresNumber,
+    /// See [`what`](Self::what).
+    DuplicateOfAborted,
+    /// See [`what`](Self::what).
+    FillerSkipsUnread,
+    /// See [`what`](Self::what).
+    RetriedCommitRefused,
+    /// See [`what`](Self::what).
+    LateBatchReopens,
+    /// See [`what`](Self::what).
+    PendingOffsetsIgnored,
+    /// See [`what`](Self::what).
+    ZombieCommitsOffsets,
+    /// See [`what`](Self::what).
+    AnswerBeforeMarkers,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 41] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -101,6 +127,19 @@ impl PlantedBug {
         Self::LagIgnored,
         Self::CleanerStopsSilently,
         Self::JournalNotReplaced,
+        Self::LsoOffByOne,
+        Self::LsoFromTracker,
+        Self::AbortsLostInSnapshot,
+        Self::StaleConnectionAccepted,
+        Self::MarkerBeforeDecision,
+        Self::MarkerIgnoresNumber,
+        Self::DuplicateOfAborted,
+        Self::FillerSkipsUnread,
+        Self::RetriedCommitRefused,
+        Self::LateBatchReopens,
+        Self::PendingOffsetsIgnored,
+        Self::ZombieCommitsOffsets,
+        Self::AnswerBeforeMarkers,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -135,7 +174,26 @@ impl PlantedBug {
             Self::LagIgnored => "lag-ignored",
             Self::CleanerStopsSilently => "cleaner-stops-silently",
             Self::JournalNotReplaced => "journal-not-replaced",
+            Self::LsoOffByOne => "lso-off-by-one",
+            Self::LsoFromTracker => "lso-from-tracker",
+            Self::AbortsLostInSnapshot => "aborts-lost-in-snapshot",
+            Self::StaleConnectionAccepted => "stale-connection-accepted",
+            Self::MarkerBeforeDecision => "marker-before-decision",
+            Self::MarkerIgnoresNumber => "marker-ignores-number",
+            Self::DuplicateOfAborted => "duplicate-of-aborted",
+            Self::FillerSkipsUnread => "filler-skips-unread",
+            Self::RetriedCommitRefused => "retried-commit-refused",
+            Self::LateBatchReopens => "late-batch-reopens",
+            Self::PendingOffsetsIgnored => "pending-offsets-ignored",
+            Self::ZombieCommitsOffsets => "zombie-commits-offsets",
+            Self::AnswerBeforeMarkers => "answer-before-markers",
         }
+    }
+
+    /// Returns true if only transactions show the bug. These bugs are the last ones.
+    #[must_use]
+    pub fn needs_transactions(self) -> bool {
+        self as usize >= Self::LsoOffByOne as usize
     }
 
     /// The bug with this name.
@@ -180,6 +238,19 @@ impl PlantedBug {
             Self::LagIgnored => "compaction ignores min.compaction.lag.ms",
             Self::CleanerStopsSilently => "compaction of a partition stops after its first pass",
             Self::JournalNotReplaced => "a node reports deleted records as erased while its journal has them",
+            Self::LsoOffByOne => "readers of committed records also get the batch at the last stable offset",
+            Self::LsoFromTracker => "the last stable offset comes from entries that are not applied yet",
+            Self::AbortsLostInSnapshot => "checkpoints and snapshots omit the aborted transactions",
+            Self::StaleConnectionAccepted => "a coordinator accepts requests on a connection that was given up",
+            Self::MarkerBeforeDecision => "a coordinator sends markers before its decision is committed",
+            Self::MarkerIgnoresNumber => "a late marker ends the next transaction of its producer",
+            Self::DuplicateOfAborted => "a batch is acknowledged as the duplicate of an aborted one",
+            Self::FillerSkipsUnread => "the gap at the end of a response covers records that were not read",
+            Self::RetriedCommitRefused => "the retry of a commit that has succeeded is rejected",
+            Self::LateBatchReopens => "a late batch reopens its transaction, and no partition asks about it",
+            Self::PendingOffsetsIgnored => "a member gets the committed offsets although others are pending",
+            Self::ZombieCommitsOffsets => "a former member of a group commits offsets in a transaction",
+            Self::AnswerBeforeMarkers => "a commit is acknowledged before its markers are committed",
         }
     }
 

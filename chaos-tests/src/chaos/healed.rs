@@ -28,22 +28,22 @@ pub(super) struct Recovery {
 /// Waits until everything works again while the clients keep running. Anything that does not is reported as a defect.
 pub(super) async fn recovered(
     client: &Client,
-    topic_count: u32,
+    topics: &[u32],
     workload: &Workload,
     recorder: &Recorder,
     defects: &Defects,
 ) -> Recovery {
     let deleted = workload.topics_deleted();
     // The first topic may have been created before the faults ended, so a second one must be deleted, too.
-    let topics = async || match workload.topics_deleted().zip(deleted) {
+    let churn = async || match workload.topics_deleted().zip(deleted) {
         Some((now, before)) if now < before + 2 => Err("none has been since the faults ended".to_owned()),
         _ => Ok(()),
     };
     let within = defects.heal_timeout();
-    let (writable, caught_up, topics, kafka) = tokio::join!(
+    let (writable, caught_up, churn, kafka) = tokio::join!(
         writable(recorder, None, within),
-        caught_up(client, topic_count, within),
-        eventually("a topic is created, read back and deleted", within, topics),
+        caught_up(client, topics, within),
+        eventually("a topic is created, read back and deleted", within, churn),
         join_all(workload.kafka_producers().map(|producer| writable(recorder, Some(producer), within)))
     );
     let expect = |done: Result<Duration, String>| {
@@ -52,7 +52,7 @@ pub(super) async fn recovered(
             Duration::ZERO
         })
     };
-    expect(topics.map(|((), took)| took));
+    expect(churn.map(|((), took)| took));
     // A client that does not resume automatically is a defect, even if all others do.
     for (producer, done) in workload.kafka_producers().zip(kafka) {
         expect(done.map_err(|why| format!("Kafka producer {producer}: {why}")));
@@ -84,12 +84,12 @@ pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Durat
 }
 
 /// Waits until every replica runs and has all records that the logs of its partition hold now.
-async fn caught_up(client: &Client, topic_count: u32, within: Duration) -> Result<Duration, String> {
+async fn caught_up(client: &Client, topics: &[u32], within: Duration) -> Result<Duration, String> {
     // The end of the longest log when it was first seen, by topic and partition.
     let mut ends: BTreeMap<(u32, PartitionIndex), u64> = BTreeMap::new();
     let look = async || {
         let mut behind = None;
-        for topic in 0..topic_count {
+        for topic in topics.iter().copied() {
             let info = client.topic(&topic_name(topic)?).await.map_err(|error| error.to_string())?;
             for partition in &info.partitions {
                 let longest = partition.replicas.iter().map(|replica| replica.log_end_offset).max().unwrap_or_default();

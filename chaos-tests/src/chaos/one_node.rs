@@ -95,7 +95,7 @@ pub async fn one_node(wrong: Wrong, leads: bool, each: Duration, directory: &Pat
     .await?;
     let (recorder, defects) = (Arc::new(Recorder::new()), Arc::new(Defects::default()));
     let workload = Workload::start_producers(1, &servers, &recorder, &defects).await?;
-    let observer = Observer::start(&servers, TOPICS.len() as u32, &recorder, &defects).await?;
+    let observer = Observer::start(&servers, (0..TOPICS.len() as u32).collect(), &recorder, &defects).await?;
     tokio::time::sleep(WARM).await;
     let began = recorder.now_ns();
     tokio::time::sleep(each).await;

@@ -22,10 +22,14 @@ pub const TOPICS: [(&str, u32); 3] = [("orders", 4), ("shop/audit", 4), ("shop/p
 /// The number and the name of the compacted topic, which has its own clients and checks.
 pub(super) const COMPACTED: u32 = TOPICS.len() as u32;
 const COMPACTED_NAME: &str = "shop/prices";
+/// The number, the name and the number of partitions of the ledger: the topic that transactions read and write.
+pub(super) const LEDGER: u32 = COMPACTED + 1;
+const LEDGER_NAME: &str = "shop/ledger";
+pub(super) const LEDGER_PARTITIONS: u32 = 3;
 
 /// Returns the names of all topics that a run may have, in the order of their numbers.
 pub(super) fn topic_names() -> impl Iterator<Item = &'static str> {
-    TOPICS.into_iter().map(|(name, _)| name).chain([COMPACTED_NAME])
+    TOPICS.into_iter().map(|(name, _)| name).chain([COMPACTED_NAME, LEDGER_NAME])
 }
 
 /// Small, so that logs have sealed segments.
@@ -57,6 +61,8 @@ pub struct RunOptions {
     pub secure: bool,
     /// True if the run has a compacted topic.
     pub has_compaction: bool,
+    /// The kinds of clients that run transactions; empty if the run has none.
+    pub transactions: Vec<ClientKind>,
     /// The kind of process that runs the nodes.
     pub nodes: NodeKind,
     /// The directory in which a directory for the results is created.
@@ -135,6 +141,8 @@ struct Asked {
     secure: bool,
     #[serde(default)]
     compaction: bool,
+    #[serde(default)]
+    transactions: Vec<ClientKind>,
     faults: Vec<(String, u64)>,
     #[serde(default)]
     command: String,
@@ -167,6 +175,7 @@ impl RunOptions {
             clients,
             secure,
             compaction: has_compaction,
+            transactions,
             faults,
             command,
         } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
@@ -199,15 +208,17 @@ impl RunOptions {
             clients,
             secure,
             has_compaction,
+            transactions,
             nodes,
             results,
             simulated: None,
         })
     }
 
-    /// Returns the number of topics, including the compacted one.
-    pub(super) fn topic_count(&self) -> u32 {
-        COMPACTED + u32::from(self.has_compaction)
+    /// Returns the numbers of the topics, including the compacted one and the ledger.
+    pub(super) fn topics(&self) -> Vec<u32> {
+        let optional = [self.has_compaction.then_some(COMPACTED), (!self.transactions.is_empty()).then_some(LEDGER)];
+        (0..COMPACTED).chain(optional.into_iter().flatten()).collect()
     }
 
     /// Returns the procedures of the operator. Only simulated runs have any.
@@ -243,10 +254,11 @@ impl RunOptions {
         };
         let secure = if self.secure { " --secure" } else { "" };
         let compaction = if self.has_compaction { "" } else { " --no-compaction" };
+        let transactions = if self.transactions.is_empty() { "" } else { " --transactions" };
         // The rate of the clients depends on the build.
         let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}",
             self.seed,
             self.faults_for.as_secs()
         )

@@ -13,13 +13,13 @@ use super::{
     drain::drain,
     healed::{read_to_the_end, recovered, writable},
     nemesis::{Injected, Injector, NemesisKind, Observer, plan},
-    options::{COMPACTED, RunOptions, SEGMENT_BYTES, TOPICS},
+    options::{COMPACTED, LEDGER, RunOptions, SEGMENT_BYTES, TOPICS},
     replica_logs,
     report::Material,
     results::Results,
     timing::{latencies, longest_gaps},
     verdict::{Facts, Outcome, Verdict},
-    workload::{Choices, Compacted, Workload, is_lasting_producer},
+    workload::{Choices, Compacted, Transactions, Workload, is_lasting_producer},
 };
 use crate::{
     checker::{Report, check},
@@ -60,6 +60,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         clients: options.clients.clone(),
         secure: options.secure,
         has_compaction: options.has_compaction,
+        transactions: options.transactions.clone(),
         nemeses: options.nemeses.clone(),
         is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
@@ -161,14 +162,16 @@ async fn phases(
     set_short_segments(options, &client, true).await?;
     let mut compacted = Compacted::start(options, cluster, recorder, defects).await?;
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
+    let mut transactions = Transactions::start(options, cluster, recorder, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
-    let observer = Observer::start(&servers, options.topic_count(), recorder, defects).await?;
+    let observer = Observer::start(&servers, options.topics(), recorder, defects).await?;
     let mut plan = plan(options.seed, &options.nemeses, options.faults_for, options.pace);
     if let Some(faults) = options.simulated.as_ref().and_then(|simulated| simulated.faults.as_ref()) {
         plan.retain(|step| faults.contains(&step.fault));
     }
     let injector = Injector::new(cluster, &observer, recorder, defects).await?;
+    let injector = injector.aiming_at(transactions.as_ref().map(Transactions::commits).unwrap_or_default());
     let Injected { journal, damaged, failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
     facts.undone.extend(undone);
     facts.journal = journal;
@@ -177,7 +180,10 @@ async fn phases(
     facts.leader_changes = facts.leaders.len() - led.len();
     drop(observer);
 
-    facts.recovery = recovered(&client, options.topic_count(), &workload, recorder, defects).await;
+    facts.recovery = recovered(&client, &options.topics(), &workload, recorder, defects).await;
+    if let Some(transactions) = &mut transactions {
+        transactions.stop().await;
+    }
     // The procedures delay syncs. Sealing segments would then overload the disks.
     set_short_segments(options, &client, false).await?;
     control_plane.after_faults(cluster, recorder, &damaged).await?;
@@ -191,9 +197,12 @@ async fn phases(
     if let Some(compacted) = &mut compacted {
         compacted.erase(cluster).await;
     }
+    if let Some(transactions) = &mut transactions {
+        transactions.settle().await;
+    }
     control_plane.after_clients(cluster).await?;
     let mut topics = Vec::new();
-    for topic in 0..options.topic_count() {
+    for topic in options.topics() {
         let name = topic_name(topic)?;
         match cluster.wait_until_replicas_agree(&client, &name, defects.heal_timeout()).await {
             Ok((info, _)) => topics.push((topic, info)),
@@ -207,6 +216,9 @@ async fn phases(
     let mut drained = drain(&servers, recorder, defects).await;
     if let Some((compacted, (_, info))) = compacted.zip(topics.iter().find(|(topic, _)| *topic == COMPACTED)) {
         drained = compacted.finish(info).await.and(drained);
+    }
+    if let Some((transactions, (_, info))) = transactions.zip(topics.iter().find(|(topic, _)| *topic == LEDGER)) {
+        drained = transactions.finish(info).await.and(drained);
     }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);

@@ -16,7 +16,7 @@ use super::{
     timing::Latencies,
 };
 use crate::{
-    checker::{CompactedCounts, Counts, Done, Findings, Report},
+    checker::{CompactedCounts, Counts, Done, Findings, Report, TransactionCounts},
     history::ClientKind,
 };
 
@@ -59,6 +59,8 @@ pub struct Verdict {
     pub secure: bool,
     /// True if the run had a compacted topic.
     pub compaction: bool,
+    /// The kinds of clients that ran transactions.
+    pub transactions: Vec<ClientKind>,
     /// Counts of what clients did.
     pub counts: Counts,
     /// The activity of each kind of client.
@@ -116,6 +118,7 @@ pub(super) struct Facts {
     pub(super) clients: Vec<ClientKind>,
     pub(super) secure: bool,
     pub(super) has_compaction: bool,
+    pub(super) transactions: Vec<ClientKind>,
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
@@ -163,6 +166,7 @@ impl Verdict {
             clients: facts.clients,
             secure: facts.secure,
             compaction: facts.has_compaction,
+            transactions: facts.transactions,
             counts: report.counts,
             by_clients: report.clients,
             faults,
@@ -251,6 +255,13 @@ impl Display for Verdict {
             writeln!(
                 formatter,
                 "  compacted     {writes} writes; {scans} scans, {scans_with_gaps} with gaps; {tables} table reads, {reloads} reloads"
+            )?;
+        }
+        if !self.transactions.is_empty() {
+            let TransactionCounts { committed, aborted, unknown, inputs, write_cycles } = self.counts.transactions;
+            writeln!(
+                formatter,
+                "  transactions  {committed} committed, {aborted} aborted, {unknown} unknown; {inputs} records processed; {write_cycles} in write cycles (G0)"
             )?;
         }
         writeln!(formatter, "  faults        {faults}")?;

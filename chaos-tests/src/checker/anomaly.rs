@@ -67,11 +67,23 @@ pub enum AnomalyKind {
     UnboundedLog,
     /// See [`definition`](Self::definition).
     Unerased,
+    /// See [`definition`](Self::definition).
+    OpenRead,
+    /// See [`definition`](Self::definition).
+    TornTransaction,
+    /// See [`definition`](Self::definition).
+    FalseOutcome,
+    /// See [`definition`](Self::definition).
+    HangingTransaction,
+    /// See [`definition`](Self::definition).
+    NotExactlyOnce,
+    /// See [`definition`](Self::definition).
+    ReadCycle,
 }
 
 impl AnomalyKind {
     /// All kinds.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 32] = [
         Self::LostWrite,
         Self::Unseen,
         Self::Duplicate,
@@ -98,6 +110,12 @@ impl AnomalyKind {
         Self::EarlyCompaction,
         Self::UnboundedLog,
         Self::Unerased,
+        Self::OpenRead,
+        Self::TornTransaction,
+        Self::FalseOutcome,
+        Self::HangingTransaction,
+        Self::NotExactlyOnce,
+        Self::ReadCycle,
     ];
 
     /// The kind's name in reports.
@@ -130,6 +148,12 @@ impl AnomalyKind {
             Self::EarlyCompaction => "early-compaction",
             Self::UnboundedLog => "unbounded-log",
             Self::Unerased => "unerased",
+            Self::OpenRead => "open-read",
+            Self::TornTransaction => "torn-transaction",
+            Self::FalseOutcome => "false-outcome",
+            Self::HangingTransaction => "hanging-transaction",
+            Self::NotExactlyOnce => "not-exactly-once",
+            Self::ReadCycle => "read-cycle",
         }
     }
 
@@ -139,14 +163,16 @@ impl AnomalyKind {
         match self {
             Self::LostWrite => {
                 "a record that was acknowledged or polled, at or below the highest polled offset, is missing from the \
-                 final read"
+                 final read; or a reader skips a record of a committed transaction"
             }
             Self::Unseen => {
                 "a record that was acknowledged above the highest polled offset is missing from the final read"
             }
             Self::Duplicate => "one value at two offsets",
             Self::InconsistentOffsets => "two values at one offset",
-            Self::AbortedRead => "a record was read although its write definitely failed",
+            Self::AbortedRead => {
+                "a record was read although its write definitely failed, or its transaction was aborted"
+            }
             Self::Unexpected => "a value was read that was never sent to the partition",
             Self::NonmonotonicPoll => "a consumer, or the final read, went backward without a seek",
             Self::PollSkip => "a consumer skipped an offset that contains a record, without a seek",
@@ -154,7 +180,7 @@ impl AnomalyKind {
             Self::RealtimeOrder => "a record that was acknowledged before another was sent has the higher offset",
             Self::StaleEnd => {
                 "a linearizable end offset is at or below an offset already known to be committed, or beyond the \
-                 records sent so far"
+                 records sent so far; or a transaction is open after its commit was acknowledged"
             }
             Self::UncommittedRead => "a polled record later disappeared",
             Self::AckMismatch => {
@@ -177,7 +203,7 @@ impl AnomalyKind {
                 "a record of a compacted partition differs from the one that was written at its offset"
             }
             Self::StuckReader => {
-                "after the faults, a consumer or a table does not reach the end of a compacted partition"
+                "after the faults, a consumer or a table does not reach the end of a partition with gaps"
             }
             Self::StaleTable => "a table does not reflect a write that was acknowledged before its sync began",
             Self::EarlyCompaction => {
@@ -187,6 +213,16 @@ impl AnomalyKind {
                 "after the faults, a pass that is due does not end, or obsolete records or tombstones remain"
             }
             Self::Unerased => "a file of a node contains a deleted or overwritten value after a forced pass has ended",
+            Self::OpenRead => "a reader of committed records returned a record before its commit was requested",
+            Self::TornTransaction => "some records of a transaction are committed, and others are not",
+            Self::FalseOutcome => {
+                "a commit was acknowledged but had no effect, or was reported as aborted but took effect"
+            }
+            Self::HangingTransaction => "a transaction stays unfinished after the faults and its timeout",
+            Self::NotExactlyOnce => {
+                "committed transactions processed a record twice, or disagree with their group's offset"
+            }
+            Self::ReadCycle => "transactions have read each other's records",
         }
     }
 }

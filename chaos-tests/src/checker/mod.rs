@@ -1,7 +1,7 @@
 //! Checks whether a replicated log could have produced a history. All checks are pure functions of the history.
 //!
-//! Each partition is checked independently, as a `View`. Names and definitions of the anomalies follow Jepsen's
-//! workloads for Kafka and NATS; see [`AnomalyKind::definition`].
+//! Each partition is checked independently, as a `View`, except for transactions. Names and definitions of the anomalies
+//! follow Jepsen's workloads for Kafka and NATS; see [`AnomalyKind::definition`].
 //!
 //! Out of scope: timing, and whether faults were injected, which the run checks.
 
@@ -15,6 +15,7 @@ mod loss;
 mod order;
 mod polls;
 mod replicas;
+mod transactions;
 mod trims;
 mod values;
 mod view;
@@ -27,6 +28,7 @@ use crate::history::{Call, ClientKind, Operation, Outcome, PartitionKey, Value};
 
 pub use anomaly::{Anomaly, AnomalyKind, Findings, Found};
 pub use compaction::CompactedCounts;
+pub use transactions::TransactionCounts;
 use view::View;
 
 /// A history with fewer acknowledged writes proves nothing.
@@ -78,6 +80,8 @@ pub struct Counts {
     pub replicas: u64,
     /// The operations on the compacted topic.
     pub compacted: CompactedCounts,
+    /// The transactions.
+    pub transactions: TransactionCounts,
 }
 
 /// The activity of one kind of client.
@@ -101,7 +105,9 @@ pub fn check(history: &[Operation]) -> Report {
     let mut report = Report { counts: count(history), clients: by_clients(history), ..Report::default() };
     for (partition, operations) in by_partition(history) {
         let view = View::new(partition, &operations);
-        if compaction::check(&view, &operations, &mut report) {
+        if compaction::check(&view, &operations, &mut report)
+            || transactions::check_partition(&view, &operations, &mut report)
+        {
             continue;
         }
         if view.drain.is_none() {
@@ -109,6 +115,7 @@ pub fn check(history: &[Operation]) -> Report {
         }
         judge(&view, &mut report.findings);
     }
+    transactions::check(history, &mut report);
     for (kind, done) in &mut report.clients {
         done.anomalies = report.findings.of(*kind);
     }

@@ -180,7 +180,8 @@ impl<'a> View<'a> {
             | Call::Drain { .. }
             | Call::DrainOfNode { .. }
             | Call::Committed { .. }
-            | Call::Keyed(_) => {}
+            | Call::Keyed(_)
+            | Call::Ledger(_) => {}
         }
     }
 

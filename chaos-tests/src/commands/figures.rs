@@ -204,6 +204,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
                 clients: vec![ClientKind::Quorate],
                 secure: false,
                 has_compaction: false,
+                transactions: Vec::new(),
                 nodes: NodeKind::PowerLoss,
                 results: results.clone(),
                 simulated: None,

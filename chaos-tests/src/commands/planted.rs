@@ -54,7 +54,11 @@ fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
         PlantedBug::RetryWithNewSequence | PlantedBug::StaleEndOffsets | PlantedBug::MissedDeleteUnnoticed => {
             ClientKind::Quorate
         }
-        PlantedBug::NoFiller => ClientKind::Kafka,
+        PlantedBug::NoFiller
+        | PlantedBug::StaleConnectionAccepted
+        | PlantedBug::MarkerIgnoresNumber
+        | PlantedBug::DuplicateOfAborted
+        | PlantedBug::LateBatchReopens => ClientKind::Kafka,
         _ => return true,
     };
     clients.is_empty() || clients.contains(&needed)
@@ -92,6 +96,16 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::LagIgnored => &["early-compaction"],
         PlantedBug::CleanerStopsSilently => &["unbounded-log"],
         PlantedBug::JournalNotReplaced => &["unerased"],
+        PlantedBug::LsoOffByOne | PlantedBug::LsoFromTracker => &["open-read", "aborted-read", "read-cycle"],
+        PlantedBug::AbortsLostInSnapshot => &["aborted-read"],
+        PlantedBug::StaleConnectionAccepted | PlantedBug::MarkerBeforeDecision | PlantedBug::MarkerIgnoresNumber => {
+            &["torn-transaction"]
+        }
+        PlantedBug::DuplicateOfAborted | PlantedBug::FillerSkipsUnread => &["lost-write"],
+        PlantedBug::RetriedCommitRefused => &["false-outcome"],
+        PlantedBug::LateBatchReopens => &["hanging-transaction"],
+        PlantedBug::PendingOffsetsIgnored | PlantedBug::ZombieCommitsOffsets => &["not-exactly-once"],
+        PlantedBug::AnswerBeforeMarkers => &["stale-end"],
     }
 }
 
@@ -144,12 +158,14 @@ fn search(simulator: &Simulator, bug: PlantedBug, arguments: &Arguments) -> io::
 fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
     let seen = PlantedBug::ALL.into_iter().filter(|bug| is_seen_by(*bug, &arguments.clients));
     let bugs = if arguments.bug.is_empty() { seen.collect() } else { arguments.bug.clone() };
-    let limits = Limits { seconds: SECONDS, clients: arguments.clients.clone(), ..Limits::default() };
-    let (simulator, mut rows) = (simulator(limits, arguments.results.clone())?, Vec::new());
+    let mut rows = Vec::new();
     if output == Format::Table {
         say!("{:<34} {:>5}  FOUND BY", "BUG", "SEED");
     }
     for bug in bugs {
+        let (clients, has_transactions) = (arguments.clients.clone(), Some(bug.needs_transactions()));
+        let limits = Limits { seconds: SECONDS, clients, has_transactions, ..Limits::default() };
+        let simulator = simulator(limits, arguments.results.clone())?;
         let row = search(&simulator, bug, arguments)?;
         let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;
         for row in [Some(row), control.map(|run| Row::new(&simulator, None, &run))].into_iter().flatten() {

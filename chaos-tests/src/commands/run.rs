@@ -72,6 +72,9 @@ pub(crate) struct Arguments {
     /// Run without the compacted topic and its clients
     #[arg(long)]
     no_compaction: bool,
+    /// Add clients that run transactions, and the fault mid-commit
+    #[arg(long)]
+    transactions: bool,
     /// Run the shipped binaries: kills do not simulate power cuts, and disks and clocks do not fail
     #[arg(long)]
     shipped: bool,
@@ -120,6 +123,7 @@ impl Arguments {
         if self.nemesis.is_empty() {
             let fits = |kind: &NemesisKind| kind.nodes_min() <= self.nodes && !(self.netns && kind.needs_proxies());
             nemeses.retain(|kind| fits(kind) && !(self.shipped && kind.needs_seams()));
+            nemeses.retain(|kind| self.transactions || *kind != NemesisKind::MidCommit);
         }
         nemeses.sort_unstable();
         nemeses.dedup();
@@ -133,6 +137,7 @@ impl Arguments {
         let seeds = if self.seeds.is_empty() { following } else { self.seeds.clone() };
         let results = self.results.clone().unwrap_or_else(default_results);
         let pace = Pace { every: self.every, role: self.role, overlap: !self.no_overlap };
+        let has_transactions = self.transactions || nemeses.contains(&NemesisKind::MidCommit);
         let run = |seed| RunOptions {
             seed,
             nemeses: nemeses.clone(),
@@ -143,6 +148,7 @@ impl Arguments {
             clients: clients.clone(),
             secure: self.secure,
             has_compaction: !self.no_compaction,
+            transactions: if has_transactions { clients.clone() } else { Vec::new() },
             nodes,
             results: results.clone(),
             simulated: None,

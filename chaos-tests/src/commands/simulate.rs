@@ -68,6 +68,12 @@ pub(crate) struct Arguments {
     /// Give no seed a compacted topic
     #[arg(long, conflicts_with = "compaction")]
     no_compaction: bool,
+    /// Give every seed clients that run transactions [default: one in four seeds]
+    #[arg(long)]
+    transactions: bool,
+    /// Give no seed transactions
+    #[arg(long, conflicts_with = "transactions")]
+    no_transactions: bool,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -108,6 +114,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         clients: arguments.clients.clone(),
         procedures: arguments.procedure.clone(),
         has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
+        has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
     };
     let ran = match arguments.seed {
@@ -150,6 +157,11 @@ impl Totals {
         }
         if verdict["compaction"] == true {
             add("scans with gaps".to_owned(), &verdict["counts"]["compacted"]["scans_with_gaps"]);
+        }
+        if verdict["transactions"].as_array().is_some_and(|kinds| !kinds.is_empty()) {
+            for field in ["committed", "aborted", "inputs"] {
+                add(format!("{field} of transactions"), &verdict["counts"]["transactions"][field]);
+            }
         }
         for (kind, done) in verdict["by_clients"].as_object().into_iter().flatten() {
             for field in ["acknowledged", "records_polled", "assignments", "commits"] {

@@ -8,6 +8,7 @@ mod file;
 mod keyed;
 mod operation;
 mod recorder;
+mod transactions;
 mod value;
 
 pub use clients::{ClientKind, KAFKA_FROM, WITHOUT_LIBRDKAFKA};
@@ -16,4 +17,5 @@ pub use keyed::{Ages, FinalScan, Keyed, KeyedCall, KeyedRead};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};
 pub use recorder::{Acknowledged, PendingOperation, Recorder};
+pub use transactions::{Ending, LedgerCall, Transacted, Written};
 pub use value::Value;

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
-use super::{KeyedCall, Value};
+use super::{KeyedCall, LedgerCall, Value};
 
 /// A partition of one of the run's topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -179,6 +179,8 @@ pub enum Call {
     },
     /// An operation that only the compacted topic has.
     Keyed(KeyedCall),
+    /// An operation on the topic of transactions.
+    Ledger(LedgerCall),
 }
 
 impl Call {

@@ -17,6 +17,8 @@ use crate::{
 const STREAM: u64 = u64::MAX;
 /// The stream that decides whether a run has a compacted topic.
 const COMPACTION_STREAM: u64 = u64::MAX - 21;
+/// The stream that decides whether a run has transactions, and their clients.
+const TRANSACTIONS_STREAM: u64 = u64::MAX - 22;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
@@ -38,6 +40,8 @@ pub struct Limits {
     pub procedures: Vec<Procedure>,
     /// True if every run has a compacted topic, and false if none has.
     pub has_compaction: Option<bool>,
+    /// True if every run has transactions, and false if none has.
+    pub has_transactions: Option<bool>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
 }
@@ -57,6 +61,7 @@ impl Limits {
             list("clients", self.clients.iter().map(ToString::to_string).collect()),
             list("procedure", self.procedures.iter().map(|procedure| procedure.name()).collect()),
             self.has_compaction.map(|is_on| if is_on { "--compaction" } else { "--no-compaction" }.to_owned()),
+            self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
             faults,
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
@@ -79,16 +84,29 @@ fn one_of<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
     choices[random.below(choices.len() as u64) as usize]
 }
 
+/// Returns the kinds of clients that run transactions.
+fn transactions(seed: u64, limits: &Limits) -> Vec<ClientKind> {
+    use ClientKind::{Kafka, Quorate};
+    let random = &mut SplitMix64::stream(seed, TRANSACTIONS_STREAM);
+    let is_chosen = random.chance(1, 4) || limits.nemeses.contains(&NemesisKind::MidCommit);
+    let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Kafka], &[Kafka], &[Quorate, Kafka]]);
+    let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
+    if limits.has_transactions.unwrap_or(is_chosen) { clients.to_vec() } else { Vec::new() }
+}
+
 /// Returns the options of a seed. Each seed uses only some kinds of faults, because the absence of one kind lets others
 /// reach states that a mix of all rarely does (swarm testing: Groce et al., 2012).
 #[must_use]
 pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     let random = &mut SplitMix64::stream(seed, STREAM);
     let size = one_of(random, &[3, 3, 3, 3, 4, 5]);
-    let mut kinds: Vec<_> = NemesisKind::ALL.into_iter().filter(|kind| kind.nodes_min() <= size).collect();
+    let transactions = transactions(seed, limits);
+    let fits = |kind: &NemesisKind| kind.nodes_min() <= size && *kind != NemesisKind::MidCommit;
+    let mut kinds: Vec<_> = NemesisKind::ALL.into_iter().filter(fits).collect();
     let count = one_of(random, &[1, 2, 3, 5, 8]);
     let mut chosen: Vec<_> = (0..count).map(|_| kinds.swap_remove(random.below(kinds.len() as u64) as usize)).collect();
     chosen.push(one_of(random, &FAILOVERS));
+    chosen.extend((!transactions.is_empty()).then_some(NemesisKind::MidCommit));
     let mut nemeses = if limits.nemeses.is_empty() { chosen } else { limits.nemeses.clone() };
     nemeses.sort_unstable();
     nemeses.dedup();
@@ -128,6 +146,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         clients: clients.to_vec(),
         secure: random.chance(1, 8),
         has_compaction: limits.has_compaction.unwrap_or(SplitMix64::stream(seed, COMPACTION_STREAM).chance(2, 3)),
+        transactions,
         nodes: NodeKind::Simulated,
         // Paths appear in messages between nodes, so they must be the same wherever the run takes place.
         results: PathBuf::from("."),
@@ -150,6 +169,9 @@ mod tests {
         let procedures: BTreeSet<_> = (1..=60).flat_map(Procedure::of_seed).collect();
         assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
         assert!((31..60).contains(&all.iter().filter(|options| options.has_compaction).count()));
+        assert!((8..=22).contains(&all.iter().filter(|options| !options.transactions.is_empty()).count()));
+        let transactional: BTreeSet<_> = all.iter().flat_map(|options| options.transactions.clone()).collect();
+        assert_eq!(transactional, ClientKind::ALL.into());
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();
         assert_eq!((shapes, all.iter().any(|options| options.secure)), ([3, 4, 5].into(), true));
     }

@@ -6,6 +6,7 @@
 mod damage;
 mod deletion;
 mod membership;
+mod mid_commit;
 mod schedule;
 mod vote_loss;
 
@@ -17,7 +18,7 @@ use std::{
 use quorate::{Client, PartitionId, ReplicaId, ReplicaRole};
 use tokio::time::sleep;
 
-use super::{Action, Entry, Observer, Role, State, Step, aim};
+use super::{Action, Commits, Entry, Observer, Role, State, Step, aim};
 use crate::{
     chaos::{
         cluster::{ChaosCluster, connect},
@@ -83,6 +84,7 @@ pub(in crate::chaos) struct Injector<'a> {
     /// The failures of disks and clocks, by fault.
     node_faults: BTreeMap<u64, (Vec<u64>, NodeFaults)>,
     admin: Client,
+    commits: Commits,
     /// The members of the cluster.
     members: BTreeSet<u64>,
     /// Members that are being removed. Their processes exit automatically.
@@ -115,6 +117,7 @@ impl<'a> Injector<'a> {
         let members = cluster.running();
         Ok(Self {
             admin: connect(&cluster.servers(), ADMIN_TIMEOUT).await?,
+            commits: Commits::default(),
             bad_disk: members.last().copied().unwrap_or_default(),
             members,
             leaving: BTreeSet::new(),
@@ -266,6 +269,7 @@ impl<'a> Injector<'a> {
                 }
                 action
             }
+            Action::MidCommit(_) => Action::MidCommit(Some(self.interrupt_commit(step).await?)),
             Action::VoteLoss { leader, voter, elected } => {
                 self.lose_vote(fault, leader, voter, &elected).await?;
                 action

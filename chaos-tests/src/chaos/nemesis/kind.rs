@@ -67,6 +67,8 @@ pub enum NemesisKind {
     Trim,
     /// See [`definition`](Self::definition).
     Snapshot,
+    /// See [`definition`](Self::definition).
+    MidCommit,
 }
 
 /// The nodes that a fault hits.
@@ -125,7 +127,7 @@ impl NemesisKind {
     }
 
     /// All kinds.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::Kill,
         Self::Pause,
         Self::Isolate,
@@ -156,6 +158,7 @@ impl NemesisKind {
         Self::Ring,
         Self::Trim,
         Self::Snapshot,
+        Self::MidCommit,
     ];
 
     /// The kind's name on the command line and in reports.
@@ -192,6 +195,7 @@ impl NemesisKind {
             Self::Ring => "ring",
             Self::Trim => "trim",
             Self::Snapshot => "snapshot",
+            Self::MidCommit => "mid-commit",
         }
     }
 
@@ -228,6 +232,9 @@ impl NemesisKind {
             Self::Trim => "records are deleted from a partition of one topic: half of them, most, or all",
             Self::Snapshot => {
                 "a follower is isolated until the entries it lacks are deleted, so it must catch up from snapshots"
+            }
+            Self::MidCommit => {
+                "a transaction coordinator is killed or stalled after its decision, when only some markers are written"
             }
             Self::PowerCut => "all nodes lose power simultaneously and are restarted",
             Self::Corrupt => {
@@ -301,6 +308,7 @@ impl NemesisKind {
             Self::Isolate | Self::OneWay | Self::Stall | Self::Stop => &[Leader, Follower, MetadataLeader],
             Self::Split | Self::Rolling | Self::Grow | Self::PowerCut | Self::Ring | Self::Trim => &[All],
             Self::Snapshot => &[Follower],
+            Self::MidCommit => &[All],
             Self::Sever => &[Leader, MetadataLeader],
             Self::Reset | Self::Delay | Self::Throttle | Self::Corrupt | Self::Clients | Self::FullDisk => {
                 &[Leader, Follower, All]

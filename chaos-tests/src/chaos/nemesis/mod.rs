@@ -3,6 +3,7 @@
 //! [`plan()`] depends only on the seed, and [`aim()`] only on a step of the plan and the current leaders. The injector
 //! executes their results and makes no decisions.
 
+mod commits;
 mod injector;
 mod journal;
 mod kind;
@@ -10,6 +11,7 @@ mod observer;
 mod plan;
 mod targets;
 
+pub(super) use commits::{Aim, Commits};
 pub(super) use injector::{Injected, Injector, trim};
 pub(super) use journal::in_force;
 pub use journal::{Entry, State};

@@ -43,10 +43,10 @@ struct Seen {
 }
 
 impl Observer {
-    /// Starts to observe this many topics, and returns after the first successful observation.
+    /// Starts to observe these topics, and returns after the first successful observation.
     pub(in crate::chaos) async fn start(
         servers: &str,
-        topic_count: u32,
+        topics: Vec<u32>,
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
@@ -60,12 +60,12 @@ impl Observer {
         };
         let (recorder, defects) = (Arc::clone(recorder), Arc::clone(defects));
         let seen = Arc::new(Mutex::new(empty));
-        look(&client, topic_count, &seen, &recorder, &defects).await?;
+        look(&client, &topics, &seen, &recorder, &defects).await?;
         let looking = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             loop {
                 tokio::time::sleep(relaxed(PAUSE)).await;
-                if let Err(error) = look(&client, topic_count, &looking, &recorder, &defects).await {
+                if let Err(error) = look(&client, &topics, &looking, &recorder, &defects).await {
                     tracing::debug!(error, "cannot determine the leaders");
                 }
             }
@@ -97,7 +97,7 @@ impl Drop for Observer {
 
 async fn look(
     client: &Client,
-    topic_count: u32,
+    topics: &[u32],
     seen: &Mutex<Seen>,
     recorder: &Recorder,
     defects: &Defects,
@@ -105,7 +105,7 @@ async fn look(
     let began = Instant::now();
     let cluster = client.cluster_info().await.map_err(|error| error.to_string())?;
     let mut leaders = Vec::new();
-    for topic in 0..topic_count {
+    for topic in topics.iter().copied() {
         let info = client.topic(&topic_name(topic)?).await.map_err(|error| error.to_string())?;
         leaders.extend(info.partitions.into_iter().filter_map(|partition| {
             let key = PartitionKey { topic, index: partition.index };

@@ -73,6 +73,8 @@ pub enum Action {
     Trim(u64),
     /// Cuts a node off with these rules while all records of its partitions are deleted.
     Snapshot(u64, Vec<(Link, Rule)>),
+    /// Kills or stalls the coordinator of the next commit. The node is known once that has happened.
+    MidCommit(Option<u64>),
     /// Kills a leader, cuts the power of a voter during the election, and cuts off the nodes that it may have elected.
     VoteLoss {
         /// The leader.
@@ -103,6 +105,8 @@ impl Display for Action {
             Self::Wipe(node) => write!(formatter, "node {node} loses its disk and restarts with the same settings"),
             Self::Trim(_) => write!(formatter, "delete records of a partition"),
             Self::Snapshot(node, _) => write!(formatter, "isolate node {node}, delete all records of its partitions"),
+            Self::MidCommit(None) => write!(formatter, "interrupt a commit"),
+            Self::MidCommit(Some(node)) => write!(formatter, "interrupt a commit on node {node}"),
             Self::VoteLoss { leader, voter, elected } => {
                 write!(formatter, "kill node {leader}, let node {voter} vote and lose power, isolate {elected:?}")
             }
@@ -234,6 +238,7 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
         }
         NemesisKind::Damage => Action::Damage(first),
         NemesisKind::Drain => Action::Drain(first),
+        NemesisKind::MidCommit => Action::MidCommit(None),
         NemesisKind::Grow => Action::Grow,
         NemesisKind::Replace => Action::Replace(first),
         NemesisKind::Wipe => Action::Wipe(first),

@@ -12,6 +12,7 @@ pub(super) mod groups;
 mod kafka;
 mod mix;
 mod producers;
+mod transactions;
 
 use std::{
     sync::{
@@ -26,7 +27,7 @@ use quorate_testing::simulation::is_simulated;
 use tokio::{
     sync::watch,
     task::JoinHandle,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 pub(super) use churn::CHURN_PARTITIONS_MAX;
@@ -34,6 +35,7 @@ pub(super) use compacted::{Choices, Compacted};
 use groups::Group;
 use mix::Mix;
 pub(super) use producers::outcome;
+pub(super) use transactions::Transactions;
 
 use super::{
     cluster::{ChaosCluster, KafkaServers, partitions},
@@ -114,6 +116,11 @@ impl Process {
     /// Returns true if the client is to stop, because it was told so or because the run has ended early.
     fn is_stopped(&self) -> bool {
         *self.stopped.borrow() || self.stopped.has_changed().is_err()
+    }
+
+    /// Waits for this long. Returns false as soon as the client is to stop.
+    async fn pause(&mut self, time: Duration) -> bool {
+        !self.is_stopped() && timeout(time, self.stopped.changed()).await.is_err()
     }
 }
 

@@ -11,14 +11,9 @@ use std::{sync::Arc, time::Duration};
 
 use quorate::{ServeFrom, Table, TopicConfig};
 use quorate_faulty_vfs::SplitMix64;
-use tokio::{
-    spawn,
-    sync::watch,
-    task::JoinHandle,
-    time::{Instant, timeout},
-};
+use tokio::{spawn, sync::watch, task::JoinHandle, time::Instant};
 
-use super::{Process, STOP_MAX, Start, TIMEOUT, join};
+use super::{STOP_MAX, Start, TIMEOUT, join};
 use crate::{
     chaos::{
         cluster::{ChaosCluster, REPLICAS, connect, topic_name},
@@ -123,18 +118,13 @@ fn key_of(index: u32) -> PartitionKey {
     PartitionKey { topic: COMPACTED, index }
 }
 
-/// Waits for this long. Returns false as soon as the process is stopped.
-async fn pause(process: &mut Process, time: Duration) -> bool {
-    !process.is_stopped() && timeout(time, process.stopped.changed()).await.is_err()
-}
-
 /// Forces passes without waiting for them, and trims if the policy allows it.
 async fn operate(Scanner { mut process, client, topic }: Scanner, choices: Choices) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-    while pause(&mut process, choices.forced_every * random.below(200) as u32 / 100).await {
+    while process.pause(choices.forced_every * random.below(200) as u32 / 100).await {
         let mut result = client.compact(&topic).await.map(drop).map_err(|error| error.to_string());
         if result.is_ok() && choices.has_delete && random.chance(1, TRIM_ONCE_IN) {
-            pause(&mut process, Duration::from_millis(random.below(2_000))).await;
+            process.pause(Duration::from_millis(random.below(2_000))).await;
             let partition = key_of(random.below(choices.partitions.into()) as u32);
             result = trim(&client, &process.recorder, partition, TRIM_PERCENT).await;
         }

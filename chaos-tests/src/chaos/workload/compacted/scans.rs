@@ -10,7 +10,7 @@ use quorate::{Client, ConsumedRecord, Error, NodeId, OffsetQuery, OnTruncated, P
 use quorate_faulty_vfs::SplitMix64;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{key_of, pause};
+use super::key_of;
 use crate::{
     chaos::workload::{Process, kafka},
     history::{Call, FinalScan, Keyed, KeyedCall, KeyedRead},
@@ -66,7 +66,7 @@ impl Scanner {
     /// Scans random partitions until the process is stopped.
     pub(super) async fn run(mut self, sources: &[Source], partitions: u32) {
         let mut random = SplitMix64::stream(self.process.seed, u64::from(self.process.number) + 1);
-        while pause(&mut self.process, SCAN_EVERY * random.below(200) as u32 / 100).await {
+        while self.process.pause(SCAN_EVERY * random.below(200) as u32 / 100).await {
             let source = sources[random.below(sources.len() as u64) as usize];
             let (index, invoked_ns) = (random.below(partitions.into()) as u32, self.process.recorder.now_ns());
             if let Ok(end) = self.client.offset(&self.topic, index, OffsetQuery::Last).await {

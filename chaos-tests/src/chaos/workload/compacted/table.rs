@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate::{Error, Table};
 use quorate_faulty_vfs::SplitMix64;
 
-use super::{Choices, key_of, pause, scans::read};
+use super::{Choices, key_of, scans::read};
 use crate::{
     chaos::workload::Process,
     harness::eventually,
@@ -29,7 +29,7 @@ pub(super) async fn run(mut process: Process, table: Arc<Table>, choices: Choice
             table.pause();
         }
         let ms = random.below(if is_paused { PAUSED_MS_MAX } else { SYNC_MS_MAX });
-        pause(&mut process, Duration::from_millis(ms)).await;
+        process.pause(Duration::from_millis(ms)).await;
         table.resume();
     }
 }

@@ -9,7 +9,7 @@ use quorate::{Client, Compression, Producer, ProducerRecord, TopicName, partitio
 use quorate_faulty_vfs::SplitMix64;
 use tokio::task::JoinSet;
 
-use super::{Choices, key_of, pause};
+use super::{Choices, key_of};
 use crate::{
     chaos::workload::{Process, outcome, relaxed},
     history::{Call, Keyed, KeyedCall, Outcome},
@@ -68,7 +68,7 @@ impl Writer {
             let key = self.add_cold_key();
             self.send(0, key, false).await;
         }
-        while pause(&mut self.process, relaxed(PACE)).await {
+        while self.process.pause(relaxed(PACE)).await {
             while self.deliveries.try_join_next().is_some() {}
             if self.deliveries.len() < IN_FLIGHT_MAX {
                 self.send_burst().await;

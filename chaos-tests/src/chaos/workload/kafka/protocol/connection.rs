@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use kafka_protocol::{
     ResponseError,
     messages::{
@@ -33,7 +34,8 @@ fn version<R: Request>() -> Result<i16, Error> {
     match ApiKey::try_from(R::KEY) {
         Ok(ApiKey::SaslHandshake) => Ok(1),
         Ok(ApiKey::ApiVersions | ApiKey::SaslAuthenticate) => Ok(2),
-        Ok(ApiKey::FindCoordinator) => Ok(3),
+        Ok(ApiKey::FindCoordinator | ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn) => Ok(3),
+        Ok(ApiKey::TxnOffsetCommit | ApiKey::EndTxn) => Ok(3),
         Ok(ApiKey::Heartbeat | ApiKey::InitProducerId) => Ok(4),
         Ok(ApiKey::LeaveGroup | ApiKey::SyncGroup) => Ok(5),
         Ok(ApiKey::ListOffsets | ApiKey::OffsetFetch) => Ok(7),
@@ -43,18 +45,23 @@ fn version<R: Request>() -> Result<i16, Error> {
     }
 }
 
+/// A request that is still on its way, although its client has given up on it.
+pub(super) type Delayed = BoxFuture<'static, Result<(), Error>>;
+
 /// A pool with at most one idle connection to each broker. Clones share it.
 #[derive(Clone)]
 pub(super) struct Connections {
     client_id: StrBytes,
     login: Option<Credentials>,
+    /// True for a client that cannot raise its epoch, which brokers recognize by its version of InitProducerId.
+    pub(super) is_old: bool,
     idle: Arc<Mutex<BTreeMap<String, Connection>>>,
 }
 
 impl Connections {
     pub(super) fn new(process: &Process) -> Self {
         let client_id = format!("chaos-{}", process.number).into();
-        Self { client_id, login: process.kafka.login.clone(), idle: Arc::default() }
+        Self { client_id, login: process.kafka.login.clone(), is_old: false, idle: Arc::default() }
     }
 
     /// Sends a request that the broker answers without waiting.
@@ -83,11 +90,7 @@ impl Connections {
         wait: Duration,
         responses: &mut Vec<R::Response>,
     ) -> Result<(), Error> {
-        let idle = self.idle().remove(broker).filter(Connection::is_open);
-        let mut connection = match idle {
-            Some(connection) => connection,
-            None => within(TIMEOUT, self.connect(broker)).await?,
-        };
+        let mut connection = self.take(broker).await?;
         let count = requests.len();
         for request in requests {
             within(TIMEOUT, connection.send(request)).await?;
@@ -99,10 +102,25 @@ impl Connections {
         Ok(())
     }
 
+    /// Gives up a connection on which a request is delayed. The request arrives when the result is awaited.
+    pub(super) async fn delay<R: Request + Send + 'static>(&self, broker: &str, request: R) -> Result<Delayed, Error> {
+        let mut connection = self.take(broker).await?;
+        Ok(Box::pin(async move { connection.call(request).await.map(drop) }))
+    }
+
+    async fn take(&self, broker: &str) -> Result<Connection, Error> {
+        let idle = self.idle().remove(broker).filter(Connection::is_open);
+        match idle {
+            Some(connection) => Ok(connection),
+            None => within(TIMEOUT, self.connect(broker)).await,
+        }
+    }
+
     async fn connect(&self, broker: &str) -> Result<Connection, Error> {
         let stream = TcpStream::connect(broker).await?;
         stream.set_nodelay(true)?;
-        let mut connection = Connection { stream, client_id: self.client_id.clone(), sent: 0, received: 0 };
+        let mut connection =
+            Connection { stream, client_id: self.client_id.clone(), is_old: self.is_old, sent: 0, received: 0 };
         check(connection.call(ApiVersionsRequest::default()).await?.error_code)?;
         if let Some(Credentials { login, secret, .. }) = &self.login {
             // Nodes accept this mechanism without TLS over loopback addresses only.
@@ -130,6 +148,7 @@ async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, Error>>
 struct Connection {
     stream: TcpStream,
     client_id: StrBytes,
+    is_old: bool,
     /// The correlation IDs of the last request and the last response.
     sent: i32,
     received: i32,
@@ -141,13 +160,17 @@ impl Connection {
         self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
+    fn version<R: Request>(&self) -> Result<i16, Error> {
+        if self.is_old && R::KEY == ApiKey::InitProducerId as i16 { Ok(1) } else { version::<R>() }
+    }
+
     async fn call<R: Request>(&mut self, request: R) -> Result<R::Response, Error> {
         self.send(request).await?;
         self.receive::<R>().await
     }
 
     async fn send<R: Request>(&mut self, request: R) -> Result<(), Error> {
-        let version = version::<R>()?;
+        let version = self.version::<R>()?;
         self.sent += 1;
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
@@ -164,7 +187,7 @@ impl Connection {
 
     async fn receive<R: Request>(&mut self) -> Result<R::Response, Error> {
         let invalid = |why: &dyn Display| Error::Protocol(format!("invalid response to API {}: {why}", R::KEY));
-        let (version, size) = (version::<R>()?, self.stream.read_u32().await?);
+        let (version, size) = (self.version::<R>()?, self.stream.read_u32().await?);
         if size > RESPONSE_BYTES_MAX {
             return Err(invalid(&format!("it has {size} bytes")));
         }

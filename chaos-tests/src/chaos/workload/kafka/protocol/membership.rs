@@ -26,11 +26,10 @@ use super::{
     topics,
 };
 use crate::{
-    chaos::{cluster::partitions, options::TOPICS, workload::Process},
+    chaos::{cluster::partitions, workload::Process},
     history::PartitionKey,
 };
 
-const GROUP_ID: GroupId = GroupId(StrBytes::from_static_str(GROUP.name));
 const SESSION_TIMEOUT_MS: i32 = 4_000;
 /// The time that the others wait for a member that does not join again.
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -40,22 +39,31 @@ const CONSUMER_PROTOCOL_VERSION: i16 = 0;
 /// The identity of a member, and its connection to the coordinator.
 pub(super) struct Membership {
     connections: Connections,
+    pub(super) group: GroupId,
+    /// The partitions of the topics that the members read.
+    partitions: Vec<PartitionKey>,
     /// The address of the coordinator. Empty while it is unknown.
     pub(super) coordinator: String,
     /// Empty until the coordinator assigns one.
     pub(super) member_id: StrBytes,
     instance_id: Option<StrBytes>,
-    generation: i32,
+    pub(super) generation: i32,
 }
 
 impl Membership {
     pub(super) fn new(process: &Process, instance_id: Option<String>) -> Self {
-        let (connections, instance_id) = (Connections::new(process), instance_id.map(Into::into));
-        Self { connections, coordinator: String::new(), member_id: StrBytes::new(), instance_id, generation: -1 }
+        Self { instance_id: instance_id.map(Into::into), ..Self::of_group(process, GROUP.name, partitions().collect()) }
+    }
+
+    pub(super) fn of_group(process: &Process, group: &'static str, partitions: Vec<PartitionKey>) -> Self {
+        let (connections, group) = (Connections::new(process), GroupId(group.into()));
+        let (coordinator, member_id) = (String::new(), StrBytes::new());
+        Self { connections, group, partitions, coordinator, member_id, instance_id: None, generation: -1 }
     }
 
     pub(super) async fn find_coordinator(&mut self, broker: &str) -> Result<(), Error> {
-        let found = self.connections.call(broker, FindCoordinatorRequest::default().with_key(GROUP_ID.0)).await?;
+        let found =
+            self.connections.call(broker, FindCoordinatorRequest::default().with_key(self.group.0.clone())).await?;
         check(found.error_code)?;
         self.coordinator = format!("{}:{}", found.host, found.port);
         Ok(())
@@ -63,11 +71,11 @@ impl Membership {
 
     /// Joins the next generation, and returns the assigned partitions.
     pub(super) async fn join(&mut self) -> Result<Vec<PartitionKey>, Error> {
-        let topics = TOPICS.map(|(name, _)| name.into()).to_vec();
+        let topics = topics::by_topic(self.partitions.iter().map(|key| (*key, ())), |name, _| name.0);
         let subscription = encode(&ConsumerProtocolSubscription::default().with_topics(topics))?;
         let protocol = JoinGroupRequestProtocol::default().with_name("roundrobin".into()).with_metadata(subscription);
         let request = JoinGroupRequest::default()
-            .with_group_id(GROUP_ID)
+            .with_group_id(self.group.clone())
             .with_session_timeout_ms(SESSION_TIMEOUT_MS)
             .with_rebalance_timeout_ms(REBALANCE_TIMEOUT.as_millis() as i32)
             .with_member_id(self.member_id.clone())
@@ -81,11 +89,11 @@ impl Membership {
         check(joined.error_code)?;
         self.generation = joined.generation_id;
         let request = SyncGroupRequest::default()
-            .with_group_id(GROUP_ID)
+            .with_group_id(self.group.clone())
             .with_generation_id(self.generation)
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id.clone())
-            .with_assignments(assign(&joined)?)
+            .with_assignments(assign(&joined, &self.partitions)?)
             .with_protocol_type(joined.protocol_type)
             .with_protocol_name(joined.protocol_name);
         let synced = self.connections.call_waiting(&self.coordinator, request, REBALANCE_TIMEOUT).await?;
@@ -99,7 +107,7 @@ impl Membership {
 
     pub(super) async fn heartbeat(&self) -> Result<(), Error> {
         let request = HeartbeatRequest::default()
-            .with_group_id(GROUP_ID)
+            .with_group_id(self.group.clone())
             .with_generation_id(self.generation)
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id.clone());
@@ -110,7 +118,10 @@ impl Membership {
     pub(super) async fn committed(&self, partitions: &[PartitionKey]) -> Result<BTreeMap<PartitionKey, u64>, Error> {
         let topic = |name, indexes| OffsetFetchRequestTopic::default().with_name(name).with_partition_indexes(indexes);
         let topics = topics::by_topic(partitions.iter().map(|key| (*key, key.index.cast_signed())), topic);
-        let request = OffsetFetchRequest::default().with_group_id(GROUP_ID).with_topics(Some(topics));
+        let request = OffsetFetchRequest::default()
+            .with_group_id(self.group.clone())
+            .with_topics(Some(topics))
+            .with_require_stable(true);
         let response = self.connections.call(&self.coordinator, request).await?;
         check(response.error_code)?;
         let mut offsets = BTreeMap::new();
@@ -132,7 +143,7 @@ impl Membership {
         });
         let topic = |name, entries| OffsetCommitRequestTopic::default().with_name(name).with_partitions(entries);
         let request = OffsetCommitRequest::default()
-            .with_group_id(GROUP_ID)
+            .with_group_id(self.group.clone())
             .with_generation_id_or_member_epoch(self.generation)
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id.clone())
@@ -143,7 +154,7 @@ impl Membership {
 
     pub(super) async fn leave(&self) -> Result<(), Error> {
         let member = MemberIdentity::default().with_member_id(self.member_id.clone());
-        let request = LeaveGroupRequest::default().with_group_id(GROUP_ID).with_members(vec![member]);
+        let request = LeaveGroupRequest::default().with_group_id(self.group.clone()).with_members(vec![member]);
         let response = self.connections.call(&self.coordinator, request).await?;
         check(response.error_code)?;
         response.members.iter().try_for_each(|member| check(member.error_code))
@@ -151,11 +162,12 @@ impl Membership {
 }
 
 /// Distributes the partitions round-robin, if this member is the group leader. All members read all topics.
-fn assign(joined: &JoinGroupResponse) -> Result<Vec<SyncGroupRequestAssignment>, Error> {
+fn assign(joined: &JoinGroupResponse, partitions: &[PartitionKey]) -> Result<Vec<SyncGroupRequestAssignment>, Error> {
     let is_assigning = joined.leader == joined.member_id && !joined.skip_assignment;
     let members = joined.members.iter().filter(|_| is_assigning).enumerate();
     let assignments = members.map(|(at, member)| {
-        let own = partitions().skip(at).step_by(joined.members.len()).map(|key| (key, key.index.cast_signed()));
+        let own =
+            partitions.iter().copied().skip(at).step_by(joined.members.len()).map(|key| (key, key.index.cast_signed()));
         let own = topics::by_topic(own, |name, of| TopicPartition::default().with_topic(name).with_partitions(of));
         let assignment = encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(own))?;
         Ok(SyncGroupRequestAssignment::default().with_member_id(member.member_id.clone()).with_assignment(assignment))

@@ -5,6 +5,7 @@ mod batches;
 mod connection;
 mod consumers;
 mod error;
+mod ledger;
 mod members;
 mod membership;
 mod producers;
@@ -12,6 +13,7 @@ mod reader;
 mod router;
 mod scan;
 mod topics;
+mod transactions;
 
 use std::time::Duration;
 
@@ -20,7 +22,7 @@ use tokio::{spawn, task::JoinHandle};
 use super::{CRASHING_FROM, MEMBERS, STALLING, consumer, first_member, lasting_producers};
 use crate::chaos::{options::TOPICS, workload::Process};
 use error::Error;
-pub(in crate::chaos::workload) use scan::scan;
+pub(in crate::chaos::workload) use {ledger::LedgerReader, scan::scan, transactions::TransactionalClient};
 
 /// The delay before a retry.
 const BACKOFF: Duration = Duration::from_millis(300);

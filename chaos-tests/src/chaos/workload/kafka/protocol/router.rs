@@ -85,6 +85,17 @@ impl<R: Request<Response: Send> + Send + 'static> Router<R> {
         self.leaders.get(&partition).map(String::as_str)
     }
 
+    /// Refreshes the metadata until the leader is known. The caller sets the time limit, and has no requests in flight.
+    pub(super) async fn find_leader(&mut self, partition: PartitionKey) -> Result<String, Error> {
+        loop {
+            if let Some(leader) = self.leader(partition) {
+                return Ok(leader.to_owned());
+            }
+            self.refresh();
+            self.receive().await?;
+        }
+    }
+
     pub(super) fn is_in_flight(&self, partition: PartitionKey) -> bool {
         self.in_flight.values().any(|partitions| partitions.contains(&partition))
     }
