@@ -6,6 +6,7 @@ pub(crate) mod prometheus_text;
 pub(crate) mod requests;
 mod samples;
 pub(crate) mod topics;
+mod transactions;
 
 use std::{
     collections::BTreeSet,
@@ -32,7 +33,9 @@ pub(crate) fn render(broker: &Broker) -> String {
         collect_storage(&mut samples, member);
         collect_clients(&mut samples, broker, member);
         let mut series = topics::TopicSeries::take(broker, member);
-        series.left_out += compaction::collect(&mut samples, member, series.unused());
+        let mut unused = series.unused();
+        series.left_out += transactions::collect(&mut samples, member, &mut unused);
+        series.left_out += compaction::collect(&mut samples, member, unused);
         series.collect(&mut samples);
     }
     samples.render()

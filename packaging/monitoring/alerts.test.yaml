@@ -27,6 +27,7 @@ tests:
       - { series: 'quorate_consumer_group_members_lost_total{job="quorate", instance="n1"}', values: "0x60 0+1x120" }
       - { series: 'quorate_compaction_failed_partitions{job="quorate", instance="n1"}', values: "0x60 1x120" }
       - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x60 3x120" }
+      - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "0x60 0+60x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 59m
@@ -46,6 +47,7 @@ tests:
           - { labels: '{alertname="QuorateSlowDisk"}', value: 1 }
           - { labels: '{alertname="QuorateCompactionFails"}', value: 1 }
           - { labels: '{alertname="QuorateCompactionOverdue"}', value: 1 }
+          - { labels: '{alertname="QuorateTransactionHoldsReaders"}', value: 1 }
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="QuorateMembersLost"}', value: 1 }
 
@@ -99,6 +101,8 @@ tests:
       # A pass fails once, and another one ends just after it has become overdue.
       - { series: 'quorate_compaction_failed_partitions{job="quorate", instance="n1"}', values: "0x60 1x2 0x118" }
       - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x90 1x5 0x85" }
+      # Short transactions, and one that stays open for five minutes.
+      - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "1x60 0+60x5 1x115" }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h

@@ -103,6 +103,15 @@ groups:
           summary: "Compaction is overdue in {{ $value }} partitions that {{ $labels.instance }} leads"
           action: "`quorate cluster health` names a partition, and `quorate topic describe TOPIC` shows its progress. Check that its replicas are in sync, or raise `compaction.bytes_per_second` or `compaction.memory`."
 
+      # Lag does not show this, because it ends at the last stable offset. Raise the limit if transactions are meant to be longer.
+      - alert: QuorateTransactionHoldsReaders
+        expr: quorate_oldest_transaction_age_seconds > 600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction has been open for {{ $value | humanizeDuration }} in a partition that {{ $labels.instance }} leads, and holds back its readers"
+          action: "`quorate transaction list` shows its transactional id. Restart its producer, or wait for its timeout. `quorate transaction abort ID` discards its records; a Flink job that has checkpointed it would lose them."
+
       - alert: QuorateGroupFallsBehind
         expr: >-
           min_over_time((

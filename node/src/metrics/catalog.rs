@@ -108,11 +108,11 @@ catalog! {
     }
     "Topics and consumer groups" {
         TOPIC_RECORDS: Gauge "topic_records" [topic]
-            "Records in the partitions that this node leads, including the gaps of compaction; sum over all nodes for the whole topic";
+            "Records in the partitions that this node leads, including the gaps of compaction and transactions; sum over all nodes for the whole topic";
         TOPIC_BYTES: Gauge "topic_bytes" [topic]
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
-            "Retained records after the committed offset; reported by the group's coordinator";
+            "Retained records from the committed offset to the last stable offset; reported by the group's coordinator";
         CONSUMER_GROUP_MISSED_RECORDS: Gauge "consumer_group_missed_records" []
             "Records that were deleted after the committed offset of a group, summed over the groups that this node coordinates";
         SERIES_LEFT_OUT: Gauge "series_left_out" []
@@ -151,6 +151,22 @@ catalog! {
             "Bytes of record batches that completed passes have written, counting one replica";
         COMPACTION_REMOVED_RECORDS: Counter "compaction_removed_records" []
             "Records that completed passes have removed";
+    }
+    "Transactions" {
+        TRANSACTIONS_COMMITTED: Counter "transactions_committed" []
+            "Transactions that this node has committed as a coordinator; one may count twice if its coordinator changes";
+        TRANSACTIONS_ABORTED: Counter "transactions_aborted" []
+            "Transactions that this node has aborted as a coordinator, for any reason";
+        TRANSACTIONS_TIMED_OUT: Counter "transactions_timed_out" []
+            "Transactions that this node has aborted after their timeout, or after the recovery of a partition";
+        OLDEST_TRANSACTION_AGE_SECONDS: Gauge "oldest_transaction_age_seconds" []
+            "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none";
+        PARTITION_OPEN_TRANSACTIONS: Gauge "partition_open_transactions" [topic, partition]
+            "Open transactions in a partition that this node leads; absent if there is none";
+        PARTITION_TRANSACTION_AGE_SECONDS: Gauge "partition_transaction_age_seconds" [topic, partition]
+            "Time since the oldest of these transactions wrote its first record to the partition";
+        PARTITION_HELD_BACK_RECORDS: Gauge "partition_held_back_records" [topic, partition]
+            "Offsets from the last stable offset to the end of that partition, which readers of committed records cannot read yet";
     }
     "Quotas" {
         QUOTA_IN_BYTES: Counter "quota_in_bytes" [user]
