@@ -34,7 +34,7 @@ fn failed(child: Child) -> String {
 #[test]
 fn atomic_input_is_committed_whole_or_not_at_all() {
     let local = Local::start_real("1");
-    text(&local, "topic create orders");
+    text(&local, "topic create orders --replication-factor 1");
     assert_eq!(json(&local, "transaction list --all"), json!([]));
     let (produced, _) = run(&local, "produce orders --atomic --output json", "a\nb");
     let produced: serde_json::Value = serde_json::from_str(&produced).unwrap();
@@ -66,7 +66,7 @@ fn atomic_input_is_committed_whole_or_not_at_all() {
 #[test]
 fn readers_stop_at_an_open_transaction_until_it_is_aborted() {
     let local = Local::start_real("1");
-    text(&local, "topic create orders");
+    text(&local, "topic create orders --replication-factor 1");
     // The offsets 2 and 4 are markers.
     run(&local, "produce orders --atomic", "a\nb\n");
     run(&local, "produce orders --atomic", "c\n");

@@ -25,7 +25,7 @@ Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote pattern
 \\* is a literal *.
 
 A producer of transactions also needs the permission `write transaction:ID` on its transactional id, which \
---transaction adds. The ids that `quorate produce --atomic` and the HTTP API generate start with quorate-cli- and \
+--transaction adds. The ids that `produce --atomic` and the HTTP API generate start with quorate-cli- and \
 quorate-http-.
 
 Examples:
