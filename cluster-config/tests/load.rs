@@ -108,6 +108,7 @@ standby = false
         client_connections = 10
         http_bytes_in_flight = '16MiB'
         http_connections = 20
+        transaction_timeout = '5s'
         [retention]
         check_interval = '1s'
         producer_expiry = '1day'
@@ -164,6 +165,7 @@ standby = false
         ("limits.client_connections", "10"),
         ("limits.http_bytes_in_flight", "16MiB"),
         ("limits.http_connections", "20"),
+        ("limits.transaction_timeout", "5s"),
         ("retention.check_interval", "1s"),
         ("retention.producer_expiry", "1day"),
         ("compaction.check_interval", "2s"),

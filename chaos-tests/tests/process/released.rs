@@ -1,6 +1,6 @@
 //! Data directories of released builds open completely and unchanged: one node directory per release.
 //! `tests/fixtures/make-node.sh` created them with the binaries of that release. Another directory, from
-//! `tests/fixtures/make-compacted.sh`, has compacted runs.
+//! `tests/fixtures/make-compacted.sh`, has compacted runs, and one from `make-transactions.sh` has transactions.
 
 use std::{
     collections::BTreeSet,
@@ -10,8 +10,8 @@ use std::{
 };
 
 use futures::TryStreamExt;
-use quorate::{Client, ConsumedRecord, Position, TopicName, tombstone};
-use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, connect, free_ports, wait_until_healthy};
+use quorate::{Client, ConsumedRecord, Position, TopicName, TransactionState, tombstone};
+use quorate_chaos_tests::harness::{Cli, Node, NodeKind, WayIn, alone, connect, free_ports, until, wait_until_healthy};
 
 const CONNECT_MAX: Duration = Duration::from_secs(30);
 
@@ -133,5 +133,28 @@ async fn a_data_directory_with_compacted_runs_is_read_and_compacted_again() {
     expected.remove(1);
     expected.push("11 lz4-b=null");
     assert_eq!(contents(&client, &topic).await, expected);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_directory_with_transactions_shows_only_the_committed_ones() {
+    let _alone = alone().await;
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = unpacked(&fixtures().join("transactions.tar.gz"), directory.path()).await;
+    node.start();
+    let (client, topic) = (connect(&node.client_address(), CONNECT_MAX).await, "ledger".parse().unwrap());
+    wait_until_healthy(&client).await;
+    until("the open transaction has timed out", CONNECT_MAX, async || {
+        let found = client.partition_transactions(&topic, 0).await.map_err(|error| error.to_string())?;
+        if found.open.is_empty() { Ok(()) } else { Err(format!("{found:?}")) }
+    })
+    .await;
+    let read = contents(&client, &topic).await;
+    let keys: Vec<_> = read.iter().map(|record| record.split('=').next().unwrap()).collect();
+    assert_eq!(keys, ["34 first", "37 padding", "38 padding", "39 padding", "40 second"]);
+
+    // An id is forgotten after a week, but not in the first minutes of a coordinator.
+    let billing = client.describe_transaction("billing").await.unwrap().unwrap();
+    assert_eq!((billing.state, billing.producer.epoch), (TransactionState::Committed, 3));
     node.stop().await;
 }

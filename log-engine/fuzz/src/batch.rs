@@ -55,6 +55,7 @@ pub fn batch(data: &[u8]) -> Outcome {
     let header = BatchHeader::parse(&batch);
     if let Ok(header) = &header
         && quorate_record::log_append_time(&batch).is_none()
+        && !quorate_record::is_transactional(&batch)
     {
         assert_eq!(header.encode(), batch[..HEADER_SIZE]);
     }

@@ -23,7 +23,9 @@ pub(crate) const FIELDS: [(usize, usize); 14] = [
 
 /// Returns true if this is the code of a kind that holds a batch.
 fn is_batch(code: u8) -> bool {
-    [FrameKind::Batch, FrameKind::KafkaBatch, FrameKind::KeyedBatch].iter().any(|kind| *kind as u8 == code)
+    let plain = [FrameKind::Batch, FrameKind::KafkaBatch, FrameKind::KeyedBatch];
+    let of_transactions = [FrameKind::TransactionalBatch, FrameKind::KafkaTransactionalBatch, FrameKind::Marker];
+    plain.iter().chain(&of_transactions).any(|kind| *kind as u8 == code)
 }
 
 /// Decodes the input as a frame on disk, with the salt from the input, and as a frame on the wire. Neither copies any bytes. A

@@ -100,8 +100,12 @@ fn the_kinds_of_frames_have_their_codes() {
         FrameKind::KeyedBatch,
         FrameKind::Survivors,
         FrameKind::Compaction,
+        FrameKind::TransactionalBatch,
+        FrameKind::KafkaTransactionalBatch,
+        FrameKind::Marker,
+        FrameKind::Aborts,
     ];
-    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16]);
 }
 
 const SEGMENT_HEADER: [(&str, usize, &str); 20] = [

@@ -55,6 +55,11 @@ fn batches() -> Vec<Seed> {
     let stamped = [&quorate_record::stamp(&plain, 1 << 40, 12)[..], &plain[21..]].concat();
     seeds.push(seed("batch", "stamped", 0, &stamped));
     seeds.push(seed("batch", "bad-two-batches", 0, &[&plain[..], &stamped].concat()));
+    for (name, flags) in [("transactional", 1 << 4), ("bad-control", 1 << 4 | 1 << 5)] {
+        let mut flagged = batch(Compression::None, 2, PRODUCER).to_vec();
+        flagged[quorate_record::layout::ATTRIBUTES + 1] |= flags;
+        seeds.push(seed("batch", name, REPAIR, &flagged));
+    }
 
     // Batches with a valid length and CRC that claim more data than they have, as in the allocation tests of the record crate.
     let zstd = |size: u64| {
@@ -131,6 +136,7 @@ fn frames() -> Vec<Seed> {
         (FrameKind::Vote, "vote"),
         (FrameKind::Command, "command"),
         (FrameKind::Start, "start"),
+        (FrameKind::Aborts, "aborts"),
     ];
     for (at, (kind, name)) in kinds.into_iter().enumerate() {
         let payload = if kind == FrameKind::Blank { Vec::new() } else { vec![at as u8; 24] };
@@ -162,6 +168,9 @@ fn frames() -> Vec<Seed> {
         ("wire-batch-zstd", FrameKind::Batch, Compression::Zstd, true),
         ("wire-kafka-batch", FrameKind::KafkaBatch, Compression::None, true),
         ("wire-keyed-batch", FrameKind::KeyedBatch, Compression::None, true),
+        ("wire-transactional-batch", FrameKind::TransactionalBatch, Compression::None, true),
+        ("wire-kafka-transactional-batch", FrameKind::KafkaTransactionalBatch, Compression::None, true),
+        ("wire-marker", FrameKind::Marker, Compression::None, true),
     ] {
         let frame = Frame {
             kind,

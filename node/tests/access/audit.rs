@@ -17,14 +17,14 @@ fn text<'a>(record: &'a Value, field: &str) -> &'a str {
 }
 
 /// The records so far.
-struct Audit {
+pub(crate) struct Audit {
     consumer: Consumer,
     records: Vec<Value>,
 }
 
 impl Audit {
     /// Reads as this client. The topic is created shortly after the first user.
-    async fn open(client: &Client) -> Self {
+    pub(crate) async fn open(client: &Client) -> Self {
         let until = Instant::now() + PATIENCE;
         loop {
             match client.consumer(&TopicName::audit()).build().await {
@@ -36,7 +36,7 @@ impl Audit {
     }
 
     /// Reads until all of these events have appeared, each given as user, action, resource and outcome.
-    async fn wait_for(&mut self, wanted: &[[&str; 4]]) {
+    pub(crate) async fn wait_for(&mut self, wanted: &[[&str; 4]]) {
         let until = Instant::now() + PATIENCE;
         while let Some(missing) = wanted.iter().find(|wanted| self.find(**wanted).next().is_none()) {
             assert!(Instant::now() < until, "{missing:?} is not among {:#?}", self.records);

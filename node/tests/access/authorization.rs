@@ -7,6 +7,7 @@ use tarpc::client::{Channel, Config};
 use crate::{
     calls::{Sample, Targets, samples},
     secured_cluster::{Closed, PATIENCE},
+    transactions::transactions_topic,
 };
 
 const REFUSALS: [&str; 3] = ["NotAuthorized", "NotAuthenticated", "UnknownTopic"];
@@ -43,7 +44,8 @@ async fn each_call_is_answered_to_those_who_may_make_it_and_to_nobody_else() {
     closed.admin.groups().await.unwrap();
     let groups = closed.admin.topic(&TopicName::consumer_groups()).await.unwrap().id;
     let peer = closed.admin.cluster_info().await.unwrap().nodes.remove(0).peer_address;
-    let place = Targets { topic, groups, peer };
+    let transactions = transactions_topic(&closed.admin, &closed.api("founder", &["admin"]).await).await;
+    let place = Targets { topic, groups, transactions, peer };
     for (number, sample) in samples(&place).into_iter().enumerate().filter(|(_, sample)| !sample.needed.is_empty()) {
         let (kind, rights) = (sample.kind(), sample.too_few);
         let refused = refusal(&closed, format!("few-{number}"), rights, sample).await;

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use quorate_cluster_config::{
     Address, ClientKey, Grant, InvitationVerifier, LoginName, Name, NodeId, PartitionId, ProducerId, QuotaOf,
-    ReplicaId, TopicConfig, TopicId, TopicName,
+    ReplicaId, TopicConfig, TopicId, TopicName, TransactionalId,
 };
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CompactionRequest, CompactionTicket,
     CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureRequest, FetchAnyRequest,
-    FetchRequest, GroupRequest, Heartbeat, MemberId, MemberSettings, OffsetQuery, OffsetsRequest,
-    PartitionCountRequest, ProduceRequest, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest,
+    FetchRequest, GroupRequest, Heartbeat, InTransaction, MemberId, MemberSettings, OffsetQuery, OffsetsRequest,
+    PartitionCountRequest, ProduceRequest, ProducerEpoch, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest,
     RemoveNodeRequest, SecurityRequest, ServeFrom, TimestampRequest, TopicOptionsRequest, TopicSelector,
-    TopicsPageRequest, TopicsRequest, TrimRequest, coordinator_of,
+    TopicsPageRequest, TopicsRequest, TransactionOffsets, TransactionOperation, TransactionRequest, TrimRequest,
+    coordinator_of, transaction_coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -43,6 +44,8 @@ pub(crate) struct Targets {
     pub(crate) topic: TopicId,
     /// The topic of the consumer groups.
     pub(crate) groups: TopicId,
+    /// The topic of the transactions.
+    pub(crate) transactions: TopicId,
     /// The peer address of a node of the cluster.
     pub(crate) peer: Address,
 }
@@ -70,7 +73,10 @@ const MEMBER: &[&str] = &["read group:billing", "read shop/orders"];
 
 /// Returns all samples. Requests that change state that other requests depend on come last.
 pub(crate) fn samples(place: &Targets) -> Vec<Sample> {
-    [open_to_users(), on_topics(place.topic), on_groups(place), on_the_cluster(place)].into_iter().flatten().collect()
+    [open_to_users(), on_topics(place.topic), on_groups(place), on_transactions(place), on_the_cluster(place)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn open_to_users() -> Vec<Sample> {
@@ -81,6 +87,7 @@ fn open_to_users() -> Vec<Sample> {
         Call::Tasks { min_metadata_index: 0 },
         Call::AllocateProducerId {},
         Call::ConsumerGroupsTopic {},
+        Call::TransactionsTopic { create: false },
         Call::FetchAny { request: FetchAnyRequest { restart: true, fetches: Vec::new(), max_wait: WAIT } },
         Call::Security { request: SecurityRequest::Status },
         Call::Security { request: SecurityRequest::SetOwnPassword { verifiers: Vec::new() } },
@@ -124,6 +131,8 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::PartitionCount { request: PartitionCountRequest { topic, known: 9, max_wait: WAIT } }, READ, &[]),
         sample(Call::Outlook { topic }, READ, &["manage group:*"]),
         sample(Call::Fetch { request: fetch.clone() }, READ, MONITOR),
+        sample(Call::FetchUncommitted { request: fetch.clone() }, READ, MONITOR),
+        sample(Call::PartitionTransactions { partition: PartitionId { topic, index: partition } }, MONITOR, &[]),
         sample(Call::FetchSparse { request: fetch }, READ, MONITOR),
         sample(Call::CompactionInfo { request: compaction }, MONITOR, &[]),
         sample(Call::Compact { request: compaction }, MANAGE, WRITE),
@@ -175,6 +184,47 @@ fn on_groups(place: &Targets) -> Vec<Sample> {
         ask(GroupRequest::Committed { group: group(), partitions: None }, MONITOR, &["manage */*"]),
         ask(GroupRequest::Describe { group: group() }, MONITOR, &["manage */*"]),
         ask(GroupRequest::Delete { group: group() }, &["manage group:billing"], MEMBER),
+    ]
+}
+
+fn on_transactions(place: &Targets) -> Vec<Sample> {
+    const OWNER: &[&str] = &["write transaction:billing-1"];
+    const WRITER: &[&str] = &["write transaction:billing-1", "write shop/orders"];
+    const READER: &[&str] = &["write transaction:billing-1", "read group:billing", "read shop/orders"];
+    let (id, producer) = (|| TransactionalId::parse("billing-1").unwrap(), ProducerEpoch { id: 1, epoch: 0 });
+    let coordinator = PartitionId { topic: place.transactions, index: transaction_coordinator_of(&id()) };
+    let ask = |operation, needed, too_few| {
+        sample(Call::CoordinateTransaction { request: TransactionRequest { coordinator, operation } }, needed, too_few)
+    };
+    let produce = |too_few| {
+        let (topic, batch) = (place.topic, Vec::new().into());
+        let request = ProduceRequest { topic, partition: 0, batch, expected_end_offset: None, timeout: WAIT };
+        sample(Call::ProduceInTransaction { request: InTransaction { id: id(), request } }, WRITER, too_few)
+    };
+    let commit = |too_few| {
+        let request = TransactionOffsets {
+            producer,
+            coordinator: PartitionId { topic: place.groups, index: coordinator_of(&name("billing")) },
+            group: name("billing"),
+            member: MemberId(1),
+            member_epoch: 1,
+            offsets: vec![(PartitionId { topic: place.topic, index: 0 }, 0)],
+        };
+        sample(Call::CommitInTransaction { request: InTransaction { id: id(), request } }, READER, too_few)
+    };
+    let init = || TransactionOperation::Init { id: id(), timeout: Duration::from_secs(10) };
+    vec![
+        ask(TransactionOperation::List { after: None, unfinished_only: false }, &[], &[]),
+        ask(init(), OWNER, MOST),
+        ask(init(), OWNER, &["write transaction:billing", "write transaction:billing-10"]),
+        ask(TransactionOperation::End { id: id(), producer, commit: true }, OWNER, MOST),
+        ask(TransactionOperation::Abort { id: id() }, OWNER, MOST),
+        produce(MOST),
+        produce(&["write transaction:*"]),
+        produce(&["write transaction:*", "read shop/orders"]),
+        commit(MOST),
+        commit(&["write transaction:*", "read shop/orders"]),
+        commit(&["write transaction:*", "read group:billing", "monitor"]),
     ]
 }
 

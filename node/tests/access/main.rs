@@ -14,3 +14,4 @@ mod revoked;
 mod secured_cluster;
 mod tenants;
 mod threats;
+mod transactions;

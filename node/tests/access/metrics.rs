@@ -70,8 +70,8 @@ impl Net for Wide {
     }
 }
 
-struct Monitored {
-    client: Address,
+pub(crate) struct Monitored {
+    pub(crate) client: Address,
     http: Address,
     is_far: Arc<AtomicBool>,
     _node: Node,
@@ -83,7 +83,7 @@ impl Monitored {
         Self::built(Build::default(), |_| {}).await
     }
 
-    async fn built(build: Build, configure: impl FnOnce(&mut NodeConfig)) -> Self {
+    pub(crate) async fn built(build: Build, configure: impl FnOnce(&mut NodeConfig)) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
         let [client, peer, http] =

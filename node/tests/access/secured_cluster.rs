@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate::{Address, Client, Error, Grant, Login, LoginName, Name, Secret};
+use quorate_protocol::QuorateApiClient;
 use quorate_testing::Cluster;
 use tokio::time::{sleep, timeout};
 
@@ -64,6 +65,12 @@ impl Closed {
     pub(crate) async fn client(&self, user: &str, rights: &[&str]) -> Client {
         let secret = self.user(user, rights).await;
         log_in(&self.addresses, user, &secret).await.unwrap()
+    }
+
+    /// Creates a user with these permissions, and opens a connection to the first node that can send any request.
+    pub(crate) async fn api(&self, user: &str, rights: &[&str]) -> QuorateApiClient {
+        let secret = self.user(user, rights).await;
+        crate::authorization::connect(&self.addresses[0], user, &secret).await.into()
     }
 
     /// Creates a token, and returns it with its secret.
