@@ -38,7 +38,7 @@ def test_copier(folder, cluster, kept, work):
     topic = topic_of(folder)
     command = [*JAVA, "-cp", packages.classes(folder.with_name("apache-kafka"), kept), "org.apache.kafka.tools.TransactionalMessageCopier"]
     command += ["--broker-list", cluster.servers, "--input-topic", topic, "--input-partition", "0", "--output-topic", f"{topic}-out"]
-    command += ["--consumer-group", topic, "--transactional-id", topic, "--transaction-size", "10", "--enable-random-aborts"]
+    command += ["--consumer-group", topic, "--transactional-id", topic, "--transaction-size", "50", "--enable-random-aborts"]
     return run(folder, cluster, work, [*command, "--group-mode", "--use-group-metadata"], exits_at_end=True)
 
 

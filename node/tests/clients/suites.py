@@ -49,6 +49,8 @@ def test_librdkafka(folder, cluster, kept, work):
     some("breaking", ["-p1"], {"TESTS": ",".join(BREAKING)})
     # Only these tests get KAFKA_PATH: with it, others expect a whole distribution of Kafka.
     tools = {"KAFKA_PATH": str(folder), "BROKERS": cluster.servers, "CLASSES": packages.classes(folder.with_name("apache-kafka"), kept)}
+    # 0098 starts a JVM for each of its cases.
+    settings.write_text(f"{settings.read_text()}test.timeout.multiplier=10\n")
     some("java", ["-p1"], {"TESTS": "0077,0098", "KAFKA_JARS": os.path.dirname(tools["CLASSES"]), **tools})
     return verdict(folder, cluster, states)
 
@@ -100,7 +102,7 @@ def verdict(folder, cluster, states):
             name, reason = line.split(maxsplit=1)
             mark = name[0] if name[0] in listed else ""
             listed[mark][name.removeprefix(mark)] = reason
-    failed = {name for name, state in states.items() if state == "failed"}
+    failed = {name for name, state in states.items() if state in ("failed", "running")}
     passed = {name for name, state in states.items() if state == "passed"}
     cannot, by_chance, only_here = (set(names) for names in listed.values())
     if isinstance(cluster, Quorate):

@@ -30,6 +30,8 @@ COMMAND_SECONDS = 90
 RECORDS_PER_SEND = 24
 # kcat has no such call. franz-go commits only what it has consumed, which franz-go-suite covers.
 WITHOUT_OFFSETS = {"kcat", "franz-go"}
+# kafka-python drops a request if it cannot connect to the coordinator, and then waits forever for the response.
+NEEDS_COORDINATOR = {"kafka-python"}
 
 
 class Driver:
@@ -161,7 +163,11 @@ def test(folder, cluster, kept, work):
         for node in nodes(cluster):
             scenario.begin(driver, f"with-node-{node}")
             with down(cluster, node):
-                scenario.send(driver, f"without-node-{node}")
+                if client.name not in NEEDS_COORDINATOR:
+                    scenario.send(driver, f"without-node-{node}")
+                    scenario.commit(driver)
+            if client.name in NEEDS_COORDINATOR:
+                scenario.send(driver, f"after-node-{node}")
                 scenario.commit(driver)
 
         # Readers must reach the end of partitions that end with aborted records.

@@ -1,5 +1,6 @@
 """The driver for ../transactions.py."""
 
+import logging
 import os
 import sys
 
@@ -8,6 +9,7 @@ from kafka.errors import KafkaError
 
 TOPIC = os.environ["TOPIC"]
 
+logging.basicConfig(level=logging.WARNING)
 producer = KafkaProducer(bootstrap_servers=os.environ["KAFKA"], transactional_id=os.environ["TRANSACTIONAL_ID"])
 producer.init_transactions()
 for line in sys.stdin:

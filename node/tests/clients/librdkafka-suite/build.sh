@@ -7,6 +7,6 @@ tar xzf confluentinc-kafka-javascript-*.tgz --strip-components 3 package/deps/li
 apt-get download rapidjson-dev
 dpkg-deb -x rapidjson-dev_*.deb debian
 # Without what needs more packages of the system.
-./configure --disable-gssapi --disable-curl --disable-zstd --CXXFLAGS="-I$PWD/debian/usr/include"
+./configure --disable-gssapi --disable-curl --disable-zstd --CXXFLAGS="-isystem $PWD/debian/usr/include"
 make -j "$(nproc)" libs
 make -j "$(nproc)" -C tests build
