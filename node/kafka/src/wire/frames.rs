@@ -289,7 +289,7 @@ mod tests {
         assert_eq!(checked_size(largest, metadata).await.unwrap(), NON_PRODUCE_BYTES_MAX);
         assert!(matches!(checked_size(largest + 1, metadata).await, Err(CloseReason::Size { .. })));
         assert_eq!(checked_size(16 << 20, ApiKey::Produce.key()).await.unwrap(), 16 << 20);
-        assert!(matches!(checked_size(20, 24).await, Err(CloseReason::Unknown(24))));
+        assert!(matches!(checked_size(20, 27).await, Err(CloseReason::Unknown(27))));
     }
 
     #[test]
