@@ -259,12 +259,18 @@ impl PartitionState {
             (marker.batch.producer_id, marker.expected_end_offset.unwrap_or(0), self.undo_nothing());
         let (known, open) = (self.producers.get(id), self.transactions.open_of(id).copied());
         let closed = open.filter(|open| open.number == number);
+        #[cfg(feature = "planted-bugs")]
+        let closed = if PlantedBug::MarkerIgnoresNumber.is_planted() { open } else { closed };
         // A late or repeated marker must not touch the batches of a later transaction.
         let is_late =
             open.is_some_and(|open| open.number > number) || known.is_some_and(|known| known.closed >= number);
         if (closed.is_some() || !is_late) && (known.is_some() || !self.producers.is_full()) {
             let at = (marker.index, marker.leader_time_ms);
             let marked = ProducerEntry::marked(known, marker.batch.producer_epoch, number, at);
+            #[cfg(feature = "planted-bugs")]
+            let marked = known
+                .filter(|known| known.epoch == marked.epoch && PlantedBug::DuplicateOfAborted.is_planted())
+                .map_or(marked, |known| known.after(&marked));
             undo.tables = UndoTables::Written(id, self.producers.set(id, Some(marked)));
         }
         let Some(closed) = closed else { return (Outcome::Noted, undo) };
@@ -399,6 +405,8 @@ impl PartitionState {
         // The search for an earlier attempt of a batch has no number.
         let Some(number) = append.expected_end_offset else { return Ok(()) };
         match open {
+            #[cfg(feature = "planted-bugs")]
+            None if PlantedBug::LateBatchReopens.is_planted() => Ok(()),
             _ if self.producers.get(id).is_some_and(|known| number <= known.closed) => Err(Outcome::TransactionClosed),
             Some(open) if open.number != number => Err(Outcome::OtherTransaction),
             None if self.transactions.open().len() >= OPEN_TRANSACTIONS_MAX => Err(Outcome::TooManyTransactions),

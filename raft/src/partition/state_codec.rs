@@ -59,6 +59,8 @@ impl PartitionState {
         }
         if has_transactions {
             let transactions = self.transactions().clone();
+            #[cfg(feature = "planted-bugs")]
+            let transactions = transactions.into_planted();
             put_part(entries::encode(&*transactions), buffer);
         }
     }

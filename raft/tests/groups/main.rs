@@ -15,6 +15,7 @@ mod quarantine;
 mod retention;
 mod scripts;
 mod support;
+mod transactions;
 mod unsafe_recovery;
 
 use std::sync::Arc;

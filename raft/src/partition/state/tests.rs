@@ -1,5 +1,6 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 mod keys;
+mod transactions;
 
 use super::*;
 use quorate_cluster_config::limits::PRODUCERS_PER_PARTITION_MAX;

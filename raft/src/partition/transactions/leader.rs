@@ -100,6 +100,15 @@ impl PartitionReplica {
         if let Some(number) = known {
             return Ok(Some(Enlisted { number, term }));
         }
+        #[cfg(feature = "planted-bugs")]
+        let ask = || {
+            let former = slot
+                .lock()
+                .as_ref()
+                .filter(|_| quorate_planted_bugs::PlantedBug::LateBatchReopens.is_planted())
+                .map(|known| known.2);
+            async move { ask().await.or_else(|error| former.ok_or(error)) }
+        };
         let number = ask().await?;
         *slot.lock() = Some((id.clone(), epoch, number));
         let is_current = Arc::ptr_eq(&slot, &self.enlistments.lock().slot(self.term(), producer_id));
@@ -120,7 +129,16 @@ impl PartitionReplica {
         batch.push(&Record::new(if commit { "commit" } else { "abort" }, -1));
         let batch = batch.build(stamp).map_err(|error| ProposeError::Unknown(error.to_string()))?;
 
+        #[cfg(feature = "planted-bugs")]
+        let former = self.enlistments.lock().slots.get(&producer_id).and_then(|slot| slot.lock().clone());
         self.enlistments.lock().slots.remove(&producer_id);
+        #[cfg(feature = "planted-bugs")]
+        if let Some((id, _, number)) =
+            former.filter(|_| quorate_planted_bugs::PlantedBug::LateBatchReopens.is_planted())
+        {
+            // No epoch matches, so the number is used only if the coordinator rejects a batch.
+            self.enlistments.lock().slots.insert(producer_id, Arc::new(Mutex::new(Some((id, -1, number)))));
+        }
         let outcome = self.propose_numbered(FrameKind::Marker, Some(number), batch).await?;
 
         let aborted = self.machine.tracker().state().transactions().aborted.clone();

@@ -80,6 +80,21 @@ impl PartitionReplica {
         }
     }
 
+    #[cfg(feature = "planted-bugs")]
+    fn planted_held_from(&self, held_from: u64) -> u64 {
+        if quorate_planted_bugs::PlantedBug::LsoFromTracker.is_planted() {
+            return self
+                .machine
+                .tracker()
+                .state()
+                .transactions()
+                .open()
+                .first()
+                .map_or(u64::MAX, |open| open.first_offset);
+        }
+        held_from.saturating_add(quorate_planted_bugs::PlantedBug::LsoOffByOne.is_planted().into())
+    }
+
     /// The last stable offset and the aborted transactions come from the same applied state as the batches.
     async fn read_committed_at(
         &self,
@@ -88,6 +103,8 @@ impl PartitionReplica {
         bytes_max: usize,
     ) -> Result<Fetched, FetchError> {
         let (transactions, held_from) = (&committed.transactions, committed.held_from().unwrap_or(u64::MAX));
+        #[cfg(feature = "planted-bugs")]
+        let held_from = self.planted_held_from(held_from);
         if offset >= held_from {
             return Ok(Fetched::default());
         }
@@ -108,6 +125,12 @@ impl PartitionReplica {
                 aborted.add(&listed, &read);
             }
             aborted.add(&transactions.aborted, &read);
+        }
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::FillerSkipsUnread.is_planted() {
+            let mut fetched = fetched.without(|frame| aborted.contain(frame));
+            fetched.compacted.iter_mut().for_each(|range| range.end = committed.stable_end());
+            return Ok(fetched);
         }
         Ok(fetched.without(|frame| aborted.contain(frame)))
     }

@@ -80,6 +80,12 @@ impl Transactions {
         self.open.iter().find(|open| open.producer_id == producer_id)
     }
 
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) fn into_planted(self: Arc<Self>) -> Arc<Self> {
+        let is_lost = quorate_planted_bugs::PlantedBug::AbortsLostInSnapshot.is_planted();
+        if is_lost { Arc::new(Self { open: self.open.clone(), ..Self::default() }) } else { self }
+    }
+
     /// Returns the state after the first batch of a transaction.
     pub(crate) fn with_opened(&self, transaction: OpenTransaction) -> Self {
         let mut next = self.clone();
