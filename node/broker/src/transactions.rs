@@ -25,6 +25,7 @@ use crate::{
 
 pub use crate::transaction_service::Writer;
 pub use quorate_coordinator::{KafkaOffset, OffsetsOf};
+pub use quorate_raft::WallClock;
 
 /// The maximum number of ids in one page of a list.
 const PAGE_LENGTH: usize = 2_000;
@@ -208,7 +209,7 @@ pub async fn commit_offsets(
     let committed = session
         .broker
         .coordinators
-        .call(member, coordinator, deadline, |state, _, now| state.commit_in_transaction(commit, now));
+        .call(member, coordinator, deadline, |state, now_ms, now| state.commit_in_transaction(commit, now_ms, now));
     committed.await?.map_err(|refusal| match refusal {
         PendingRefusal::Transaction(refusal) => TransactionError::Refused(refusal),
         PendingRefusal::Group(refusal) => TransactionError::Group(refusal),

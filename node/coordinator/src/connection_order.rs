@@ -39,6 +39,8 @@ impl ConnectionOrder {
             Some(last) => arrival.opened == last.opened || arrival.opened > last.arrived,
             None => arrival.opened > self.since,
         };
+        #[cfg(feature = "planted-bugs")]
+        let is_current = is_current || quorate_planted_bugs::PlantedBug::StaleConnectionAccepted.is_planted();
         if is_current {
             self.accept(producer_id, arrival);
         }

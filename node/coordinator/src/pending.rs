@@ -10,7 +10,7 @@ use quorate_protocol::{Committer, GroupRequest, MemberId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Arrival, Caller, CoordinatorState, Enlistment, KafkaOffset, KafkaRefusal, Refusal, Requester, Row,
+    Arrival, Caller, CoordinatorState, Enlistment, KafkaOffset, KafkaRefusal, Recovered, Refusal, Requester, Row,
     TransactionRefusal, kafka::check_room, state::is_position,
 };
 
@@ -18,6 +18,8 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingOffsets {
     producer_id: i64,
+    /// The time of the first request, or of the last recovery that was applied to the offsets; milliseconds since 1970.
+    since_ms: i64,
     offsets: BTreeMap<PartitionId, KafkaOffset>,
 }
 
@@ -77,6 +79,10 @@ impl Pending {
 
     /// The partitions of a group that have a pending offset.
     pub(crate) fn partitions(&self, group: &Name) -> BTreeSet<PartitionId> {
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::PendingOffsetsIgnored.is_planted() {
+            return BTreeSet::new();
+        }
         self.of(group).flat_map(|(_, pending)| pending.offsets.keys().copied()).collect()
     }
 
@@ -89,6 +95,19 @@ impl Pending {
                     self.offsets.remove(&key);
                 }
                 self.changed.insert(key);
+            }
+        }
+    }
+
+    /// Lowers the offsets that were sent before their partition was recovered, like committed ones.
+    pub(crate) fn take_back(&mut self, recovered: &[Recovered]) {
+        for (key, pending) in &mut self.offsets {
+            let since_ms = pending.since_ms;
+            for recovery in recovered.iter().filter(|recovery| since_ms < recovery.decided_at_ms) {
+                if let Some(at) = pending.offsets.get_mut(&recovery.partition).filter(|at| is_position(at.offset)) {
+                    (at.offset, pending.since_ms) = (at.offset.min(recovery.kept_until), recovery.decided_at_ms);
+                    self.changed.insert(key.clone());
+                }
             }
         }
     }
@@ -122,7 +141,12 @@ impl CoordinatorState {
     ///
     /// # Errors
     /// See [`PendingRefusal`].
-    pub fn commit_in_transaction(&mut self, commit: PendingCommit, now: Duration) -> Result<(), PendingRefusal> {
+    pub fn commit_in_transaction(
+        &mut self,
+        commit: PendingCommit,
+        now_ms: i64,
+        now: Duration,
+    ) -> Result<(), PendingRefusal> {
         let PendingCommit { group, by, member, producer_id, enlistment, arrival, offsets } = commit;
         if !enlistment.is_ordered {
             self.connections.accept(producer_id, arrival);
@@ -130,6 +154,8 @@ impl CoordinatorState {
             return Err(PendingRefusal::Transaction(TransactionRefusal::StaleConnection));
         }
         match member {
+            #[cfg(feature = "planted-bugs")]
+            _ if quorate_planted_bugs::PlantedBug::ZombieCommitsOffsets.is_planted() => {}
             OffsetsOf::Native(member, epoch) => {
                 self.check_native_member(&group, &by, (member, epoch), &offsets).map_err(PendingRefusal::Group)?
             }
@@ -147,8 +173,8 @@ impl CoordinatorState {
             .map_err(PendingRefusal::KafkaGroup)?;
 
         let key = (group, enlistment.number);
-        let mut pending = self.pending.offsets.get(&key).cloned().unwrap_or_default();
-        pending.producer_id = producer_id;
+        let first = || PendingOffsets { producer_id, since_ms: now_ms, offsets: BTreeMap::new() };
+        let mut pending = self.pending.offsets.get(&key).cloned().unwrap_or_else(first);
         pending.offsets.extend(offsets);
         self.check_pending_limits(&key, &pending).map_err(PendingRefusal::Transaction)?;
         self.pending.changed.insert(key.clone());

@@ -6,6 +6,7 @@ mod changing_topics;
 mod histories;
 mod kafka;
 mod owners;
+mod pending;
 mod spreading;
 
 use std::{collections::BTreeMap, time::Duration};

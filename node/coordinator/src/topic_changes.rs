@@ -74,7 +74,9 @@ impl CoordinatorState {
     /// lost: there are other records now, which the group has not read.
     fn take_back(&mut self, topics: &impl Topics) {
         let mut recovered: BTreeMap<PartitionId, Vec<Recovered>> = BTreeMap::new();
-        for recovery in topics.recovered_since(self.recoveries_as_of) {
+        let new = topics.recovered_since(self.recoveries_as_of);
+        self.pending.take_back(&new);
+        for recovery in new {
             recovered.entry(recovery.partition).or_default().push(recovery);
         }
         self.recoveries_as_of = self.recoveries_as_of.max(topics.metadata_index());

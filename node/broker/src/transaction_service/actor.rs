@@ -100,7 +100,15 @@ pub(super) async fn run(
             }
         }
         let turn = async {
-            let decisions = actor.decide(&member, &requests, is_tick).await?;
+            let decisions = actor
+                .decide(
+                    #[cfg(feature = "planted-bugs")]
+                    &service,
+                    &member,
+                    &requests,
+                    is_tick,
+                )
+                .await?;
             actor.send_markers(&service, &member);
             for ((request, decision), responder) in requests.iter().zip(decisions).zip(responders.drain(..)) {
                 actor.respond(&request.id, decision, responder);
@@ -130,6 +138,7 @@ impl Actor {
     /// Returns the decisions once they are durable, and known to be based on all rows.
     async fn decide(
         &mut self,
+        #[cfg(feature = "planted-bugs")] service: &Arc<TransactionService>,
         member: &Arc<Member>,
         requests: &[Request],
         is_tick: bool,
@@ -161,6 +170,12 @@ impl Actor {
         };
         let decisions = requests.iter().map(decide).collect();
 
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::MarkerBeforeDecision.is_planted() {
+            for decided in state.clone().take_decided() {
+                service.clone().deliver(member.clone(), decided).await;
+            }
+        }
         // A busy producer's next transaction saves the completion of its last one.
         let changes = state.take_changes(is_tick);
         if !changes.is_empty() {
@@ -192,6 +207,13 @@ impl Actor {
     /// offsets then include it, and the next transaction can begin.
     fn respond(&mut self, id: &TransactionalId, decision: Decision, responder: Responder) {
         match self.rows.state.decided_number(id) {
+            #[cfg(feature = "planted-bugs")]
+            Some(_)
+                if quorate_planted_bugs::PlantedBug::AnswerBeforeMarkers.is_planted()
+                    && matches!(decision, Ok(Reply::Producer(_))) =>
+            {
+                drop(responder.send(Ok(decision)))
+            }
             Some(number) => self.held.entry(number).or_default().push((responder, decision)),
             None => drop(responder.send(Ok(decision))),
         }

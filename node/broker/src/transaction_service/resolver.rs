@@ -33,6 +33,10 @@ impl TransactionService {
             if member.metadata.state().topic_named(&TopicName::transactions()).is_none() {
                 continue;
             }
+            #[cfg(feature = "planted-bugs")]
+            if quorate_planted_bugs::PlantedBug::LateBatchReopens.is_planted() {
+                return;
+            }
             let open = self.open_here(&member).await;
             let mut old: BTreeMap<_, BTreeSet<u64>> = BTreeMap::new();
             for (number, _) in open.keys().filter(|key| before.contains_key(key)) {

@@ -230,6 +230,10 @@ impl TransactionCoordinator {
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
         let next = last.next.ok_or(TransactionRefusal::Fenced)?;
+        #[cfg(feature = "planted-bugs")]
+        if commit && quorate_planted_bugs::PlantedBug::RetriedCommitRefused.is_planted() {
+            return Err(TransactionRefusal::Aborted);
+        }
         if last.commit != commit {
             let outcome = if last.commit { "committed" } else { "aborted" };
             return Err(match commit && next != last.by {
