@@ -237,7 +237,7 @@ async fn each_order_has_one_result_although_workers_and_a_node_are_killed() {
     }
     let start = async || {
         let mut worker = Invoicing::start(&client, "worker-1", topics.clone()).await.unwrap();
-        tokio::spawn(async move { while worker.step(Duration::from_millis(50)).await.is_ok() {} })
+        tokio::spawn(async move { while worker.step(Duration::from_millis(50)).await.is_ok() {} }).abort_handle()
     };
     for round in 0..6 {
         let worker = start().await;

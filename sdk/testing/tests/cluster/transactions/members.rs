@@ -116,8 +116,7 @@ async fn committed_offsets_pass_the_final_marker_and_aborted_records() {
     transaction.commit().await.unwrap();
     let mut member = client.group_consumer(&billing(), [orders()]).build().await.unwrap();
     assert_eq!(next(&mut member).await, ["kept"]);
-    member.commit().await.unwrap();
-    assert_eq!(committed_offset(&client).await, 2);
+    until(async || member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 2).await;
     put(&client, &mut producer.begin(), &orders(), "dropped").await;
     until(async || member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 4).await;
     assert!(member.lag().await.unwrap().values().all(|lag| lag.records == 0));

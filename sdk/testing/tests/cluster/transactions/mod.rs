@@ -28,11 +28,7 @@ async fn start(nodes: u16) -> (Cluster, Client) {
     let cluster = Cluster::start(nodes).await.unwrap();
     let client = cluster.client().await.unwrap();
     for topic in [orders(), invoices()] {
-        let config = TopicConfig {
-            partitions: 2,
-            replication_factor: nodes.min(3).try_into().unwrap(),
-            ..TopicConfig::default()
-        };
+        let config = TopicConfig { partitions: 2, replication_factor: nodes.min(3).into(), ..TopicConfig::default() };
         client.create_topic(&topic, config).await.unwrap();
     }
     (cluster, client)
@@ -53,7 +49,7 @@ fn value(found: ConsumedRecord) -> String {
 async fn until(mut condition: impl AsyncFnMut() -> bool) {
     let poll = async {
         while !condition().await {
-            sleep(MOMENT / 5).await;
+            sleep(MOMENT).await;
         }
     };
     timeout(WAIT_MAX, poll).await.unwrap();

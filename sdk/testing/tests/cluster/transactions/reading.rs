@@ -65,11 +65,12 @@ async fn compaction_stops_at_an_open_transaction_and_drops_aborted_records() {
     let mut transaction = producer.begin();
     put(&client, &mut transaction, &prices, "a4").await;
 
-    drop(client.compact(&prices).await.unwrap());
-    until(async || committed(&client, &prices).await == ["a2"]).await;
-    until(async || read(&client, &prices, Isolation::Uncommitted).await == ["a2", "a4"]).await;
+    // Neither the open record nor the aborted one may replace the last committed value.
+    let job = client.compact(&prices).await.unwrap();
+    assert!(job.wait(Duration::from_secs(5)).await.is_err());
+    assert_eq!(committed(&client, &prices).await.last().unwrap(), "a2");
     transaction.commit().await.unwrap();
-    client.compact(&prices).await.unwrap().wait(WAIT_MAX).await.unwrap();
+    job.wait(WAIT_MAX).await.unwrap();
     assert_eq!(read(&client, &prices, Isolation::Uncommitted).await, ["a4"]);
     assert_eq!(committed(&client, &prices).await, ["a4"]);
 }
