@@ -56,7 +56,6 @@ fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
         }
         PlantedBug::NoFiller
         | PlantedBug::StaleConnectionAccepted
-        | PlantedBug::MarkerIgnoresNumber
         | PlantedBug::DuplicateOfAborted
         | PlantedBug::LateBatchReopens => ClientKind::Kafka,
         _ => return true,

@@ -113,6 +113,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
 
     use ClientKind::{Kafka, Quorate};
     let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Quorate], &[Kafka], &[Quorate, Kafka]]);
+    // Transactions take the CPU time that other seeds spend on more clients and partitions.
+    let is_light = !transactions.is_empty();
+    let chosen = if is_light { &[Quorate] } else { chosen };
     let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
 
     let settings = [
@@ -125,13 +128,13 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     let has_damage = nemeses.contains(&NemesisKind::Damage);
     let simulated = Simulated {
         settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
-        partitions: one_of(random, &[1, 1, 1, 2, 4]),
+        partitions: one_of(random, if is_light { &[1; 5] } else { &[1, 1, 1, 2, 4] }),
         // Each new segment begins with a checkpoint, from which a restarted replica recovers its state.
         segment_time: one_of(random, &[None, None, Some(100), Some(1_000)])
             .filter(|_| !has_damage)
             .map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
-        has_bulk_writes: random.chance(1, 3) || has_damage,
+        has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
         faults: limits.faults.clone(),
         procedures: if limits.procedures.is_empty() { Procedure::of_seed(seed) } else { limits.procedures.clone() },
         command: limits.command(seed),

@@ -234,7 +234,7 @@ impl NemesisKind {
                 "a follower is isolated until the entries it lacks are deleted, so it must catch up from snapshots"
             }
             Self::MidCommit => {
-                "a transaction coordinator is killed or stalled after its decision, when only some markers are written"
+                "a transaction coordinator is killed or paused after its decision, when only some markers are written"
             }
             Self::PowerCut => "all nodes lose power simultaneously and are restarted",
             Self::Corrupt => {

@@ -73,7 +73,7 @@ pub enum Action {
     Trim(u64),
     /// Cuts a node off with these rules while all records of its partitions are deleted.
     Snapshot(u64, Vec<(Link, Rule)>),
-    /// Kills or stalls the coordinator of the next commit. The node is known once that has happened.
+    /// Kills or pauses the coordinator of the next commit. The node is known once that has happened.
     MidCommit(Option<u64>),
     /// Kills a leader, cuts the power of a voter during the election, and cuts off the nodes that it may have elected.
     VoteLoss {

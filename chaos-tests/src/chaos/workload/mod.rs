@@ -197,7 +197,9 @@ impl Workload {
         let (mut workload, mut mix) = (Self::without_clients(defects), Mix::new(seed, options.simulated.is_some()));
         if clients.contains(&ClientKind::Quorate) {
             workload.add_lasting_producers(&start, &mut mix).await?;
-            workload.add_quorate(&start, &mut mix).await?;
+            if options.simulated.is_none() || options.transactions.is_empty() {
+                workload.add_quorate(&start, &mut mix).await?;
+            }
         }
         if options.simulated.as_ref().is_some_and(|simulated| simulated.has_bulk_writes) {
             workload.producers.push(producers::start_bulk(start.process(BULK, &workload.stop_sending)).await?);

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Commits, Injector, Step};
 use crate::{
-    chaos::{cluster::topic_name, nemesis::targets::links, options::LEDGER},
+    chaos::{cluster::topic_name, options::LEDGER},
     proxy::{Link, Rule},
 };
 
@@ -23,10 +23,10 @@ impl Injector<'_> {
     }
 
     /// Cuts the links between the coordinator of a commit and the leader of one participant, and lets the commit begin.
-    /// Then it either kills the coordinator, or stalls it until the client has written its next transaction, which the
+    /// Then it either kills the coordinator, or pauses it until the client has written its next transaction, which the
     /// old marker then meets. Returns the coordinator.
     pub(super) async fn interrupt_commit(&mut self, step: &Step) -> Result<u64, String> {
-        let (kills, restarts) = (step.choice % 5 < 3, step.choice % 5 < 2);
+        let (kills, restarts) = (step.choice % 3 < 2, step.choice.is_multiple_of(3));
         let mut client = self.commits.request(restarts);
         let waiting = self.meanwhile(timeout(CLIENT_MAX, client.recv())).await;
         let (id, release) = waiting.ok().flatten().ok_or("no client is about to commit")?;
@@ -40,11 +40,10 @@ impl Injector<'_> {
         let result = if kills {
             self.kill(step, &[coordinator]).await.map(drop)
         } else {
-            let members: Vec<u64> = self.members.iter().copied().collect();
-            let all = [true, false].into_iter().flat_map(|out| links(&members, &[coordinator], out));
-            let stalled = self.cluster.break_links(step.fault, all.map(|link| (link, rule)).collect());
-            drop(self.meanwhile(timeout(CLIENT_MAX, client.recv())).await);
-            stalled
+            // A coordinator that keeps running would cancel its request when it loses the leadership.
+            let paused = self.pause(step.fault, &[coordinator]).map(drop);
+            drop(self.meanwhile(timeout(2 * CLIENT_MAX, client.recv())).await);
+            paused
         };
         self.heal_links(step.fault);
         result.map(|()| coordinator)

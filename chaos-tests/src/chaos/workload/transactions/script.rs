@@ -120,7 +120,7 @@ impl Script {
         if let Some((aim, id)) = &self.aim {
             aim.arrive(id.clone()).await;
             if !self.commits {
-                // The stalled marker of the previous transaction arrives meanwhile.
+                // The delayed marker of the previous transaction arrives meanwhile.
                 tokio::time::sleep(GIVE_UP_AFTER).await;
             }
         }

@@ -73,7 +73,7 @@ impl Worker {
                 Err(why) => tracing::debug!(why, self.process.number, "a transactional producer cannot start"),
             }
             // Only its own id aborts at once what a worker has left open. Otherwise the timeout or the owner does.
-            let takes_any = self.random.chance(1, ANY_ID_ONCE_IN) && !self.script.gives_up();
+            let takes_any = self.random.chance(1, ANY_ID_ONCE_IN) && self.script.aim.is_none();
             id = if takes_any { self.random.below(self.ledger.id_count.into()) as u32 } else { self.own_id };
         }
     }
@@ -83,7 +83,7 @@ impl Worker {
         while !self.process.is_stopped() {
             match self.script.aim.take().filter(|_| self.script.commits) {
                 Some((aim, _)) if !aim.restarts => self.script.plan_aimed(aim, name.clone(), false),
-                _ => match self.ledger.commits.take() {
+                _ => match self.team.has_group.then(|| self.ledger.commits.take()).flatten() {
                     Some(aim) => self.script.plan_aimed(aim, name.clone(), true),
                     None => self.script.plan(&mut self.random),
                 },
