@@ -49,8 +49,8 @@ def test_librdkafka(folder, cluster, kept, work):
     some("breaking", ["-p1"], {"TESTS": ",".join(BREAKING)})
     # Only these tests get KAFKA_PATH: with it, others expect a whole distribution of Kafka.
     tools = {"KAFKA_PATH": str(folder), "BROKERS": cluster.servers, "CLASSES": packages.classes(folder.with_name("apache-kafka"), kept)}
-    # 0098 starts a JVM for each of its cases.
-    settings.write_text(f"{settings.read_text()}test.timeout.multiplier=10\n")
+    # 0098 compiles its Java producer within the timeout of its first case.
+    settings.write_text(f"{settings.read_text()}test.timeout.multiplier=3\n")
     some("java", ["-p1"], {"TESTS": "0077,0098", "KAFKA_JARS": os.path.dirname(tools["CLASSES"]), **tools})
     return verdict(folder, cluster, states)
 
