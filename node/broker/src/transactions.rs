@@ -180,6 +180,22 @@ pub async fn list(
     Ok((page, next))
 }
 
+/// Returns the partitions for which a transaction has offsets of a group. This node must be the coordinator of the group.
+pub async fn pending_offsets(
+    session: &ClientSession,
+    group: Name,
+    deadline: Instant,
+) -> Result<Vec<PartitionId>, ApiError> {
+    let member = session.member()?;
+    let coordinator =
+        PartitionId { topic: coordinators::topic(member, deadline).await?, index: coordinator_of(&group) };
+    session
+        .broker
+        .coordinators
+        .call(member, coordinator, deadline, move |state, _, _| state.pending_partitions(&group))
+        .await
+}
+
 /// Adds offsets of a consumer group to a transaction. This node must be the coordinator of the group.
 pub async fn commit_offsets(
     session: &ClientSession,

@@ -55,7 +55,7 @@ pub enum Refusal {
     #[error("an open transaction has offsets of group {0}; wait for it, or find it with `quorate transaction list`")]
     InTransaction(Name),
     /// The committed offsets may be about to change.
-    #[error("an open transaction has offsets of group {0}; try again")]
+    #[error("an open transaction has offsets of group {0}; try again, or find it with `quorate transaction list`")]
     Unstable(Name),
     /// No such group.
     #[error("there is no group {0}")]

@@ -112,6 +112,11 @@ impl Pending {
         }
     }
 
+    /// The size of the metadata of all pending offsets, in bytes.
+    pub(crate) fn metadata_bytes(&self) -> usize {
+        self.offsets.values().flat_map(|pending| pending.offsets.values()).map(|offset| offset.metadata.len()).sum()
+    }
+
     pub(crate) fn load(&mut self, group: Name, number: u64, pending: PendingOffsets) {
         match pending.offsets.is_empty() {
             true => self.offsets.remove(&(group, number)),
@@ -148,6 +153,7 @@ impl CoordinatorState {
         now: Duration,
     ) -> Result<(), PendingRefusal> {
         let PendingCommit { group, by, member, producer_id, enlistment, arrival, offsets } = commit;
+        let is_native = matches!(member, OffsetsOf::Native(..));
         if !enlistment.is_ordered {
             self.connections.accept(producer_id, arrival);
         } else if !self.connections.admit(producer_id, arrival) {
@@ -166,6 +172,10 @@ impl CoordinatorState {
         if offsets.is_empty() {
             return Ok(());
         }
+        let metadata_bytes = offsets.iter().map(|(_, offset)| offset.metadata.len()).sum();
+        if !self.reserve(metadata_bytes, now) {
+            return Err(PendingRefusal::KafkaGroup(KafkaRefusal::NotesTooLarge));
+        }
         self.make_entry(&group).map_err(PendingRefusal::KafkaGroup)?;
         self.groups
             .get(&group)
@@ -175,7 +185,12 @@ impl CoordinatorState {
         let key = (group, enlistment.number);
         let first = || PendingOffsets { producer_id, since_ms: now_ms, offsets: BTreeMap::new() };
         let mut pending = self.pending.offsets.get(&key).cloned().unwrap_or_else(first);
-        pending.offsets.extend(offsets);
+        for (partition, offset) in offsets {
+            // A native member's offsets never decrease, so a delayed request cannot undo a later one.
+            if !is_native || pending.offsets.get(&partition).is_none_or(|known| known.offset < offset.offset) {
+                pending.offsets.insert(partition, offset);
+            }
+        }
         self.check_pending_limits(&key, &pending).map_err(PendingRefusal::Transaction)?;
         self.pending.changed.insert(key.clone());
         self.pending.offsets.insert(key, pending);
@@ -240,10 +255,11 @@ impl CoordinatorState {
     }
 
     /// Commits or drops the offsets of a transaction, in all groups. `now_event` is the position of its marker among the
-    /// node's [events](Arrival).
-    pub fn mark(&mut self, (number, producer_id): (u64, i64), commit: bool, now_ms: i64, now_event: u64) {
+    /// node's [events](Arrival). Returns false if it has none.
+    pub fn mark(&mut self, (number, producer_id): (u64, i64), commit: bool, now_ms: i64, now_event: u64) -> bool {
         let marked: Vec<_> = self.pending.offsets.extract_if(.., |key, _| key.1 == number).collect();
-        if marked.is_empty() && !commit {
+        let was_pending = !marked.is_empty();
+        if !was_pending && !commit {
             // The offsets may still be on their way, and must not become part of the next transaction.
             self.connections.bar(producer_id, now_event);
         }
@@ -253,6 +269,13 @@ impl CoordinatorState {
             }
             self.pending.changed.insert(key);
         }
+        was_pending
+    }
+
+    /// The partitions of a group that have a pending offset.
+    #[must_use]
+    pub fn pending_partitions(&self, group: &Name) -> Vec<PartitionId> {
+        self.pending.partitions(group).into_iter().collect()
     }
 
     /// The numbers and producers of the transactions that have pending offsets.

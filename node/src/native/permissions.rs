@@ -39,6 +39,7 @@ pub(crate) fn check<E>(
             // The `monitor` permission is sufficient for these, too.
             TransactionOperation::Describe { .. } | TransactionOperation::List { .. } => require(Requirement::Known),
         },
+        Call::PendingOffsets { request } => require(Requirement::Group(&request.group, GroupAccess::See)),
         Call::PartitionTransactions { partition } => topic(partition.topic, TopicAccess::See),
         Call::Fetch { request } | Call::FetchSparse { request } | Call::FetchUncommitted { request } => {
             topic(request.topic, TopicAccess::Read)
@@ -149,7 +150,8 @@ macro_rules! with_all_calls {
             CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate TopicsPage Conditions PartitionCount
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
-            TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions)
+            TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
+            PendingOffsets)
     };
 }
 

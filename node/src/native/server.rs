@@ -28,8 +28,8 @@ use quorate_protocol::{
     ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
     CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE,
     FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, Isolation,
-    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, ProduceRequest,
-    ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
+    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest,
+    ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
     RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest,
     TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
     TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
@@ -337,6 +337,15 @@ impl QuorateApi for Server {
         request: InTransaction<TransactionOffsets>,
     ) -> Result<(), ApiError> {
         transactions::commit_offsets(&self.session, request, work_until(context.deadline)).await
+    }
+
+    async fn pending_offsets(
+        self,
+        context: Context,
+        request: PendingOffsetsRequest,
+    ) -> Result<Vec<PartitionId>, ApiError> {
+        quorate_node_broker::transactions::pending_offsets(&self.session, request.group, work_until(context.deadline))
+            .await
     }
 
     async fn partition_transactions(

@@ -215,6 +215,13 @@ fn on_transactions(place: &Targets) -> Vec<Sample> {
     let init = || TransactionOperation::Init { id: id(), timeout: Duration::from_secs(10) };
     vec![
         ask(TransactionOperation::List { after: None, unfinished_only: false }, &[], &[]),
+        sample(
+            Call::PendingOffsets {
+                request: quorate_protocol::PendingOffsetsRequest { group: "billing".parse().unwrap() },
+            },
+            MONITOR,
+            &[],
+        ),
         ask(init(), OWNER, MOST),
         ask(init(), OWNER, &["write transaction:billing", "write transaction:billing-10"]),
         ask(TransactionOperation::End { id: id(), producer, commit: true }, OWNER, MOST),

@@ -155,7 +155,13 @@ async fn compaction_waits_for_open_transactions_and_no_aborted_record_supersedes
         (CompactionPolicy::default(), CleanerLimits { memory_bytes: 1 << 20, pace: CatchUp::new(0) });
     assert_eq!(replica.compact(&policy, SEGMENT_BYTES, &limits).await.unwrap(), None);
 
+    // Transactions that always overlap postpone the pass only once.
+    write(&replica, 101, 1).await;
     end(&replica, 100, true).await;
+    assert!(matches!(replica.compact(&policy, SEGMENT_BYTES, &limits).await, Err(quorate_raft::PassError::Postponed)));
+    assert_eq!(replica.compaction_due(Some(&policy)).await, None);
+    write(&replica, 102, 2).await;
+    end(&replica, 101, false).await;
     while replica.compaction_status().served_index < index {
         replica.compact(&policy, SEGMENT_BYTES, &limits).await.unwrap().unwrap();
     }

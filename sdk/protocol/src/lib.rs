@@ -78,9 +78,9 @@ pub use topology::{
     TopicsPageRequest, TopicsRequest, TopicsResponse,
 };
 pub use transactions::{
-    InTransaction, Isolation, OpenTransaction, PartitionTransactions, ProducerEpoch, TRANSACTIONS_SINCE,
-    TransactionInfo, TransactionOffsets, TransactionOperation, TransactionRequest, TransactionResponse,
-    TransactionState, transaction_coordinator_of,
+    InTransaction, Isolation, OpenTransaction, PartitionTransactions, PendingOffsetsRequest, ProducerEpoch,
+    TRANSACTIONS_SINCE, TransactionInfo, TransactionOffsets, TransactionOperation, TransactionRequest,
+    TransactionResponse, TransactionState, transaction_coordinator_of,
 };
 pub use transport::{ArrivalMemory, MemoryClaim, MessageTransport, Timer};
 pub use trim::{TrimRequest, TrimResponse};

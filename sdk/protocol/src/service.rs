@@ -13,11 +13,11 @@ use crate::{
     ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
     CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode, FetchAnyRequest,
     FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, OffsetsRequest, OffsetsResponse,
-    OutlookInfo, PartitionCountRequest, PartitionTransactions, ProduceRequest, ProduceResponse, RecoverRequest,
-    ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse,
-    TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
-    TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse,
-    WithOptions,
+    OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse,
+    TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest,
+    TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest,
+    TrimResponse, WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -259,6 +259,11 @@ service! {
             let request = OffsetsRequest { topic: partition.topic, partition: partition.index, query: crate::OffsetQuery::Last };
             let end_offset = api.offsets(context, request).await?.offset;
             Ok(PartitionTransactions { last_stable_offset: end_offset, end_offset, open: Vec::new() })
+        }
+        /// Since version 14: the partitions of a group whose committed offsets cannot be read until a transaction ends.
+        fn pending_offsets(_api, _context, request: PendingOffsetsRequest) -> Vec<PartitionId> {
+            drop(request);
+            Ok(Vec::new())
         }
     }
 }

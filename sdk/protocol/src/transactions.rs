@@ -67,6 +67,14 @@ pub struct TransactionOffsets {
     pub offsets: Vec<(PartitionId, u64)>,
 }
 
+/// Asks the coordinator of a consumer group for the partitions whose offsets are in an open transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingOffsetsRequest {
+    /// The group.
+    #[serde(deserialize_with = "Name::deserialize_group")]
+    pub group: Name,
+}
+
 /// A request to a transaction coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionRequest {

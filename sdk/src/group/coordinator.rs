@@ -8,7 +8,7 @@ use std::{
 use quorate_cluster_config::{Name, PartitionId, TopicId};
 use quorate_protocol::{
     ApiError, CommittedOffset, CoordinatorRequest, ErrorCode, FREE_FORM_GROUPS_SINCE, GroupRequest, GroupResponse,
-    coordinator_of,
+    PendingOffsetsRequest, TRANSACTIONS_SINCE, coordinator_of,
 };
 
 use crate::{client::Client, error::Error, routing::Call};
@@ -68,6 +68,20 @@ impl Client {
             self.router().call_any(call, |api, context| async move { api.consumer_groups_topic(context).await })
         });
         looked_up.await.copied()
+    }
+
+    /// The partitions whose committed offsets cannot be read until a transaction ends.
+    pub(super) async fn pending_offsets(&self, group: &Name) -> Result<Vec<PartitionId>, Error> {
+        let call = self.call(format!("read the committed offsets of consumer group {group}")).about(Box::default());
+        let ask = |api: crate::connection::NodeApi, context| async move {
+            match api.version {
+                TRANSACTIONS_SINCE.. => {
+                    api.pending_offsets(context, PendingOffsetsRequest { group: group.clone() }).await
+                }
+                _ => Ok(Ok(Vec::new())),
+            }
+        };
+        self.router().call_leader(self.coordinators().await?, coordinator_of(group), call, ask).await
     }
 
     /// The committed offsets of a group, for these partitions or for all.

@@ -135,8 +135,7 @@ impl TransactionService {
         }
     }
 
-    /// Commits a marker in a participant that this node must lead. Returns false if the participant is a partition in which
-    /// the transaction was not open.
+    /// Commits a marker in a participant that this node must lead. Returns false if the transaction was not open there.
     pub(super) async fn mark_here(
         &self,
         member: &Arc<Member>,
@@ -147,15 +146,15 @@ impl TransactionService {
         let topic = member.metadata.state().topic(id.topic).map(|topic| {
             (topic.name.is_system() && topic.name == TopicName::consumer_groups(), topic.config.segment_bytes)
         });
-        let (is_group, segment_bytes) = topic.unwrap_or_default();
+        let (is_group, segment_bytes) = topic.ok_or_else(|| unavailable("the topic was deleted"))?;
         if is_group {
             let transaction = (marker.number, marker.producer_id);
-            self.groups
+            return self
+                .groups
                 .call(member, id, deadline, move |state, now_ms, _| {
                     state.mark(transaction, marker.commit, now_ms, next_event())
                 })
-                .await?;
-            return Ok(true);
+                .await;
         }
         let page_length = (segment_bytes / SEGMENT_BYTES_PER_ABORTED).clamp(PAGE_LENGTH_MIN, PAGE_LENGTH_MAX) as usize;
         let marked = timeout_at(deadline, replica.mark(marker, page_length)).await;

@@ -38,6 +38,11 @@ impl CoordinatorState {
         if offsets.is_empty() {
             return Ok(KafkaAnswer::Done);
         }
+        // A reset would separate a transaction from its offsets. Clients retry after this error.
+        let pending = self.pending.partitions(name);
+        if caller.generation < 0 && offsets.iter().any(|(partition, _)| pending.contains(partition)) {
+            return Err(KafkaRefusal::Rebalancing);
+        }
         self.make_entry(name)?;
         check_room(name, self.groups.get(name).ok_or(KafkaRefusal::UnknownGroup)?, &offsets)?;
         self.pending.supersede(name, offsets.iter().map(|(partition, _)| *partition));

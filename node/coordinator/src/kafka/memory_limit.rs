@@ -27,16 +27,7 @@ pub(crate) struct MemoryUsage {
 impl CoordinatorState {
     /// Checks that there is space for a request's metadata. Repeating the same metadata needs no space.
     pub(super) fn check_kept(&mut self, request: &KafkaRequest, now: Duration) -> Result<(), KafkaRefusal> {
-        let more = self.growth(request);
-        if more == 0 {
-            return Ok(());
-        }
-        let is_full = |kept: MemoryUsage| kept.bytes + more > KAFKA_BYTES_PER_COORDINATOR_MAX;
-        if self.kept.counted_at.is_none_or(|at| is_full(self.kept) && now >= at + COUNT_INTERVAL) {
-            self.kept = MemoryUsage { bytes: self.count_kept(), counted_at: Some(now) };
-        }
-        if !is_full(self.kept) {
-            self.kept.bytes += more;
+        if self.reserve(self.growth(request), now) {
             return Ok(());
         }
         Err(match request {
@@ -45,6 +36,20 @@ impl CoordinatorState {
                 "this coordinator has reached its maximum of {KAFKA_BYTES_PER_COORDINATOR_MAX} bytes of group metadata"
             )),
         })
+    }
+
+    /// Counts further bytes, and returns false if they do not fit.
+    pub(crate) fn reserve(&mut self, more: usize, now: Duration) -> bool {
+        if more == 0 {
+            return true;
+        }
+        let is_full = |kept: MemoryUsage| kept.bytes + more > KAFKA_BYTES_PER_COORDINATOR_MAX;
+        if self.kept.counted_at.is_none_or(|at| is_full(self.kept) && now >= at + COUNT_INTERVAL) {
+            self.kept = MemoryUsage { bytes: self.count_kept(), counted_at: Some(now) };
+        }
+        let fits = !is_full(self.kept);
+        self.kept.bytes += if fits { more } else { 0 };
+        fits
     }
 
     /// The number of bytes by which a request grows its group.
@@ -80,7 +85,7 @@ impl CoordinatorState {
         let notes = |entry: &Entry| entry.notes.values().map(|note| note.metadata.len()).sum::<usize>();
         let classic = self.kafka.values().map(KafkaGroup::size);
         let modern = self.modern.values().map(ModernGroup::size);
-        self.groups.values().map(notes).chain(classic).chain(modern).sum()
+        self.groups.values().map(notes).chain(classic).chain(modern).sum::<usize>() + self.pending.metadata_bytes()
     }
 }
 

@@ -44,6 +44,14 @@ fn pending_offsets_make_readers_wait_and_apply_with_the_commit_marker() {
     let read = GroupRequest::Committed { group: group(), partitions: Some(vec![FIRST]) };
     for mut state in [loaded(&rows), loaded(&state.snapshot(&topics))] {
         assert_eq!(state.handle(&read, &topics, 0), Err(Refusal::Unstable(group())));
+        let (OffsetsOf::Kafka(caller), offsets) = (no_member(), pending(no_member(), 1, 0).offsets) else { panic!() };
+        state.ask(
+            crate::Ticket(0),
+            crate::KafkaRequest::Commit { group: group(), caller, offsets },
+            &topics,
+            Duration::ZERO,
+        );
+        assert_eq!(state.take_answers()[0].1, Err(crate::KafkaRefusal::Rebalancing));
         assert_eq!(state.delete(&group()), Err(Refusal::InTransaction(group())));
         assert_eq!(
             state.commit(&group(), Committer::Outside, &[(FIRST, None)], 0),

@@ -91,7 +91,7 @@ pub enum TransactionRefusal {
     #[error("a newer producer has taken over the transactional id; this one must stop")]
     Fenced,
     /// The coordinator has aborted the transaction. The producer may continue with a new epoch.
-    #[error("the transaction was aborted by its timeout, an operator or a recovery; begin a new one")]
+    #[error("its timeout, an operator or a recovery has ended the transaction; begin a new one")]
     Aborted,
     /// The producer id does not belong to the transactional id, or the id has expired.
     #[error("the producer does not belong to this transactional id, or the id has expired; create a new producer")]

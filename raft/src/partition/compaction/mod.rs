@@ -12,6 +12,7 @@ mod plan;
 mod read;
 mod retain;
 mod scan;
+mod seal;
 mod sizes;
 mod state;
 mod status;

@@ -11,7 +11,6 @@ use quorate_log_engine::FrameKind;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    copy::ENTRY_BYTES_MAX,
     mark::{Findings, Rules},
     plan::{Facts, PassReason, Plan},
     sizes::Sizes,
@@ -85,8 +84,9 @@ pub enum PassError {
     /// The replica does not lead any more, or no majority responds. This is not a failure of compaction.
     #[error(transparent)]
     Interrupted(#[from] ProposeError),
-    /// A follower is catching up, and would have to start again after the pass. This is not a failure either.
-    #[error("a replica is catching up")]
+    /// A follower is catching up, and would have to start again after the pass; or a transaction is open. This is not a
+    /// failure either.
+    #[error("a replica is catching up, or a transaction is open")]
     Postponed,
     /// The log cannot be read.
     #[error("the log cannot be read: {0}")]
@@ -118,7 +118,7 @@ pub(super) async fn off_thread<S: Send + 'static>(
 pub(super) struct Pass<'a> {
     pub(super) replica: &'a Arc<PartitionReplica>,
     pub(super) limits: &'a CleanerLimits,
-    term: u64,
+    pub(super) term: u64,
     /// The generation after its last accepted step.
     pub(super) generation: u64,
     /// The size of the batches that become one run.
@@ -214,7 +214,8 @@ impl PartitionReplica {
                 None => dirty_from,
             };
         }
-        Ok((facts.plan(policy), committed.clone(), sizes))
+        let is_waiting = self.postponed_seal().is_some_and(|seal| high_watermark < seal.end_offset);
+        Ok((facts.plan(policy).filter(|_| !is_waiting), committed.clone(), sizes))
     }
 
     async fn run_pass(
@@ -340,10 +341,7 @@ impl Pass<'_> {
             let (of_originals, of_runs) = self.mark(marked, &runs).await?;
             // As late as possible: a pass that keeps failing must not leave a segment behind each time.
             if std::mem::take(&mut must_seal) {
-                self.reserve_space(ENTRY_BYTES_MAX as u64)?;
-                let (index, end_offset) = self.commit(&Step::Seal).await?;
-                originals.end = self.wait_until_stable(end_offset).await?;
-                sealed_at = (originals.end == end_offset).then_some(index);
+                (sealed_at, originals.end) = self.seal().await?;
             }
             let (of_originals, mut of_runs) = (Arc::new(of_originals), of_runs.into_iter());
             for runs in group.iter().map(Some).chain([None]) {
@@ -358,18 +356,6 @@ impl Pass<'_> {
             next_group = groups.next();
         }
         Ok(sealed_at)
-    }
-
-    /// Waits for the transactions that are open below `end_offset`, since only their outcome decides what is copied.
-    /// Returns the offset up to which batches can be copied. Only a requested pass needs all of them.
-    async fn wait_until_stable(&self, end_offset: u64) -> Result<u64, PassError> {
-        let deadline = Instant::now()
-            + if self.summary.reason == PassReason::Requested { POSTPONED_MAX } else { FOLLOWER_TIMEOUT };
-        while self.replica.stable_end() < end_offset && Instant::now() < deadline {
-            self.check_term()?;
-            sleep(FOLLOWER_POLL_INTERVAL).await;
-        }
-        Ok(self.replica.stable_end().min(end_offset))
     }
 
     /// Skips trimmed offsets, and returns true if the first remaining one is in an entry before `index`.
@@ -399,7 +385,7 @@ impl Pass<'_> {
     }
 
     /// Returns the log index of the step, and the end offset there.
-    async fn commit(&self, step: &Step) -> Result<(u64, u64), PassError> {
+    pub(super) async fn commit(&self, step: &Step) -> Result<(u64, u64), PassError> {
         self.outcome(self.propose(FrameKind::Compaction, step.encode()).await?).await
     }
 

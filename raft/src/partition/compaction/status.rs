@@ -29,6 +29,7 @@ pub(in crate::partition) struct CleanerState {
     /// The bytes that the running pass has read, and an estimate of their total.
     pub(super) progress: Option<(u64, u64)>,
     pub(super) failure: Option<String>,
+    pub(super) postponed_seal: Option<super::seal::PostponedSeal>,
     /// The most recently read tables, by log index.
     pub(super) tables: VecDeque<(u64, Arc<[Row]>)>,
     /// The total size of all `Survivors` entries before a segment, by segment number.

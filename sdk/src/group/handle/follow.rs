@@ -59,16 +59,16 @@ impl GroupConsumer {
             // If this future is dropped midway, the next call tries again.
             (self.followed, self.retry_at) = (Some((member, assignment.epoch)), Some(Instant::now()));
             let before = self.engine.partitions().count();
-            let taken_up = self.take_up(&added, &names).await;
+            let taken_up = self.take_up(added, &names).await;
             self.took_up |= self.engine.partitions().count() > before;
-            self.retry_at = taken_up.is_err().then(|| Instant::now() + TAKE_UP_PAUSE);
+            self.retry_at = (!matches!(taken_up, Ok(true))).then(|| Instant::now() + TAKE_UP_PAUSE);
             // The partitions already started are read meanwhile.
             match taken_up {
                 Err(error) if self.engine.partitions().next().is_none() => return Err(error),
                 Err(error) => {
                     tracing::warn!(group = %shared.group, %error, "cannot start reading an assigned partition yet")
                 }
-                Ok(()) => {}
+                Ok(_) => {}
             }
         }
     }
@@ -117,16 +117,19 @@ impl GroupConsumer {
         shared.changed.notify_one();
     }
 
-    /// Starts to read new partitions, at the committed offset or where the settings say.
+    /// Starts to read new partitions, at the committed offset or where the settings say. Returns false if some have to
+    /// wait, because their offsets are in an open transaction.
     async fn take_up(
         &mut self,
-        added: &BTreeSet<PartitionId>,
+        mut added: BTreeSet<PartitionId>,
         names: &BTreeMap<PartitionId, Arc<TopicName>>,
-    ) -> Result<(), Error> {
-        if added.is_empty() {
-            return Ok(());
-        }
+    ) -> Result<bool, Error> {
         let shared = Arc::clone(self.shared());
+        let pending = if added.is_empty() { Vec::new() } else { shared.client.pending_offsets(&shared.group).await? };
+        let is_complete = pending.iter().filter(|id| added.remove(id)).count() == 0;
+        if added.is_empty() {
+            return Ok(is_complete);
+        }
         let committed = shared.client.committed(&shared.group, Some(added.iter().copied().collect())).await?;
         let committed: BTreeMap<PartitionId, u64> = committed.into_iter().map(|(id, at)| (id, at.offset)).collect();
         let (from, fetch, client) = (self.settings.from, self.engine.settings(), &shared.client);
@@ -176,7 +179,7 @@ impl GroupConsumer {
         }
         taken.sort_unstable();
         self.tell(RebalanceEvent::Assigned(taken));
-        failure.map_or(Ok(()), Err)
+        failure.map_or(Ok(is_complete), Err)
     }
 }
 

@@ -121,3 +121,21 @@ async fn committed_offsets_pass_the_final_marker_and_aborted_records() {
     until(async || member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 4).await;
     assert!(member.lag().await.unwrap().values().all(|lag| lag.records == 0));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pending_offset_holds_back_only_its_own_partition() {
+    let (_cluster, client) = start(1).await;
+    let mut producer = producer(&client, "billing").await;
+    let mut first = member(&client, &producer).await;
+    append_plain(&client, &orders(), "a").await;
+    next(&mut first).await;
+    let mut transaction = producer.begin();
+    transaction.commit_positions(&mut first).await.unwrap();
+    first.close().await.unwrap();
+
+    client.append(&orders()).partition(1).records([record("b")]).await.unwrap();
+    let mut second = client.group_consumer(&billing(), [orders()]).build().await.unwrap();
+    assert_eq!((next(&mut second).await, second.assignment().len()), (vec!["b".to_owned()], 1));
+    transaction.abort().await.unwrap();
+    assert_eq!(next(&mut second).await, ["a"]);
+}
