@@ -187,6 +187,8 @@ async fn a_trim_and_a_compaction_are_audited_although_their_client_cancels_them(
     (1..=3).for_each(|node| cluster.isolate(node).unwrap());
     let both = async { tokio::join!(client.trim(&orders, 0, 1), client.compact(&orders)) };
     tokio::time::timeout(Duration::from_secs(1), both).await.unwrap_err();
+    // This request follows the cancellations on their connection, so they reach the leader before it can commit.
+    client.compaction(&orders).await.unwrap();
     cluster.heal();
     let events = [("topic.compact", "done"), ("topic.compact", "unknown"), ("topic.trim", "unknown")];
     audit.wait_for(&events.map(|(action, outcome)| ["anonymous", action, "topic:orders", outcome])).await;

@@ -108,7 +108,7 @@ async fn clients_that_cannot_ask_for_stable_offsets_wait_for_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_need_a_current_producer_and_yield_to_a_later_plain_commit() {
+async fn offsets_need_a_current_producer_and_cannot_be_reset_while_they_are_pending() {
     let (server, mut client) = start().await;
     server.coordinates(GROUP).await;
     let mut old = Producer::start(&server.address, ID, V1).await;
@@ -119,9 +119,10 @@ async fn offsets_need_a_current_producer_and_yield_to_a_later_plain_commit() {
     assert_eq!(old.add_group(GROUP).await, ErrorCode::PRODUCER_FENCED);
     assert_eq!(offsets(&mut client, &[0], true).await, [(OK, -1)]);
     assert_eq!(new.commit_offset(NO_MEMBER, 5).await, OK);
-    assert_eq!(commit(&mut client, -1, String::new(), None, 8, "").await, OK);
+    assert_eq!(commit(&mut client, -1, String::new(), None, 8, "").await, ErrorCode::REBALANCE_IN_PROGRESS);
     assert_eq!(new.end(true).await, OK);
-    assert_eq!(offsets(&mut client, &[0], true).await, [(OK, 8)]);
+    assert_eq!(offsets(&mut client, &[0], true).await, [(OK, 5)]);
+    assert_eq!(commit(&mut client, -1, String::new(), None, 8, "").await, OK);
     server.stop().await;
 }
 
