@@ -162,6 +162,8 @@ impl Totals {
             for field in ["committed", "aborted", "inputs"] {
                 add(format!("{field} of transactions"), &verdict["counts"]["transactions"][field]);
             }
+            // Such a seed has no other consumers or groups.
+            return;
         }
         for (kind, done) in verdict["by_clients"].as_object().into_iter().flatten() {
             for field in ["acknowledged", "records_polled", "assignments", "commits"] {
