@@ -1,9 +1,14 @@
-"""What schemathesis leaves out."""
+"""What schemathesis leaves out, and how it sends NDJSON."""
 
 import schemathesis
 
 # Each partition is a Raft group. A thousand of them in each of many topics would only test the patience of the machine.
 PARTITIONS_MAX = 8
+
+
+@schemathesis.serializer("application/x-ndjson")
+def ndjson(context, value):
+    return value if isinstance(value, bytes) else str(value).encode(errors="replace")
 
 
 @schemathesis.hook
