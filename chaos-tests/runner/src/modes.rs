@@ -42,6 +42,8 @@ const RULES: &[(&str, Mode)] = &[
     ("node/tests/access audit::a_trim_and_a_compaction_are_audited", Punctual),
     // Only passes that end together share one replacement of the journal.
     ("chaos-tests/tests/simulated erasure::a_deleted_value_leaves_all", Punctual),
+    // A late wake-up can make a second node look paused, and the others then rightly replace its leaders.
+    ("chaos-tests/tests/simulated paused_node::a_pause_of_one_node", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),
