@@ -62,6 +62,9 @@ pub(crate) struct Arguments {
     /// The procedures with which an operator checks the control plane [default: chosen by the seed]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     procedure: Vec<Procedure>,
+    /// Skip the procedures and the final rebalance, which take much of a seed's CPU time
+    #[arg(long, conflicts_with = "procedure")]
+    no_procedures: bool,
     /// Give every seed a compacted topic [default: chosen by the seed]
     #[arg(long)]
     compaction: bool,
@@ -112,7 +115,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         seconds: arguments.seconds,
         nemeses: arguments.nemesis.clone(),
         clients: arguments.clients.clone(),
-        procedures: arguments.procedure.clone(),
+        procedures: (arguments.no_procedures || !arguments.procedure.is_empty()).then(|| arguments.procedure.clone()),
         has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
         has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),

@@ -36,8 +36,8 @@ pub struct Limits {
     pub nemeses: Vec<NemesisKind>,
     /// The kinds of clients, unless empty.
     pub clients: Vec<ClientKind>,
-    /// The procedures of the operator, unless empty.
-    pub procedures: Vec<Procedure>,
+    /// The procedures of the operator, which may be none.
+    pub procedures: Option<Vec<Procedure>>,
     /// True if every run has a compacted topic, and false if none has.
     pub has_compaction: Option<bool>,
     /// True if every run has transactions, and false if none has.
@@ -59,7 +59,10 @@ impl Limits {
         let optional = [
             list("nemesis", self.nemeses.iter().map(ToString::to_string).collect()),
             list("clients", self.clients.iter().map(ToString::to_string).collect()),
-            list("procedure", self.procedures.iter().map(|procedure| procedure.name()).collect()),
+            self.procedures.as_ref().map(|procedures| {
+                let names = procedures.iter().map(|procedure| procedure.name()).collect();
+                list("procedure", names).unwrap_or_else(|| "--no-procedures".to_owned())
+            }),
             self.has_compaction.map(|is_on| if is_on { "--compaction" } else { "--no-compaction" }.to_owned()),
             self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
             faults,
@@ -136,7 +139,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
         faults: limits.faults.clone(),
-        procedures: if limits.procedures.is_empty() { Procedure::of_seed(seed) } else { limits.procedures.clone() },
+        procedures: limits.procedures.clone().unwrap_or_else(|| Procedure::of_seed(seed)),
         command: limits.command(seed),
     };
     RunOptions {
@@ -187,5 +190,8 @@ mod tests {
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --faults=2,5'");
         limits.has_compaction = Some(true);
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --compaction --faults=2,5'");
+        let limits = Limits { seconds: SECONDS, procedures: Some(Vec::new()), ..Limits::default() };
+        assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--no-procedures'");
+        assert!(scenario(7, &limits).simulated.unwrap().procedures.is_empty());
     }
 }

@@ -52,9 +52,9 @@ impl ControlPlane<'_> {
         Ok(())
     }
 
-    /// Checks the balance of replicas and leaders, once the clients have stopped.
+    /// Checks the balance of replicas and leaders, once the clients have stopped, unless the run has no procedures.
     pub(in crate::chaos) async fn after_clients(&self, cluster: &mut ChaosCluster) -> Result<(), String> {
-        if self.is_on() {
+        if self.is_on() && !self.options.procedures().is_empty() {
             self.report(Operator::new(cluster, self.defects).await?.balance().await);
         }
         Ok(())
