@@ -192,6 +192,6 @@ mod tests {
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --compaction --faults=2,5'");
         let limits = Limits { seconds: SECONDS, procedures: Some(Vec::new()), ..Limits::default() };
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--no-procedures'");
-        assert!(scenario(7, &limits).simulated.unwrap().procedures.is_empty());
+        assert_eq!(scenario(7, &limits).simulated.map(|run| run.procedures.len()), Some(0));
     }
 }
