@@ -1,8 +1,9 @@
-//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction and transactions with real nodes.
+//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction, key streams and transactions with real nodes.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod compaction;
+mod keys;
 mod support;
 mod transactions;
 

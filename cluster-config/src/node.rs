@@ -348,6 +348,7 @@ impl NodeConfig {
             ("limits.http_bytes_in_flight", size::format(limits.http_bytes_in_flight)),
             ("limits.http_connections", limits.http_connections.to_string()),
             ("limits.transaction_timeout", duration::format(limits.transaction_timeout)),
+            ("limits.key_index_memory", size::format(limits.key_index_memory)),
             ("retention.check_interval", duration::format(retention.check_interval)),
             ("retention.producer_expiry", duration::format(retention.producer_expiry)),
             ("compaction.check_interval", duration::format(compaction.check_interval)),

@@ -109,6 +109,7 @@ standby = false
         http_bytes_in_flight = '16MiB'
         http_connections = 20
         transaction_timeout = '5s'
+        key_index_memory = '1MiB'
         [retention]
         check_interval = '1s'
         producer_expiry = '1day'
@@ -166,6 +167,7 @@ standby = false
         ("limits.http_bytes_in_flight", "16MiB"),
         ("limits.http_connections", "20"),
         ("limits.transaction_timeout", "5s"),
+        ("limits.key_index_memory", "1MiB"),
         ("retention.check_interval", "1s"),
         ("retention.producer_expiry", "1day"),
         ("compaction.check_interval", "2s"),

@@ -1,7 +1,7 @@
 //! Conditional requests (RFC 9110, section 13). A request that changes something is never executed with a condition
 //! that was not checked.
 //!
-//! Some conditions must be checked atomically with the change, so their handlers do it: the end offsets that an append expects,
+//! Some conditions must be checked atomically with the change, so their handlers do it: the offsets that an append expects,
 //! and `If-None-Match: *` on the creation of a topic.
 
 use axum::{
@@ -54,7 +54,7 @@ fn check_change(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), 
     let (is_put, is_of_topic) = (method == Method::PUT, path.starts_with("/v1/topics/"));
     let is_append = method == Method::POST && is_of_topic && path.ends_with("/records");
     let is_none_match_true = |value: &HeaderValue| match value.as_bytes().contains(&b'*') {
-        true => is_put && is_of_topic && value == "*",
+        true => (is_put && is_of_topic || is_append && path.split('/').nth(4) == Some("keys")) && value == "*",
         // Only partitions have an ETag, so no tag matches anything else.
         false => is_append || !path.contains("/partitions/"),
     };

@@ -86,7 +86,7 @@ pub(crate) struct Problem {
     /// For the header `Retry-After`, seconds.
     #[serde(skip)]
     after: Option<u16>,
-    /// For the header `ETag`: the end of a partition.
+    /// For the header `ETag`: the end of a partition, or the last offset of a key.
     #[serde(skip)]
     pub(crate) end_offset: Option<u64>,
 }
@@ -169,7 +169,7 @@ impl Problem {
 /// The problem types that have no [`ErrorCode`], each with its status and description.
 pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 14] = [
     (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
-    (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset, or the table no such key."),
+    (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset, or the key has no value."),
     (
         StatusCode::NOT_FOUND,
         "removed-record",

@@ -19,8 +19,8 @@ use quorate_node_cluster::{
     read_secrets, start_all, transfer_all_leadership,
 };
 use quorate_raft::{
-    BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, KvError, KvStore, MetadataReplica,
-    PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords, stored_nodes,
+    BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, KeyIndexes, KvError, KvStore,
+    MetadataReplica, PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords, stored_nodes,
 };
 use tokio::task::JoinSet;
 
@@ -226,6 +226,7 @@ pub(crate) fn environment(
         store: store.clone(),
         engine,
         cold_reads: ColdReads::default(),
+        key_indexes: KeyIndexes::new(seams.vfs.clone(), data_dir.key_indexes(), config.limits.key_index_memory),
         catch_up: CatchUp::new(config.raft.catch_up_bytes_per_second),
         space: DiskSpace::new(config.log.reserve_bytes),
         changes: Changes::default(),

@@ -79,7 +79,11 @@ impl ColdReads {
         .await
     }
 
-    async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, FetchError> {
+    /// Runs blocking work off the async threads, once a slot is free.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, FetchError> {
         let broken_off = |error: &dyn std::error::Error| FetchError::BrokenOff(error.to_string());
         let permit = self.all.clone().acquire_owned().await.map_err(|closed| broken_off(&closed))?;
         let run = move || {

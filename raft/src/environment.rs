@@ -12,7 +12,7 @@ use quorate_metadata::Levels;
 
 use crate::{
     catch_up::CatchUp, changes::Changes, clock::WallClock, cold_reads::ColdReads, disk_space::DiskSpace,
-    store::KvStore, transport::PeerTransport,
+    partition::KeyIndexes, store::KvStore, transport::PeerTransport,
 };
 
 /// Longest payload of a frame: a record batch with a margin for commands and memberships.
@@ -41,6 +41,8 @@ pub struct Environment {
     pub engine: Arc<LogEngine>,
     /// Bounds the reads of old records.
     pub cold_reads: ColdReads,
+    /// The directory and the memory of the key indexes.
+    pub key_indexes: Arc<KeyIndexes>,
     /// Bounds how fast lagging replicas catch up.
     pub catch_up: CatchUp,
     /// The free disk space.

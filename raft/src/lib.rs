@@ -49,10 +49,10 @@ pub use environment::{Elections, Environment, is_log_directory, log_directory};
 pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
 pub use open::ReplicaOpenError;
 pub use partition::{
-    Append, AppendError, AppendKind, AppendTicket, Appended, CleanerLimits, CompactedRange, CompactionStatus, Enlisted,
-    EpochEnd, Fetched, IdleProducer, KeyTable, KeyedBatch, LookupError, Marker, OpenTransaction, Outcome,
-    PartitionReplica, PartitionState, PassError, PassReason, PassSummary, ProducerEntry, ProducerStatus, ProducerTable,
-    Undo, Written,
+    Append, AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange,
+    CompactionStatus, Enlisted, EpochEnd, Fetched, IdleProducer, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery,
+    KeyRecords, KeyTable, KeyedBatch, LookupError, Marker, OpenTransaction, Outcome, PartitionReplica, PartitionState,
+    PassError, PassReason, PassSummary, ProducerEntry, ProducerStatus, ProducerTable, Turn, Undo, Written,
 };
 pub use repair::RepairOutcome;
 pub use replacement::{

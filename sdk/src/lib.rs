@@ -16,6 +16,7 @@ mod connector;
 mod consumer;
 mod error;
 mod group;
+mod key_stream;
 mod login;
 mod place;
 mod pool;
@@ -40,6 +41,7 @@ pub use consumer::{
 };
 pub use error::Error;
 pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceEvent};
+pub use key_stream::{KeyBatches, KeyFollower, KeyHistory, KeyStream};
 pub use login::Login;
 pub use place::Place;
 pub use producer::{
@@ -65,11 +67,11 @@ pub use quorate_protocol::tls::{CertificateProblem, client_key};
 pub use quorate_protocol::{
     AnonymousClient, AnonymousClients, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo,
     CommittedOffset, CompactionInfo, CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode,
-    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, Isolation, LeavingInfo, MemberId, MemberInfo,
-    MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery,
-    OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress, PeersInfo, PeersState,
-    Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, SecurityInfo, ServeFrom, SurvivorInfo,
-    TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
+    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, Isolation, KeyIndexInfo, LeavingInfo, MemberId,
+    MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState,
+    OffsetQuery, OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress,
+    PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, SecurityInfo, ServeFrom,
+    SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
     transaction_coordinator_of,
 };
 #[doc(hidden)]

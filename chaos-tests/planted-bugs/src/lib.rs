@@ -94,11 +94,21 @@ pub enum PlantedBug {
     ZombieCommitsOffsets,
     /// See [`what`](Self::what).
     AnswerBeforeMarkers,
+    /// See [`what`](Self::what).
+    ConditionIgnoresInFlight,
+    /// See [`what`](Self::what).
+    ConditionNotBoundToTerm,
+    /// See [`what`](Self::what).
+    RetryCheckedAfterCondition,
+    /// See [`what`](Self::what).
+    IndexAheadOfLog,
+    /// See [`what`](Self::what).
+    ReadSkipsUnindexedTail,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 46] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -140,6 +150,11 @@ impl PlantedBug {
         Self::PendingOffsetsIgnored,
         Self::ZombieCommitsOffsets,
         Self::AnswerBeforeMarkers,
+        Self::ConditionIgnoresInFlight,
+        Self::ConditionNotBoundToTerm,
+        Self::RetryCheckedAfterCondition,
+        Self::IndexAheadOfLog,
+        Self::ReadSkipsUnindexedTail,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -187,13 +202,24 @@ impl PlantedBug {
             Self::PendingOffsetsIgnored => "pending-offsets-ignored",
             Self::ZombieCommitsOffsets => "zombie-commits-offsets",
             Self::AnswerBeforeMarkers => "answer-before-markers",
+            Self::ConditionIgnoresInFlight => "condition-ignores-in-flight",
+            Self::ConditionNotBoundToTerm => "condition-not-bound-to-term",
+            Self::RetryCheckedAfterCondition => "retry-checked-after-condition",
+            Self::IndexAheadOfLog => "index-ahead-of-log",
+            Self::ReadSkipsUnindexedTail => "read-skips-unindexed-tail",
         }
     }
 
-    /// Returns true if only transactions show the bug. These bugs are the last ones.
+    /// Returns true if only transactions show the bug.
     #[must_use]
     pub fn needs_transactions(self) -> bool {
-        self as usize >= Self::LsoOffByOne as usize
+        (Self::LsoOffByOne as usize..=Self::AnswerBeforeMarkers as usize).contains(&(self as usize))
+    }
+
+    /// Returns true if only a topic with a key index shows the bug.
+    #[must_use]
+    pub fn needs_key_streams(self) -> bool {
+        (Self::ConditionIgnoresInFlight as usize..=Self::ReadSkipsUnindexedTail as usize).contains(&(self as usize))
     }
 
     /// The bug with this name.
@@ -251,6 +277,17 @@ impl PlantedBug {
             Self::PendingOffsetsIgnored => "a member gets the committed offsets although others are pending",
             Self::ZombieCommitsOffsets => "a former member of a group commits offsets in a transaction",
             Self::AnswerBeforeMarkers => "a commit is acknowledged before its markers are committed",
+            Self::ConditionIgnoresInFlight => {
+                "a condition on a key is checked while other batches with the key are in flight"
+            }
+            Self::ConditionNotBoundToTerm => {
+                "a condition on a key ignores the entries of other terms that are not applied yet"
+            }
+            Self::RetryCheckedAfterCondition => {
+                "the retry of a successful conditional append is reported as a conflict"
+            }
+            Self::IndexAheadOfLog => "the key index includes records that are not committed",
+            Self::ReadSkipsUnindexedTail => "a read of a key ends with the last file of the index",
         }
     }
 

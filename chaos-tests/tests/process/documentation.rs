@@ -37,6 +37,12 @@ const CHANGES: &[Change] = &[
         "machine",
         "other machines: the settings are checked, a local node starts",
     ),
+    (
+        "localhost:7301/v1/topics/order",
+        "localhost:$((base_port + 200))/v1/topics/order",
+        "the usual ports may be taken",
+    ),
+    ("curl -N ", "has_events ", "the stream has no end"),
     ("quorate node remove 3 --dead", "lose 3; quorate node remove 3 --dead", "it has to be lost"),
     ("/var/lib/quorate/replicas/replica-3", "$(replica)", "a replica that is here"),
     (" DIR", " $(replica)", "a placeholder"),
@@ -75,6 +81,7 @@ lose() {
     quorate local kill "$1"
     until quorate node list | grep -q "^ *$1  down"; do sleep 0.2; done
 }
+has_events() { { curl -sN --max-time 2 "$@" || :; } | grep '^data:'; }
 replica() { ls -d "$XDG_STATE_HOME"/quorate/local/node-2/data/replicas/* | tail -n 1; }
 machine() {
     quorate-node config show --data-dir /var/lib/quorate "$@" || return

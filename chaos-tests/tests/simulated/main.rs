@@ -10,6 +10,7 @@ mod erasure;
 mod groups;
 mod hand_over;
 mod held_sync;
+mod key_streams;
 mod leader_loss;
 mod membership;
 mod metadata_log;

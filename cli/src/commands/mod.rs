@@ -6,6 +6,7 @@ mod completions;
 pub(crate) mod consume;
 mod context;
 mod doctor;
+mod get;
 mod grant;
 mod group;
 mod local;
@@ -73,6 +74,8 @@ pub(crate) enum Command {
     Produce(produce::ProduceArgs),
     /// Print the records of a topic
     Consume(consume::ConsumeArgs),
+    /// Print the latest value of one key
+    Get(get::GetArgs),
     /// Print the current value of each key of a topic
     Table(table::TableArgs),
     /// Measure throughput and latency of a cluster or a disk
@@ -117,6 +120,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Security(command) => security::run(&context, command).await,
             Command::Produce(args) => produce::run(&context, args).await,
             Command::Consume(args) => consume::run(&context, args).await,
+            Command::Get(args) => get::run(&context, args).await,
             Command::Table(args) => table::run(&context, args).await,
             Command::Bench(command) => bench::run(&context, command).await,
             Command::Log(command) => log::run(&context, command),

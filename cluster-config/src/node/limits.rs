@@ -39,6 +39,10 @@ pub struct LimitsConfig {
     /// partitions for up to that long. Default 1 hour, bounds 1 second to 1 day.
     #[serde(with = "duration")]
     pub transaction_timeout: Duration,
+    /// The memory for the newest rows of all key indexes; the others are in files. It does not limit the number of keys.
+    /// Default 64 MiB, bounds 1 KiB to 64 GiB.
+    #[serde(with = "size")]
+    pub key_index_memory: u64,
 }
 
 impl Default for LimitsConfig {
@@ -51,6 +55,7 @@ impl Default for LimitsConfig {
             http_bytes_in_flight: limits::HTTP_BYTES_IN_FLIGHT_DEFAULT,
             http_connections: limits::HTTP_CONNECTIONS_DEFAULT,
             transaction_timeout: limits::TRANSACTION_TIMEOUT_MAX_DEFAULT,
+            key_index_memory: 64 << 20,
         }
     }
 }
@@ -65,6 +70,7 @@ impl LimitsConfig {
             http_bytes_in_flight,
             http_connections,
             transaction_timeout,
+            key_index_memory,
         } = *self;
         for (key, bytes, bounds) in [
             ("limits.append_bytes_in_flight", append_bytes_in_flight, limits::APPEND_BYTES_IN_FLIGHT_BOUNDS),
@@ -75,6 +81,7 @@ impl LimitsConfig {
                 limits::REPLICATION_BYTES_IN_FLIGHT_BOUNDS,
             ),
             ("limits.http_bytes_in_flight", http_bytes_in_flight, limits::HTTP_BYTES_IN_FLIGHT_BOUNDS),
+            ("limits.key_index_memory", key_index_memory, 1 << 10..=64 << 30),
         ] {
             bounds::check_size(key, bytes, &bounds)?;
         }
@@ -109,6 +116,7 @@ mod tests {
             http_bytes_in_flight: 32 << 20,
             http_connections: 4_096,
             transaction_timeout: Duration::from_secs(3_600),
+            key_index_memory: 64 << 20,
         };
         assert_eq!(LimitsConfig::default(), expected);
         assert_eq!(expected.validate(), Ok(()));

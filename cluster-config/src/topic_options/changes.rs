@@ -38,6 +38,25 @@ impl TopicOptionChanges {
         self.set(super::CLEANUP_POLICY, "compact")
     }
 
+    /// Sets `index.keys`: the topic gets an index by key.
+    #[must_use]
+    pub fn index_keys(self) -> Self {
+        self.set(super::INDEX_KEYS, true)
+    }
+
+    /// Sets `protected`: the topic rejects deletion, trims and a shorter retention, and has no default retention limits.
+    #[must_use]
+    pub fn protected(self) -> Self {
+        self.set(super::PROTECTED, true)
+    }
+
+    /// Removes the change of an option.
+    #[must_use]
+    pub fn without(mut self, name: &str) -> Self {
+        self.values.retain(|(named, _)| named != name);
+        self
+    }
+
     /// Resets an option to its default.
     #[must_use]
     pub fn reset(mut self, name: impl Into<String>) -> Self {
@@ -45,7 +64,8 @@ impl TopicOptionChanges {
         self
     }
 
-    /// Resets all options that these changes do not set, including retention and the segment size.
+    /// Resets all options that these changes do not set, including retention and the segment size, but not
+    /// `index.keys` and `protected`.
     #[must_use]
     pub fn reset_others(self) -> Self {
         Self { resets_others: true, ..self }

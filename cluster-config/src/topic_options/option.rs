@@ -8,7 +8,7 @@ use super::{TOPIC_OPTIONS, TopicOptionError, VALUE_BYTES_MAX, error::excerpt};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OptionClass {
-    /// The option has the effect that it has in Kafka.
+    /// The option has the effect that it has in Kafka, if Kafka has it.
     Implemented,
     /// The option is stored and read back. Quorate already does at least what it asks for, or it only tunes the
     /// internals of Kafka.

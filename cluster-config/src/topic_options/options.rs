@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, RETENTION_BYTES, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS,
-    TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges, TopicOptionError,
-    changes::check_lags, linked, table::LOG_APPEND_TIME,
+    INDEX_KEYS, MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, PROTECTED, RETENTION_BYTES, SEGMENT_MS,
+    TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges,
+    TopicOptionError, changes::check_lags, linked, table::LOG_APPEND_TIME,
 };
 use crate::{TopicConfig, limits};
 
@@ -61,6 +61,12 @@ impl TopicOptions {
     #[must_use]
     pub fn segment_time(&self) -> Option<Duration> {
         self.time_limit(SEGMENT_MS)
+    }
+
+    /// Returns true if `index.keys` is set.
+    #[must_use]
+    pub fn has_key_index(&self) -> bool {
+        self.get(INDEX_KEYS) == Some("true")
     }
 
     /// Returns true if `message.timestamp.type` is `LogAppendTime`.
@@ -126,13 +132,15 @@ impl TopicOptions {
     /// on the table: see [`TopicOptionChanges::checked`].
     ///
     /// A compacted topic loses the default size limit, which would delete live keys. A limit of exactly that size must
-    /// be set as the option `retention.bytes`.
+    /// be set as the option `retention.bytes`. A topic that becomes protected loses both default limits in the same way.
     ///
     /// # Errors
     /// If the options become too large, contradict each other, or do not suit `config`. Both must then be discarded.
     pub fn apply(&mut self, changes: &TopicOptionChanges, config: &mut TopicConfig) -> Result<(), TopicOptionError> {
+        let was_protected = self.is_protected();
         if changes.resets_others() {
-            self.0.clear();
+            // Tools that know only Kafka's configs replace all of them at once.
+            self.0.retain(|name, _| name == INDEX_KEYS || name == PROTECTED);
             linked::LINKED.iter().for_each(|name| linked::write(config, name, None));
         }
         for (name, value) in changes.iter() {
@@ -144,6 +152,9 @@ impl TopicOptions {
         }
         if self.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > OPTIONS_BYTES_MAX {
             return Err(TopicOptionError::TooLarge);
+        }
+        if self.is_protected() && !was_protected {
+            self.remove_default_limits(config);
         }
         if self.is_compacted() {
             check_lags(|name| self.get(name))?;

@@ -1,4 +1,4 @@
-//! The table of all topic options: every topic config of Kafka 4.4.
+//! The table of all topic options: every topic config of Kafka 4.4, and two of Quorate's own.
 //!
 //! The node that receives a request checks it against this table; the metadata state machine does not. A build may
 //! therefore add options and values, provided that it gives them the metadata level at which all nodes honor them.
@@ -14,6 +14,10 @@ use crate::limits;
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The option for the time that compaction keeps a tombstone.
 pub const DELETE_RETENTION_MS: &str = "delete.retention.ms";
+/// The option that gives a topic an index by record key.
+pub const INDEX_KEYS: &str = "index.keys";
+/// The option that protects the records of a topic from deletion.
+pub const PROTECTED: &str = "protected";
 /// The option for the age at which a record forces a compaction pass.
 pub const MAX_COMPACTION_LAG_MS: &str = "max.compaction.lag.ms";
 /// The option for the share of uncompacted bytes at which a compaction pass is due.
@@ -38,6 +42,9 @@ pub const TIMESTAMP_AFTER_MAX_MS: &str = "message.timestamp.after.max.ms";
 pub const TIMESTAMP_BEFORE_MAX_MS: &str = "message.timestamp.before.max.ms";
 /// The option for the kind of timestamp that records have.
 pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+
+/// The metadata level that introduces [`INDEX_KEYS`] and [`PROTECTED`].
+pub const KEY_STREAMS_LEVEL: u32 = 10;
 
 pub(super) const LOG_APPEND_TIME: &str = "LogAppendTime";
 
@@ -71,6 +78,15 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("86400000")
     .synonym("log.cleaner.delete.retention.ms"),
+    option(
+        INDEX_KEYS,
+        Boolean,
+        "Whether the topic has an index by key, which makes reads of one key fast and allows conditions on a key. Each key \
+         must be in the partition of the default partitioner, and no partitions can be added.",
+        Implemented,
+    )
+    .default("false")
+    .since(KEY_STREAMS_LEVEL),
     option(
         MAX_COMPACTION_LAG_MS,
         Long(1),
@@ -129,6 +145,15 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("0")
     .synonym("log.cleaner.min.compaction.lag.ms"),
+    option(
+        PROTECTED,
+        Boolean,
+        "Whether the topic rejects deletion, trims, a shorter retention, compaction and more partitions. Setting it \
+         removes the default retention limits. Only an administrator can lift it.",
+        Implemented,
+    )
+    .default("false")
+    .since(KEY_STREAMS_LEVEL),
     option(
         RETENTION_BYTES,
         Long(i64::MIN),
@@ -283,6 +308,10 @@ const fn option(
 impl TopicOption {
     const fn default(self, value: &'static str) -> Self {
         Self { default: Some(value), ..self }
+    }
+
+    const fn since(self, level: u32) -> Self {
+        Self { level, ..self }
     }
 
     const fn synonym(self, name: &'static str) -> Self {

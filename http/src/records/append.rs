@@ -9,10 +9,10 @@ use axum::{
         HeaderMap, StatusCode, Uri,
         header::{CONTENT_LENGTH, CONTENT_TYPE},
     },
-    response::Response,
+    response::{IntoResponse, Response},
 };
 use quorate::{
-    Record,
+    Record, TopicName,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
     record_bytes_max,
 };
@@ -25,7 +25,9 @@ use super::{
     decode::{self, Parsed},
     distribute::{AppendOptions, Part, append_to, distribute},
     expected_end::ExpectedEnd,
-    json, receive,
+    json,
+    keys::{Target, entity_tag},
+    receive,
 };
 use crate::{
     Shared,
@@ -90,17 +92,30 @@ pub(super) async fn append(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let topic = query::topic(&topic)?;
-    let query = Query::read(&uri, &["partition", "key", "split", "tombstone"])?;
+    handle(shared, caller, query::topic(&topic)?, None, uri, headers, body).await
+}
+
+/// Appends the records of a request to a topic, or to one key.
+pub(super) async fn handle(
+    shared: Shared,
+    caller: Caller,
+    topic: TopicName,
+    target: Option<Target>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let known = ["partition", "key", "split", "tombstone"];
+    let query = Query::read(&uri, if target.is_some() { &known[2..] } else { &known })?;
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
     let options = AppendOptions {
         partition,
-        expected_end: ExpectedEnd::of(&headers)?,
+        expected_end: if target.is_some() { ExpectedEnd::default() } else { ExpectedEnd::of(&headers)? },
         idempotency_key: idempotency_key(&headers)?,
     };
     reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
-    let key = query.bytes("key").map(Bytes::copy_from_slice);
+    let key = query.bytes("key").map(Bytes::copy_from_slice).or_else(|| Some(target.as_ref()?.key.clone()));
     let is_tombstone = query.flag("tombstone")?;
     if is_tombstone && (key.is_none() || form != Form::One) {
         return Err(Problem::malformed(
@@ -118,9 +133,13 @@ pub(super) async fn append(
         Form::Lines | Form::Json => BATCH_BYTES_MAX,
     };
     let too_large = || too_large(form, bytes_max, &upload);
+    let append_to_key = async |target: &Target, records, warning| {
+        let part = target.append(&caller.client, &found, options.idempotency_key.clone(), records).await?;
+        Ok((entity_tag(Some(part.last_offset())), json(&Answer { appended: vec![part], warning })?).into_response())
+    };
     let mut received = match receive(&shared.bytes, &headers, body, bytes_max, too_large).await {
         Ok(received) => received,
-        Err(problem) if form == Form::One => return Err(problem),
+        Err(problem) if form == Form::One || target.is_some() => return Err(problem),
         Err(problem) => return Err(upload.advise(&found, problem).await),
     };
     let bytes = std::mem::take(&mut received.bytes);
@@ -130,6 +149,9 @@ pub(super) async fn append(
         }
         let value = (!is_tombstone).then_some(bytes);
         let record = Record { key, value, headers: Vec::new(), timestamp_ms: now_ms() };
+        if let Some(target) = &target {
+            return append_to_key(target, vec![record], None).await;
+        }
         let appended = append_to(&caller.client, &topic, &options, options.partition, vec![record]).await?;
         return json(&Answer { appended: vec![appended], warning: None });
     }
@@ -138,7 +160,7 @@ pub(super) async fn append(
     // Each line gets a copy of the key.
     let keys_bytes = count.saturating_mul(key_bytes);
     if count > RECORDS_MAX || keys_bytes > BATCH_BYTES_MAX {
-        return Err(upload.advise(&found, too_large()).await);
+        return Err(if target.is_some() { too_large() } else { upload.advise(&found, too_large()).await });
     }
     received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
     let records = match form {
@@ -149,6 +171,9 @@ pub(super) async fn append(
         return Err(Problem::malformed("the body contains no records: send at least one"));
     }
     let warning = if form == Form::Lines { misread(&bytes) } else { None };
+    if let Some(target) = &target {
+        return append_to_key(target, records.into_iter().map(|parsed| parsed.record).collect(), warning).await;
+    }
     let parts_help = do_parts_help(&records);
     let appended = match distribute(&caller.client, &found, &options, records).await {
         Ok(appended) => appended,

@@ -36,6 +36,18 @@ pub(super) struct Part {
     duplicate: bool,
 }
 
+impl Part {
+    pub(super) fn last_offset(&self) -> u64 {
+        self.offset + self.count - 1
+    }
+}
+
+impl From<Appended> for Part {
+    fn from(Appended { partition, first_offset, count, duplicate }: Appended) -> Self {
+        Self { partition, offset: first_offset, count, duplicate }
+    }
+}
+
 /// Appends records to their partitions.
 pub(super) async fn distribute(
     client: &Client,
@@ -197,9 +209,7 @@ async fn send(
     append: Append,
 ) -> Result<Part, Problem> {
     match append.await {
-        Ok(Appended { partition, first_offset, count, duplicate }) => {
-            Ok(Part { partition, offset: first_offset, count, duplicate })
-        }
+        Ok(appended) => Ok(appended.into()),
         Err(error) => Err(refused(client, topic, partition, error).await),
     }
 }

@@ -58,7 +58,7 @@ impl ExpectedEnd {
 }
 
 /// Returns the tags in a list that can match, or `None` for `*` and a missing header. Quotes around offsets are optional.
-fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Vec<u64>>, Problem> {
+pub(super) fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Vec<u64>>, Problem> {
     let lines: Vec<_> = headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
     let list = lines.join(",");
     if lines.is_empty() || list.trim() == "*" {
@@ -72,7 +72,7 @@ fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Vec<u64>>, P
         }
         let (is_weak, tag, after) = split_tag(rest).ok_or_else(|| {
             Problem::malformed(format!(
-                "the {name} header is not a list of entity tags: send end offsets of the partition, for example If-Match: \"42\""
+                "the {name} header is not a list of entity tags: send the ETag of the partition or key, for example If-Match: \"42\""
             ))
         })?;
         // Only `If-None-Match` uses the weak comparison (RFC 9110, section 8.8.3.2).

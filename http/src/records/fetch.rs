@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::{
-    Client, DecodeLimits, Error, Isolation, PartitionId, PartitionIndex, ReadStep, Record, RecordReader, TopicInfo,
-    Undecodable, Unreadable, split_batches,
+    Client, DecodeLimits, Error, Isolation, PartitionId, PartitionIndex, RawBatches, ReadStep, Record, RecordReader,
+    TopicInfo, Undecodable, Unreadable, split_batches,
 };
 
 use crate::{
@@ -149,6 +149,8 @@ pub(crate) struct Fetch<'a> {
     pub(crate) partition: PartitionIndex,
     pub(crate) from: u64,
     pub(crate) isolation: Isolation,
+    /// If present, only the committed records of this key are read. `partition` must be that of the key.
+    pub(crate) key: Option<&'a Bytes>,
     /// The approximate size of the batches to fetch. The first batch is always fetched whole.
     pub(crate) bytes: usize,
     /// The time to wait for the leader, if it is shorter than the client's timeout.
@@ -164,7 +166,7 @@ pub(crate) struct Fetched<S> {
     pub(crate) bytes: usize,
     /// The offset after the fetched batches or the gap.
     pub(crate) next_offset: u64,
-    /// The end of the partition for this isolation, or an offset before it.
+    /// The end of the partition for this isolation, or an offset before it. For a key, no record follows from here on.
     pub(crate) end_offset: u64,
 }
 
@@ -178,21 +180,34 @@ pub(crate) enum FetchError {
 }
 
 impl Fetch<'_> {
+    /// Returns batches, and the offset at which this reader ends for now.
+    async fn read_raw(self) -> Result<(RawBatches, u64), Error> {
+        let Self { client, topic, partition, from, isolation, key, bytes, .. } = self;
+        let Some(key) = key else {
+            let read = client.read_raw_isolated(topic, partition, from, bytes, isolation).await?;
+            return Ok((read.raw, read.end_offset));
+        };
+        let read = client.key(&topic.name, key.clone()).read_raw(topic, from, bytes, Duration::ZERO).await?;
+        let end_offset =
+            if read.is_complete { read.last_offset.map_or(read.raw.next_offset, |last| last + 1) } else { u64::MAX };
+        Ok((read.raw, end_offset))
+    }
+
     /// Passes records to `sink`. `expected` is the memory to claim in advance, in bytes.
     pub(crate) async fn run<S: Sink>(self, mut sink: S, mut expected: usize) -> Result<Fetched<S>, FetchError> {
-        let Self { budget, client, topic, partition, from, isolation, bytes, timeout } = self;
+        let Self { budget, topic, partition, from, timeout, .. } = self;
         loop {
             let claim = budget.claim(expected).await.map_err(FetchError::Problem)?;
-            let reading = client.read_raw_isolated(topic, partition, from, bytes, isolation);
+            let reading = self.read_raw();
             let read = match timeout {
                 Some(limit) => tokio::time::timeout(limit, reading).await.map_err(|_| {
                     FetchError::Problem(Problem::not_ready(format!("no leader responded within {limit:?}")))
                 })?,
                 None => reading.await,
             };
-            let read = read.map_err(FetchError::Client)?;
-            let (bytes, next_offset, end_offset) = (read.raw.batches.len(), read.raw.next_offset, read.end_offset);
-            let decoded = decode(budget, claim, read.raw.batches, from, sink).await.map_err(FetchError::Problem)?;
+            let (raw, end_offset) = read.map_err(FetchError::Client)?;
+            let (bytes, next_offset) = (raw.batches.len(), raw.next_offset);
+            let decoded = decode(budget, claim, raw.batches, from, sink).await.map_err(FetchError::Problem)?;
             match decoded {
                 Decoded { count: 0, undecodable: Some(found), .. } => {
                     let id = PartitionId { topic: topic.id, index: partition };

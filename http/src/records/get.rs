@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use axum::{
-    body::Body,
+    body::{Body, Bytes},
     extract::{Request, State},
     http::{HeaderMap, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
-use quorate::{Isolation, PartitionIndex};
+use quorate::{Isolation, PartitionIndex, TopicName, partition_of_key};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
     encode::Lines,
+    keys,
     page::{self, Page},
     position::{self, Position},
     read, socket,
@@ -46,8 +47,9 @@ struct ReadOptions {
 }
 
 impl ReadOptions {
-    fn read(uri: &Uri, headers: &HeaderMap) -> Result<Self, Problem> {
-        let query = Query::read(uri, &["partition", "from", "by", "limit", "wait", "follow", "uncommitted"])?;
+    fn read(uri: &Uri, headers: &HeaderMap, is_of_key: bool) -> Result<Self, Problem> {
+        let known = ["partition", "from", "by", "limit", "wait", "follow", "uncommitted"];
+        let query = Query::read(uri, if is_of_key { &known[1..6] } else { &known })?;
         // A reconnecting browser sends its position in this header. Its URL still has the original position.
         let last_event = headers.get("last-event-id").and_then(|id| id.to_str().ok()).filter(|id| !id.is_empty());
         let from = match last_event {
@@ -57,7 +59,15 @@ impl ReadOptions {
                 .map_err(|()| Problem::malformed("Last-Event-ID is not a valid cursor: omit it to start over"))?,
             None => query.text("from")?.map_or(Ok(Position::First), str::parse).map_err(Problem::malformed)?,
         };
-        let from = from.by(query.text("by")?)?;
+        let from = match from.by(query.text("by")?)? {
+            Position::First if is_of_key => Position::Offset(0),
+            Position::Newest(_) if is_of_key => {
+                return Err(Problem::malformed(
+                    "the records of a key cannot be counted from the end: use an offset or a time, or omit /records for the latest value",
+                ));
+            }
+            from => from,
+        };
         let limit = query.parsed("limit", format_args!("a number between 1 and {}", page::RECORDS_MAX))?;
         if limit.is_some_and(|limit| !(1..=page::RECORDS_MAX).contains(&limit)) {
             return Err(Problem::malformed(format!("limit must be between 1 and {}", page::RECORDS_MAX)));
@@ -111,40 +121,53 @@ pub(super) async fn get(
     InPath(topic): InPath<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let topic = query::topic(&topic)?;
+    respond(shared, caller, query::topic(&topic)?, None, request).await
+}
+
+/// Responds with the records of a topic, or of one key.
+pub(super) async fn respond(
+    shared: Shared,
+    caller: Caller,
+    topic: TopicName,
+    key: Option<Bytes>,
+    request: Request,
+) -> Result<Response, Problem> {
     let (mut parts, _) = request.into_parts();
-    let options = ReadOptions::read(&parts.uri, &parts.headers)?;
+    let options = ReadOptions::read(&parts.uri, &parts.headers, key.is_some())?;
     let mut upgrades = parts.headers.get_all(header::UPGRADE).iter().filter_map(|value| value.to_str().ok());
     let is_socket = upgrades.any(|value| value.to_ascii_lowercase().contains("websocket"));
     let is_events = wants_events(&parts.headers);
     let info = caller.client.topic(&topic).await?;
-    let partitions = position::partitions(&info, options.partition)?;
-    let (only, isolation) = (options.partition, options.isolation);
+    let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
+    let (partitions, isolation) = (position::partitions(&info, only)?, options.isolation);
     let cursor =
         position::resolve(&shared.read_bytes, &caller.client, &info, &partitions, options.from, isolation).await?;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
         read::check(&caller.client, &info, &cursor).await?;
     }
+    let subscribe = |shared, caller, info, cursor| {
+        Subscriber::new(shared, caller, info, only, cursor, isolation).of_key(key.clone())
+    };
     if is_socket {
-        return socket::upgrade(
-            &mut parts,
-            Subscriber::new(shared, caller, info, only, cursor, isolation),
-            options.limit,
-        )
-        .await;
+        return socket::upgrade(&mut parts, subscribe(shared, caller, info, cursor), options.limit).await;
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };
-        return Ok(answer(Subscriber::new(shared, caller, info, only, cursor, isolation), form, options.limit));
+        return Ok(answer(subscribe(shared, caller, info, cursor), form, options.limit));
     }
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
     let gap_problem = |gap: read::Gap| gap.problem(cursor.clone(), |next| next_url(&parts.uri, next));
-    let mut page =
-        page::gather(&shared, &caller.client, &info, cursor.clone(), limit, isolation).await?.map_err(gap_problem)?;
+    let version = match &key {
+        Some(key) => Some(keys::version(&caller.client, &info, key).await?).filter(|version| version.is_indexed),
+        None => None,
+    };
+    let mut page = page::gather(&shared, &caller.client, &info, cursor.clone(), limit, isolation, key.as_ref())
+        .await?
+        .map_err(gap_problem)?;
     if page.parts.is_empty() && !options.wait.is_zero() {
-        let mut subscriber = Subscriber::new(shared, caller, info, only, page.next.clone(), isolation);
+        let mut subscriber = subscribe(shared, caller, info, page.next.clone());
         match timeout_at(deadline, subscriber.next()).await {
             Ok(Ok(Step::Records(lines))) => {
                 let lines = lines.part(lines.first, limit);
@@ -156,7 +179,13 @@ pub(super) async fn get(
             Err(_) => {}
         }
     }
-    Ok(page_answer(page, &parts.uri))
+    // A client that has not seen the whole history must not get a tag with which it could append. Without an index, the
+    // end of the history is unknown.
+    let last = page.parts.last().map(|lines| lines.next_offset() - 1);
+    let tag = version
+        .and_then(|version| version.last_offset.max(last))
+        .filter(|tag| Some(*tag) < only.and_then(|partition| page.next.get(partition)));
+    Ok((keys::entity_tag(tag), page_answer(page, &parts.uri)).into_response())
 }
 
 fn page_answer(Page { parts, next }: Page, uri: &Uri) -> Response {

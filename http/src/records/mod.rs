@@ -9,6 +9,7 @@
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the offsets of a partition, and single values, which `single.rs` looks up.
+//! * `keys.rs`: the latest value, the records and the conditions of one key.
 //! * `table.rs`: the current value of each key.
 
 mod advice;
@@ -21,6 +22,7 @@ mod encode;
 mod expected_end;
 mod fetch;
 mod get;
+mod keys;
 mod newest;
 mod outage;
 mod page;
@@ -61,6 +63,8 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(append::append, get::get))
         .routes(routes!(partition::offsets))
         .routes(routes!(partition::value))
+        .routes(routes!(keys::value))
+        .routes(routes!(keys::append, keys::records))
         .routes(routes!(table::table))
         .routes(routes!(transaction::write))
 }

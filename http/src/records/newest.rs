@@ -68,8 +68,17 @@ async fn read(
     count: u64,
     isolation: Isolation,
 ) -> Result<(Stamps, u64), Problem> {
-    let fetch =
-        Fetch { budget, client, topic, partition, from: offsets.start, isolation, bytes: READ_BYTES, timeout: None };
+    let fetch = Fetch {
+        budget,
+        client,
+        topic,
+        partition,
+        from: offsets.start,
+        isolation,
+        key: None,
+        bytes: READ_BYTES,
+        timeout: None,
+    };
     let sink = Times { stamps: Stamps::new(), count, next_offset: offsets.end, end: offsets.end };
     match fetch.run(sink, READ_BYTES).await {
         Ok(fetched) => Ok((fetched.decoded.sink.stamps, fetched.decoded.sink.next_offset)),

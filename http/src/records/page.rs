@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use quorate::{Client, Isolation, TopicInfo};
 use tokio::time::timeout;
 
@@ -41,6 +42,7 @@ pub(super) async fn gather(
     mut next: Cursor,
     limit: usize,
     isolation: Isolation,
+    key: Option<&Bytes>,
 ) -> Result<Result<Page, Gap>, Problem> {
     // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
@@ -66,7 +68,7 @@ pub(super) async fn gather(
         let bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { text_bytes: text.min(PART_BYTES_MAX), records: wanted };
         let budget = if parts.is_empty() { &shared.read_bytes } else { &with_short_timeout };
-        let fetch = Fetch { budget, client, topic, partition, from, isolation, bytes, timeout: None };
+        let fetch = Fetch { budget, client, topic, partition, from, isolation, key, bytes, timeout: None };
         let reading = read(fetch, size, &mut expected);
         let has_no_timeout = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
         let Ok(found) =

@@ -25,7 +25,7 @@ pub(crate) async fn lookup(
     offset: u64,
     isolation: Isolation,
 ) -> Result<Lookup, FetchError> {
-    let fetch = Fetch { budget, client, topic, partition, from: offset, isolation, bytes: 1, timeout: None };
+    let fetch = Fetch { budget, client, topic, partition, from: offset, isolation, key: None, bytes: 1, timeout: None };
     match fetch.run(FirstRecord(None), RECORD_BYTES_MAX).await {
         Ok(Fetched { decoded, next_offset, .. }) => Ok(match decoded.sink.0 {
             Some((found, record)) if found == offset => Lookup::Record(record, decoded.claim),
@@ -41,7 +41,7 @@ pub(crate) async fn lookup(
 }
 
 /// A sink for the first record and its offset.
-struct FirstRecord(Option<(u64, Record)>);
+pub(super) struct FirstRecord(pub(super) Option<(u64, Record)>);
 
 impl Sink for FirstRecord {
     const KEPT_RECORD_BYTES_MIN: usize = 0;

@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use futures::FutureExt;
 use quorate::{Client, Isolation, LoginName, PartitionIndex, TopicInfo};
 use tokio::{
@@ -51,6 +52,8 @@ pub(super) struct Subscriber {
     key: Key,
     /// The partition that is read, if it is one only.
     only: Option<PartitionIndex>,
+    /// The record key, if only its records are read. Such a subscriber waits at the leader instead of joining a feed.
+    record_key: Option<Bytes>,
     /// The position after the records delivered so far.
     cursor: Cursor,
     /// The partitions that may have records between the cursor and the feed.
@@ -86,6 +89,7 @@ impl Subscriber {
             topic,
             key,
             only,
+            record_key: None,
             cursor,
             behind: VecDeque::new(),
             awaited: Awaited::default(),
@@ -94,6 +98,11 @@ impl Subscriber {
             feed: None,
             joined: Instant::now(),
         }
+    }
+
+    /// Restricts the subscription of one partition to a record key, if there is one.
+    pub(super) fn of_key(self, record_key: Option<Bytes>) -> Self {
+        Self { record_key, ..self }
     }
 
     /// Returns the host, which signals shutdown.
@@ -140,6 +149,11 @@ impl Subscriber {
                 }
                 // Large futures, which only few subscribers need at a time.
                 Some(_) => match Box::pin(self.catch_up()).await {
+                    Ok(Some(step)) => return Ok(step),
+                    Ok(None) => continue,
+                    Err(problem) => problem,
+                },
+                None if self.record_key.is_some() => match Box::pin(self.follow_key()).await {
                     Ok(Some(step)) => return Ok(step),
                     Ok(None) => continue,
                     Err(problem) => problem,
@@ -212,7 +226,8 @@ impl Subscriber {
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
         let (budget, isolation, bytes) = (&shared.read_bytes, key.isolation, READ_BYTES);
-        let fetch = Fetch { budget, client: &client, topic, partition, from: next, isolation, bytes, timeout: None };
+        let fetch =
+            Fetch { budget, client: &client, topic, partition, from: next, isolation, key: None, bytes, timeout: None };
         let reading = read(fetch, size, read_bytes);
         let found =
             if has_no_timeout { Some(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await.ok() };
@@ -235,6 +250,42 @@ impl Subscriber {
                 Ok(Some(Step::Gap(gap)))
             }
         }
+    }
+
+    /// Reads the next records of the record key. If there are none, it waits for some, without holding memory.
+    async fn follow_key(&mut self) -> Result<Option<Step>, Problem> {
+        let (Some(key), Some(partition), client) = (&self.record_key, self.only, &self.client()?) else {
+            return Ok(None);
+        };
+        let (budget, topic, from) =
+            (&self.shared.read_bytes, &self.topic, self.cursor.get(partition).unwrap_or_default());
+        let isolation = Isolation::Committed;
+        let fetch = Fetch {
+            budget,
+            client,
+            topic,
+            partition,
+            from,
+            isolation,
+            key: Some(key),
+            bytes: READ_BYTES,
+            timeout: None,
+        };
+        let (next_offset, step) = match read(fetch, READ, &mut self.read_bytes).await? {
+            Found::Gap(gap) => (gap.to, Some(Step::Gap(gap))),
+            Found::Records(lines, _) if lines.len() > 0 => (lines.next_offset(), Some(Step::Records(lines))),
+            Found::Records(lines, _) => {
+                let stream = client.key(&topic.name, key.clone());
+                match stream.read_raw(topic, lines.next_offset(), 1, Duration::MAX).await {
+                    Ok(waited) if waited.raw.batches.is_empty() => (waited.raw.next_offset, None),
+                    // The next read returns the records, or reports the gap.
+                    Ok(_) | Err(quorate::Error::OffsetOutOfRange { .. }) => (lines.next_offset(), None),
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        };
+        self.cursor.set(partition, next_offset);
+        Ok(step)
     }
 
     /// Returns the records in a part of the feed that have not been delivered yet.

@@ -10,6 +10,7 @@ mod console;
 mod console_records;
 mod draining;
 mod group_names;
+mod keys;
 mod limits;
 mod outages;
 mod protocol;

@@ -40,7 +40,8 @@ pub struct Levels {
 /// | 7 | ending a rebalance only if no node has joined meanwhile |
 /// | 8 | `cleanup.policy=compact`, and with it the log entries and checkpoints of compaction |
 /// | 9 | transactions (see [`Transactions`]), and permissions on transactional ids |
-pub const LEVELS: Levels = Levels { min: 1, max: 9 };
+/// | 10 | the topic options `index.keys` and `protected` |
+pub const LEVELS: Levels = Levels { min: 1, max: 10 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;

@@ -8,7 +8,7 @@
 
 use quorate_cluster_config::{
     NodeId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions,
-    topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicOption, TopicOptionError},
+    topic_options::{CLEANUP_POLICY, KEY_STREAMS_LEVEL, RETENTION_BYTES, RETENTION_MS, TopicOption, TopicOptionError},
 };
 
 use super::{MetadataState, NoKafkaBatches, TopicAlteration, levels::COMPACTION, topics::TOPIC_OPTIONS};
@@ -104,7 +104,7 @@ impl MetadataState {
     /// Returns true if the cluster cannot store all options yet, although all of its nodes support them.
     #[must_use]
     pub fn awaits_topic_options(&self) -> bool {
-        [TOPIC_OPTIONS, COMPACTION]
+        [TOPIC_OPTIONS, COMPACTION, KEY_STREAMS_LEVEL]
             .into_iter()
             .any(|level| self.level() < level && self.level_within_reach() >= Some(level))
     }

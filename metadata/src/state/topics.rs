@@ -121,6 +121,7 @@ impl MetadataState {
 
     pub(super) fn delete_topic(&mut self, id: TopicId, name: &TopicName) -> Applied {
         let topic = self.known_topic(id, name)?;
+        self.topic_options(id).check_unprotected(name, "delete it").map_err(MetadataRefusal::Invalid)?;
         let placed = topic.partitions.iter().flatten().copied();
         let replicas = placed.chain(self.outdated_survivors(id)).map(tombstone);
         let mut rows: Vec<Row> = replicas.chain(self.end_moves(topic)).chain([Row::TopicGone(id)]).collect();
@@ -149,6 +150,18 @@ impl MetadataState {
             let now = topic.config.partitions;
             return Err(MetadataRefusal::FewerPartitions { topic: name.clone(), now, wanted: config.partitions });
         };
+        let before = self.topic_options(id);
+        if let Some(action) = options.loss_since(&config, (before, &topic.config)).filter(|_| options.is_protected()) {
+            before.check_unprotected(name, action).map_err(MetadataRefusal::Invalid)?;
+        }
+        if added > 0 && (options.has_key_index() || before.has_key_index()) {
+            return Err(MetadataRefusal::Invalid(format!(
+                "topic {name} has a key index, and more partitions would move its keys; copy its records to a new topic instead"
+            )));
+        }
+        if added > 0 && options.is_protected() {
+            before.check_unprotected(name, "add partitions, which moves its keys").map_err(MetadataRefusal::Invalid)?;
+        }
         let factor = config.replication_factor;
         let stay = self.staying();
         if factor > topic.config.replication_factor && factor as usize > stay {

@@ -5,7 +5,7 @@
 //!
 //! * `auth/`, `access/` and `audit/`: authentication, authorization and the audit log.
 //! * `limits/` and `quotas/`: connection and memory limits, and per-user quotas.
-//! * `partitions/`: appends, reads, offset lookups and trims.
+//! * `partitions/`: appends, reads, offset lookups and trims. `key_reads.rs` has the reads of one key.
 //! * `admin/`: administration of topics, nodes, users and certificates.
 //! * `coordinators/`: the consumer group coordinators on this node.
 //! * `transactions.rs`: the requests of transactional producers. `transaction_service/` has the coordinators on this node,
@@ -21,6 +21,7 @@ pub mod caller;
 pub mod coordinators;
 pub mod counters;
 pub mod errors;
+pub mod key_reads;
 pub mod limits;
 mod locate;
 pub mod partitions;

@@ -1,5 +1,5 @@
-//! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `admin.sock` and, if the journal is
-//! enabled, `journal/`. Only one process can use it at a time.
+//! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `key-index/`, `admin.sock` and, if the
+//! journal is enabled, `journal/`. Only one process can use it at a time.
 //!
 //! Each of the directories may be a mount point or a symbolic link. Entries with other names are ignored.
 
@@ -143,6 +143,12 @@ impl DataDir {
     #[must_use]
     pub fn has_replicas(&self) -> bool {
         RealVfs.list(&self.replicas()).is_ok_and(|names| names.iter().any(|name| is_log_directory(name)))
+    }
+
+    /// Returns the path of the directory that contains the key indexes, which may not exist.
+    #[must_use]
+    pub fn key_indexes(&self) -> PathBuf {
+        self.path.join("key-index")
     }
 
     /// Returns the path of the journal, which may not exist.

@@ -14,6 +14,7 @@
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
 //! | `compact_partitions` | partition leaders | the records of compacted topics (*passes*) |
+//! | `keep_key_indexes` | every node | the key indexes of its own replicas |
 //! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
 //! | `repair_damage` | every node | repairs the files of its own replicas |
 //! | `forget_tombstones` | every node | the tombstones of its own deleted replicas |
@@ -41,7 +42,7 @@ use crate::{
     peer_search,
     planner::{mover, mutual_tls, plan, voters},
     registration,
-    replicas::{compaction, maintenance, orphan_learners, reconciler, restarts, tombstones},
+    replicas::{compaction, key_indexes, maintenance, orphan_learners, reconciler, restarts, tombstones},
 };
 
 /// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
@@ -59,6 +60,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(reconciler::reconcile(member.clone()));
     tasks.spawn(maintenance::delete_old_records(member.clone()));
     tasks.spawn(compaction::compact_partitions(member.clone()));
+    tasks.spawn(key_indexes::keep_key_indexes(member.clone()));
     tasks.spawn(maintenance::watch_space(member.clone()));
     tasks.spawn(restarts::restart_after_shortages(member.clone()));
     tasks.spawn(maintenance::repair_damage(member.clone()));

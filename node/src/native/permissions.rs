@@ -23,6 +23,9 @@ pub(crate) fn check<E>(
     let mut topic = |id, access| require(Requirement::Topic { id, named: None, access });
     match call {
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
+        Call::ProduceIf { request } => topic(request.request.topic, TopicAccess::Write),
+        Call::ReadKey { request } => topic(request.partition.topic, TopicAccess::Read),
+        Call::KeyIndex { partition } => topic(partition.topic, TopicAccess::See),
         Call::ProduceInTransaction { request } => {
             topic(request.request.topic, TopicAccess::Write)?;
             require(Requirement::Transaction(&request.id))
@@ -151,7 +154,7 @@ macro_rules! with_all_calls {
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
-            PendingOffsets)
+            PendingOffsets ReadKey ProduceIf KeyIndex)
     };
 }
 

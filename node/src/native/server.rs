@@ -11,6 +11,7 @@ use quorate_node_broker::{
     access,
     admin::{self, certificates, recovery, security},
     coordinators::{self, Connection},
+    key_reads,
     partitions::{
         append,
         append_order::{AppendQueue, QueuedAppend},
@@ -25,14 +26,15 @@ use quorate_node_broker::{
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
-    CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE,
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, Isolation,
-    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest,
-    ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest,
-    TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
-    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, ConditionalProduce,
+    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest,
+    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
+    InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
+    PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi,
+    QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
+    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
+    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -138,7 +140,10 @@ impl Server {
         // A registered node has all users that existed when it registered. Before that, its metadata may contain no
         // users, like that of a cluster without authentication.
         let state = self.session.member()?.metadata.state();
-        let records = append_of(request).map_or(0, |(append, _)| append.batch.len());
+        let records = match request {
+            QuorateApiRequest::ProduceIf { request } => request.request.batch.len(),
+            request => append_of(request).map_or(0, |(append, _)| append.batch.len()),
+        };
         self.session.account.charge_request(&state, records);
         let allowed = permissions::check(request, |requirement| self.session.access.check(&state, requirement));
         allowed.map_err(|error| error.for_version(self.version))
@@ -292,6 +297,21 @@ impl QuorateApi for Server {
 
     async fn produce(self, _: Context, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
         self.check(request, None)?.append().await?.finish().await
+    }
+
+    async fn produce_if(self, context: Context, request: ConditionalProduce) -> Result<ProduceResponse, ApiError> {
+        let checked = self.check(request.request, None)?;
+        // Boxed, to keep the future of all other requests small.
+        Ok(Box::pin(checked.append_if(self.session.member()?, request.last_offset, work_until(context.deadline)))
+            .await?)
+    }
+
+    async fn read_key(self, context: Context, request: KeyRequest) -> Result<KeyResponse, ApiError> {
+        Box::pin(key_reads::read(&self.session, request, work_until(context.deadline))).await
+    }
+
+    async fn key_index(self, context: Context, partition: PartitionId) -> Result<KeyIndexInfo, ApiError> {
+        key_reads::index_info(&self.session, partition, work_until(context.deadline)).await
     }
 
     async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {

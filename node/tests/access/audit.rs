@@ -193,3 +193,27 @@ async fn a_trim_and_a_compaction_are_audited_although_their_client_cancels_them(
     let events = [("topic.compact", "done"), ("topic.compact", "unknown"), ("topic.trim", "unknown")];
     audit.wait_for(&events.map(|(action, outcome)| ["anonymous", action, "topic:orders", outcome])).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_administrator_lifts_a_protection_and_both_steps_are_audited() {
+    let closed = Closed::start(1).await;
+    let (bob, orders) = (closed.client("bob", &["manage shop/*"]).await, TopicName::parse("shop/orders").unwrap());
+    bob.create_topic(&orders, TopicConfig { replication_factor: 1, ..TopicConfig::default() }).await.unwrap();
+    let set = |value| TopicAlteration::default().option("protected", value);
+    bob.alter_topic(&orders, &set("true")).await.unwrap();
+    let reset = TopicAlteration::default().options(&quorate::TopicOptionChanges::new().reset("protected"));
+    for lift in [set("false"), set(" FALSE"), reset] {
+        assert_eq!(bob.alter_topic(&orders, &lift).await.unwrap_err().code(), Some(ErrorCode::NotAuthorized));
+    }
+    let reset_all = TopicAlteration::default().options(&quorate::TopicOptionChanges::new().reset_others());
+    drop(bob.alter_topic(&orders, &reset_all).await);
+    assert!(bob.delete_topic(&orders).await.unwrap_err().to_string().contains("is protected"));
+    closed.admin.alter_topic(&orders, &set("false")).await.unwrap();
+    bob.delete_topic(&orders).await.unwrap();
+    let mut audit = Audit::open(&closed.admin).await;
+    for (user, detail) in [("bob", "protected=true"), ("anna", "protected=false")] {
+        let wanted = [user, "topic.alter", "topic:shop/orders", "done"];
+        audit.wait_for(&[wanted]).await;
+        assert!(audit.find(wanted).any(|record| text(record, "detail").contains(detail)), "{:?}", audit.records);
+    }
+}

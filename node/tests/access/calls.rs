@@ -11,12 +11,12 @@ use quorate_cluster_config::{
 };
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CompactionRequest, CompactionTicket,
-    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureRequest, FetchAnyRequest,
-    FetchRequest, GroupRequest, Heartbeat, InTransaction, MemberId, MemberSettings, OffsetQuery, OffsetsRequest,
-    PartitionCountRequest, ProduceRequest, ProducerEpoch, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, SecurityRequest, ServeFrom, TimestampRequest, TopicOptionsRequest, TopicSelector,
-    TopicsPageRequest, TopicsRequest, TransactionOffsets, TransactionOperation, TransactionRequest, TrimRequest,
-    coordinator_of, transaction_coordinator_of,
+    ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureRequest,
+    FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat, InTransaction, KeyRequest, MemberId, MemberSettings,
+    OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest, ProducerEpoch, QuorateApiRequest as Call,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom, TimestampRequest,
+    TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TransactionOffsets, TransactionOperation,
+    TransactionRequest, TrimRequest, coordinator_of, transaction_coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -123,6 +123,14 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
     let create = CreateTopicRequest { name: name(), config: TopicConfig::default() };
     let release = ReleaseRequest { topic, partition, producer: ProducerId(1), producer_epoch: 0, next_sequence: 0 };
     let compaction = CompactionRequest { topic, partition };
+    let key = KeyRequest {
+        partition: PartitionId { topic, index: partition },
+        key: "a".into(),
+        from: 0,
+        only_last: false,
+        max_bytes: 1,
+        max_wait: WAIT,
+    };
     let erasure = ErasureRequest { topic, partition, ticket: CompactionTicket { index: 1, end_offset: 0 } };
     vec![
         sample(Call::Offsets { request: OffsetsRequest { topic, partition, query: OffsetQuery::Last } }, MONITOR, &[]),
@@ -137,6 +145,13 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::CompactionInfo { request: compaction }, MONITOR, &[]),
         sample(Call::Compact { request: compaction }, MANAGE, WRITE),
         sample(Call::Erasure { request: erasure }, MANAGE, WRITE),
+        sample(Call::ReadKey { request: key }, READ, MONITOR),
+        sample(Call::KeyIndex { partition: PartitionId { topic, index: partition } }, MONITOR, &[]),
+        sample(
+            Call::ProduceIf { request: ConditionalProduce { request: produce.clone(), last_offset: None } },
+            WRITE,
+            READ,
+        ),
         sample(Call::Produce { request: produce }, WRITE, READ),
         sample(Call::ReleaseProducer { request: release }, WRITE, READ),
         sample(Call::Trim { request: TrimRequest { topic, partition, before: 0 } }, MANAGE, WRITE),

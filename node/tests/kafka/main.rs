@@ -12,6 +12,7 @@ mod connections;
 mod consuming;
 mod group_input;
 mod groups;
+mod key_streams;
 mod listeners;
 mod logins;
 mod lookups;

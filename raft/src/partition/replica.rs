@@ -15,6 +15,7 @@ use super::{
     compaction::CleanerState,
     erasure::RebuiltCheckpoint,
     expiry::Departures,
+    key_index::{KeyIndex, KeyIndexes, Turns},
     retain::{FirstTimes, SegmentSpans},
     transactions::{Enlisted, Enlistments},
 };
@@ -59,6 +60,13 @@ pub enum AppendKind {
         /// Proof that all nodes can read such batches.
         supported: KeyedBatches,
     },
+    /// A batch with an idempotency key, for which [`PartitionReplica::check_key`] has found that its condition holds.
+    Conditional {
+        /// The term of that check.
+        term: u64,
+        /// Proof that all nodes can read such batches.
+        supported: KeyedBatches,
+    },
     /// A batch from a Kafka client. A new producer may start with any sequence, so the caller must not append a batch after it has
     /// rejected an earlier one of the same producer: they would be reordered.
     Kafka {
@@ -81,7 +89,7 @@ impl AppendKind {
     pub(super) fn frame_kind(self) -> FrameKind {
         match self {
             Self::Native { .. } => FrameKind::Batch,
-            Self::Keyed { .. } => FrameKind::KeyedBatch,
+            Self::Keyed { .. } | Self::Conditional { .. } => FrameKind::KeyedBatch,
             Self::Kafka { .. } => FrameKind::KafkaBatch,
             Self::Transactional { is_from_kafka: false, .. } => FrameKind::TransactionalBatch,
             Self::Transactional { is_from_kafka: true, .. } => FrameKind::KafkaTransactionalBatch,
@@ -168,6 +176,10 @@ pub struct PartitionReplica {
     pub(super) cleaner: Mutex<CleanerState>,
     pub(super) rebuilt_checkpoint: RebuiltCheckpoint,
     pub(super) enlistments: Mutex<Enlistments>,
+    pub(super) key_indexes: Arc<KeyIndexes>,
+    /// Present once it was needed.
+    pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
+    pub(super) turns: Arc<Turns>,
 }
 
 impl PartitionReplica {
@@ -196,7 +208,7 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments) = Default::default();
+        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments, key_index, turns) = Default::default();
         Ok(Self {
             raft,
             machine,
@@ -209,6 +221,9 @@ impl PartitionReplica {
             cleaner,
             rebuilt_checkpoint,
             enlistments,
+            key_indexes: environment.key_indexes.clone(),
+            key_index,
+            turns,
         })
     }
 
@@ -252,6 +267,9 @@ impl PartitionReplica {
             AppendKind::Native { expected_end_offset } | AppendKind::Keyed { expected_end_offset, .. } => {
                 (expected_end_offset, None)
             }
+            #[cfg(feature = "planted-bugs")]
+            AppendKind::Conditional { .. } if PlantedBug::ConditionNotBoundToTerm.is_planted() => (None, None),
+            AppendKind::Conditional { term, .. } => (None, Some(term)),
             AppendKind::Kafka { term, .. } => (None, term),
             AppendKind::Transactional { enlisted, .. } => (Some(enlisted.number), Some(enlisted.term)),
         };

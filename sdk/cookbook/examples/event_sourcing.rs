@@ -1,23 +1,36 @@
-//! Two tellers update the same accounts concurrently without overdrawing any of them.
+//! Two tellers withdraw from one account at the same time without overdrawing it, and a projection adds up all accounts.
 
-use quorate::TopicName;
-use quorate_cookbook::{Error, create_topic, event_sourcing::Accounts, setup};
+use std::time::Duration;
+
+use quorate_cookbook::{
+    Error,
+    event_sourcing::{Accounts, Command, Projection},
+    setup, unix_time_ms,
+};
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let setup = setup().await?;
-    let topic = TopicName::parse("account-events")?;
-    create_topic(&setup.client, &topic, 1).await?;
-    let mut teller = Accounts::open(&setup.client, &topic, 0).await?;
-    teller.deposit("alice", 10_000).await?;
-    println!("alice has {} cents", teller.balance("alice"));
+    let accounts = Accounts::open(&setup.client, "account").await?;
+    accounts.execute("bob", Command::Deposit(500)).await?;
+    println!("alice has {} cents", accounts.execute("alice", Command::Deposit(10_000)).await?.cents);
 
-    let mut other = Accounts::open(&setup.client, &topic, 0).await?;
-    let (one, two) = tokio::join!(teller.withdraw("alice", 6_000), other.withdraw("alice", 6_000));
-    println!("one teller: {}", one.map_or_else(|why| why.to_string(), |()| "paid".to_owned()));
-    println!("the other:  {}", two.map_or_else(|why| why.to_string(), |()| "paid".to_owned()));
+    let withdraw = async || accounts.execute("alice", Command::Withdraw(6_000)).await;
+    let (one, two) = tokio::join!(withdraw(), withdraw());
+    println!("one teller: {}", one.map_or_else(|why| why.to_string(), |_| "paid".to_owned()));
+    println!("the other:  {}", two.map_or_else(|why| why.to_string(), |_| "paid".to_owned()));
+    let (alice, bob) = (accounts.load("alice").await?.0.account, accounts.load("bob").await?.0.account);
+    println!("alice has {} cents, by replay", alice.cents);
 
-    let replayed = Accounts::open(&setup.client, &topic, 0).await?;
-    println!("alice has {} cents, by replay", replayed.balance("alice"));
+    // This database is new in each run, so its group must be new, too.
+    let (group, database) = (format!("balances-{}", unix_time_ms()), rusqlite::Connection::open_in_memory()?);
+    let mut projection = Projection::start(&accounts, &group, database).await?;
+    let catch_up = async {
+        while projection.total()? != alice.cents + bob.cents {
+            projection.step(Duration::from_secs(1)).await?;
+        }
+        projection.total()
+    };
+    println!("the bank holds {} cents", tokio::time::timeout(Duration::from_secs(60), catch_up).await??);
     Ok(())
 }

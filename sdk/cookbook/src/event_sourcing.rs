@@ -1,177 +1,133 @@
-//! Event sourcing: account balances derived from a log of events.
+//! Event sourcing: each account is the stream of one key.
 //!
-//! A writer reads all events in the partition and makes a decision. It appends the resulting event only if the
-//! partition's end offset has not changed since. If two writers race, one succeeds; the other reads the new event and
-//! decides again. No lock or database is needed, and the history explains every balance.
+//! A command loads the account, decides, and appends its events only if the account has not changed since. If two
+//! commands race, one succeeds, and the other decides again. Commands for other accounts never conflict. Snapshots in a
+//! compacted topic keep loads short, and a [`Projection`] answers questions about all accounts.
 
-use std::{
-    collections::BTreeMap,
-    hash::{BuildHasher, RandomState},
-    time::Duration,
-};
+mod account;
+mod projection;
 
-use quorate::{Client, Consumer, ErrorCode, PartitionIndex, Position, Producer, Record, TopicName};
+use quorate::{Client, ErrorCode, Record, TopicConfig, TopicName, TopicOptionChanges};
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, unix_time_ms};
+pub use account::{Account, Command, Event, Rejected};
+pub use projection::Projection;
 
-/// The timeout for reading the remaining events.
-const READ_WAIT: Duration = Duration::from_secs(10);
-/// The maximum number of attempts when other writers conflict.
-const TRIES_MAX: usize = 100;
+/// The number of events after which a new snapshot is written.
+pub const SNAPSHOT_INTERVAL: usize = 20;
+/// The maximum number of decisions for one command, and of attempts to append one decision.
+const ATTEMPTS_MAX: usize = 100;
 
-/// An account event.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "event", rename_all = "snake_case")]
-pub enum Event {
-    /// A deposit.
-    Deposited {
-        /// The credited account.
-        account: String,
-        /// The amount in cents.
-        cents: u64,
-    },
-    /// A withdrawal.
-    Withdrawn {
-        /// The debited account.
-        account: String,
-        /// The amount in cents.
-        cents: u64,
-    },
-}
-
-/// An event as it is stored. If the response to an append was lost, the id shows whether the event is in the log.
-#[derive(Debug, Serialize, Deserialize)]
-struct Entry {
-    id: String,
-    #[serde(flatten)]
-    event: Event,
-}
-
-/// The reason a deposit or withdrawal failed.
+/// The reason why a command failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
-    /// The account has insufficient funds.
-    #[error("account {account} has only {cents} cents")]
-    Overdrawn {
-        /// The account.
-        account: String,
-        /// The balance in cents.
-        cents: u64,
-    },
+pub enum Failed {
+    /// The account does not allow the command.
+    #[error(transparent)]
+    Rejected(#[from] Rejected),
     /// Every attempt conflicted with another writer.
-    #[error("gave up after {TRIES_MAX} attempts: each one conflicted with another writer")]
+    #[error("gave up after {ATTEMPTS_MAX} attempts: each one conflicted with another writer")]
     Busy,
-    /// The log could not be read or written.
+    /// The log could not be read or written. The command may have taken effect.
     #[error(transparent)]
     Log(#[from] Error),
 }
 
-/// The accounts of one partition, as of the last event read.
-#[derive(Debug)]
+/// An account at a version. This is also the value of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versioned {
+    /// The state.
+    pub account: Account,
+    /// The offset of the last event in the state, if there is one.
+    pub version: Option<u64>,
+}
+
+/// The store of all accounts. It has no state of its own, so any number of processes can use it.
+#[derive(Clone, Debug)]
 pub struct Accounts {
-    consumer: Consumer,
-    producer: Producer,
-    partition: PartitionIndex,
-    balances: BTreeMap<String, u64>,
-    /// The id of the event that is being appended, until the event is read back.
-    awaited: Option<String>,
+    client: Client,
+    events: TopicName,
+    snapshots: TopicName,
 }
 
 impl Accounts {
-    /// Rebuilds the accounts from their events.
+    /// Opens the store, and creates the topics `NAME-events` and `NAME-snapshots` if they do not exist.
     ///
     /// # Errors
-    /// Fails if the events cannot be read.
-    pub async fn open(client: &Client, topic: &TopicName, partition: PartitionIndex) -> Result<Self, Error> {
-        let consumer = client.consumer(topic).partitions(vec![partition]).from(Position::First).build().await?;
-        let producer = client.producer(topic).build().await?;
-        let mut accounts = Self { consumer, producer, partition, balances: BTreeMap::new(), awaited: None };
-        accounts.catch_up().await?;
-        Ok(accounts)
+    /// Fails if a topic cannot be created.
+    pub async fn open(client: &Client, name: &str) -> Result<Self, Error> {
+        let create = async |suffix: &str, options: TopicOptionChanges| {
+            let topic = TopicName::parse(&format!("{name}-{suffix}"))?;
+            let config = TopicConfig { partitions: 4, ..TopicConfig::default() };
+            match client.create_topic_with_options(&topic, config, options.index_keys()).await {
+                Err(error) if error.code() != Some(ErrorCode::TopicExists) => Err(Error::from(error)),
+                _ => Ok(topic),
+            }
+        };
+        let events = create("events", TopicOptionChanges::new().protected()).await?;
+        let snapshots = create("snapshots", TopicOptionChanges::new().compacted()).await?;
+        Ok(Self { client: client.clone(), events, snapshots })
     }
 
-    /// Returns an account's balance in cents.
-    #[must_use]
-    pub fn balance(&self, account: &str) -> u64 {
-        self.balances.get(account).copied().unwrap_or(0)
-    }
-
-    /// Withdraws money if the balance is sufficient.
+    /// Returns the current state of an account, and the number of events that were read after its snapshot.
     ///
     /// # Errors
-    /// See [`Refused`].
-    pub async fn withdraw(&mut self, account: &str, cents: u64) -> Result<(), Refused> {
-        self.decide(|accounts| match accounts.balance(account) {
-            has if has < cents => Err(Refused::Overdrawn { account: account.to_owned(), cents: has }),
-            _ => Ok(Event::Withdrawn { account: account.to_owned(), cents }),
-        })
-        .await
+    /// Fails if the events cannot be read, or one of them is invalid.
+    pub async fn load(&self, id: &str) -> Result<(Versioned, usize), Error> {
+        let snapshot = self.client.key(&self.snapshots, id.to_owned()).get().await?;
+        // A snapshot is only a cache. One in an older format is ignored.
+        let mut state: Versioned = snapshot.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default();
+        let from = state.version.map_or(0, |version| version + 1);
+        let history = self.client.key(&self.events, id.to_owned()).read_from(from).await?;
+        for consumed in &history.records {
+            state.account.apply(&Event::of(consumed)?);
+            state.version = Some(consumed.offset);
+        }
+        Ok((state, history.records.len()))
     }
 
-    /// Deposits money.
+    /// Executes a command, and returns the new state of the account.
     ///
     /// # Errors
-    /// See [`Refused`].
-    pub async fn deposit(&mut self, account: &str, cents: u64) -> Result<(), Refused> {
-        self.decide(|_| Ok(Event::Deposited { account: account.to_owned(), cents })).await
+    /// See [`Failed`].
+    pub async fn execute(&self, id: &str, command: Command) -> Result<Account, Failed> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (mut state, replayed) = self.load(id).await?;
+            let events = state.account.decide(command)?;
+            let Some(version) = self.append(id, state.version, &events).await? else { continue };
+            events.iter().for_each(|event| state.account.apply(event));
+            state.version = Some(version);
+            if replayed + events.len() >= SNAPSHOT_INTERVAL {
+                // The command has succeeded. A later one writes the snapshot if this fails.
+                drop(self.write_snapshot(id, &state).await);
+            }
+            return Ok(state.account);
+        }
+        Err(Failed::Busy)
     }
 
-    /// Reads all events, decides, and appends the new event if no other event came in between.
-    async fn decide(&mut self, decide: impl Fn(&Self) -> Result<Event, Refused>) -> Result<(), Refused> {
-        let id = format!("{}-{:016x}", unix_time_ms(), RandomState::new().hash_one(self.partition));
-        self.awaited = Some(id.clone());
-        for _ in 0..TRIES_MAX {
-            let end = self.catch_up().await?;
-            // An earlier attempt, whose response was lost, has appended the event.
-            if self.awaited.is_none() {
-                return Ok(());
-            }
-            let event = decide(self)?;
-            let value = serde_json::to_vec(&Entry { id: id.clone(), event }).map_err(Error::from)?;
-            let record = Record::new(value, unix_time_ms());
-            match self.producer.send_batch_at(self.partition, end, &[record]).await {
-                // Reads the event back. If that fails, the next decision reads it.
-                Ok(_) => {
-                    drop(self.catch_up().await);
-                    return Ok(());
-                }
-                Err(error) if error.code() == Some(ErrorCode::EndOffsetMismatch) => {}
-                Err(error) => return Err(Refused::Log(error.into())),
+    /// Appends events if the account is still at `version`. Returns its new version, or `None` after a conflict.
+    async fn append(&self, id: &str, version: Option<u64>, events: &[Event]) -> Result<Option<u64>, Error> {
+        let record = |event| Ok(Record::new(serde_json::to_vec(event)?, unix_time_ms()));
+        let records = events.iter().map(record).collect::<Result<Vec<_>, Error>>()?;
+        // The SDK retries until its timeout. With this key, so can we: an attempt that has succeeded is no conflict.
+        let idempotency_key: [u8; 16] = rand::random();
+        let mut attempts = 0;
+        loop {
+            let append = self.client.key(&self.events, id.to_owned()).append(records.clone());
+            match append.if_last(version).idempotency_key(idempotency_key).await {
+                Ok(appended) => return Ok(Some(appended.first_offset + appended.count - 1)),
+                Err(error) if error.code() == Some(ErrorCode::EndOffsetMismatch) => return Ok(None),
+                Err(error) if error.is_retryable() && attempts < ATTEMPTS_MAX => attempts += 1,
+                Err(error) => return Err(error.into()),
             }
         }
-        Err(Refused::Busy)
     }
 
-    /// Reads events up to the end, which it returns.
-    async fn catch_up(&mut self) -> Result<u64, Error> {
-        let ends = self.consumer.end_offsets().await?;
-        let end = ends.get(&self.partition).copied().unwrap_or(0);
-        while self.consumer.position(self.partition).is_some_and(|position| position < end) {
-            for record in self.consumer.poll(READ_WAIT).await? {
-                match serde_json::from_slice(&record.record.value.unwrap_or_default()) {
-                    Ok(entry) => self.apply(entry),
-                    Err(error) => {
-                        // Go back, so that no record is skipped.
-                        self.consumer.seek(self.partition, Position::Offset(record.offset)).await?;
-                        return Err(
-                            format!("the record at offset {} is not a valid event: {error}", record.offset).into()
-                        );
-                    }
-                }
-            }
-        }
-        Ok(self.consumer.position(self.partition).unwrap_or(end))
-    }
-
-    fn apply(&mut self, entry: Entry) {
-        self.awaited.take_if(|awaited| *awaited == entry.id);
-        match entry.event {
-            Event::Deposited { account, cents } => *self.balances.entry(account).or_default() += cents,
-            Event::Withdrawn { account, cents } => {
-                let balance = self.balances.entry(account).or_default();
-                *balance = balance.saturating_sub(cents);
-            }
-        }
+    /// An older snapshot may overwrite a newer one. That only makes the next load longer.
+    async fn write_snapshot(&self, id: &str, state: &Versioned) -> Result<(), Error> {
+        let record = Record::new(serde_json::to_vec(state)?, unix_time_ms());
+        self.client.key(&self.snapshots, id.to_owned()).append([record]).await?;
+        Ok(())
     }
 }

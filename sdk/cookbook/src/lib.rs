@@ -2,7 +2,7 @@
 //!
 //! | task | module | command |
 //! |---|---|---|
-//! | event sourcing: an aggregate rebuilt by replay, with optimistic concurrency | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
+//! | event sourcing: aggregates with optimistic concurrency, snapshots and a projection | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
 //! | audit trail: append-only, with a tamper-evident hash chain | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | a pipeline between topics with a dead-letter topic, exactly once in transactions | [`invoicing`] | `… --example invoicing` |
@@ -38,6 +38,11 @@ pub struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/sdk.md")]
 pub struct SdkPage;
+
+/// Compiles the code examples in `docs/event-sourcing.md`.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/event-sourcing.md")]
+pub struct EventSourcingPage;
 
 /// Runs the code examples in the SDK tour, each with its own cluster, which the SDK crate cannot start.
 #[cfg(doctest)]

@@ -22,8 +22,8 @@ fn printed(name: &str) -> String {
 fn event_sourcing_pays_once() {
     let printed = printed("event_sourcing");
     assert_eq!(printed.matches(": paid").count() + printed.matches(":  paid").count(), 1, "{printed}");
-    assert!(printed.contains("account alice has only 4000 cents"), "{printed}");
-    assert!(printed.ends_with("alice has 4000 cents, by replay\n"), "{printed}");
+    assert!(printed.contains("the account has only 4000 cents"), "{printed}");
+    assert!(printed.ends_with("alice has 4000 cents, by replay\nthe bank holds 4500 cents\n"), "{printed}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use quorate_cookbook::{
     audit_trail::{self, Known, Verified},
     bridge::{Bridge, SOURCE_OFFSET},
     create_topic,
-    event_sourcing::{Accounts, Refused},
+    event_sourcing::{Accounts, Command, Failed, Rejected, SNAPSHOT_INTERVAL},
     fan_out,
     feature_flags::Flags,
     invoicing::{Invoicing, SOURCE, Topics},
@@ -41,24 +41,22 @@ async fn kill_leader(cluster: &mut Cluster, client: &Client, of: &TopicName) {
 async fn accounts_are_never_overdrawn_whoever_decides_at_the_same_time() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let client = cluster.client().await.unwrap();
-    let events = topic("account-events");
-    create_topic(&client, &events, 1).await.unwrap();
-    Accounts::open(&client, &events, 0).await.unwrap().deposit("alice", 500).await.unwrap();
+    let accounts = Accounts::open(&client, "account").await.unwrap();
+    for _ in 0..25 {
+        accounts.execute("alice", Command::Deposit(20)).await.unwrap();
+    }
     // Eight tellers want 100 each, and a node dies meanwhile.
-    let teller = || {
-        let (client, events) = (client.clone(), events.clone());
-        tokio::spawn(async move {
-            let mut accounts = Accounts::open(&client, &events, 0).await.unwrap();
-            accounts.withdraw("alice", 100).await
-        })
-    };
-    let tellers: Vec<_> = (0..8).map(|_| teller()).collect();
-    kill_leader(&mut cluster, &client, &events).await;
+    let teller =
+        |accounts: Accounts| tokio::spawn(async move { accounts.execute("alice", Command::Withdraw(100)).await });
+    let tellers: Vec<_> = (0..8).map(|_| teller(accounts.clone())).collect();
+    let partitions = client.topic(&topic("account-events")).await.unwrap().partitions;
+    let NodeId(leader) = partitions[quorate::partition_of_key(b"alice", 4) as usize].leader.unwrap();
+    cluster.kill(u16::try_from(leader).unwrap()).unwrap();
     let outcomes: Vec<_> = join_all(tellers).await.into_iter().map(Result::unwrap).collect();
-    let paid = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
-    assert_eq!(paid, 5, "{outcomes:?}");
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(()) | Err(Refused::Overdrawn { cents: 0, .. }))));
-    assert_eq!(Accounts::open(&client, &events, 0).await.unwrap().balance("alice"), 0);
+    assert_eq!(outcomes.iter().filter(|outcome| outcome.is_ok()).count(), 5, "{outcomes:?}");
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(_) | Err(Failed::Rejected(Rejected { cents: 0 })))));
+    let (state, replayed) = accounts.load("alice").await.unwrap();
+    assert_eq!((state.account.cents, state.version, replayed), (0, Some(30), 31 - SNAPSHOT_INTERVAL));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,6 +16,7 @@ mod fetch;
 mod handshake;
 mod health;
 mod idempotency;
+mod key_streams;
 mod login;
 mod membership;
 mod moves;
@@ -58,6 +59,7 @@ pub use handshake::{
 };
 pub use health::Problem;
 pub use idempotency::{is_key, stamp_of_key};
+pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRequest, KeyResponse};
 pub use login::{LOGIN_HASH, connect_client_as, receive_login_message, send_login_message};
 pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};
 pub use moves::{LeavingInfo, MoveInfo, MoveState, TasksResponse};

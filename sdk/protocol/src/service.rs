@@ -10,14 +10,14 @@ use tarpc::context::Context;
 
 use crate::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, CoordinatorRequest,
-    CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode, FetchAnyRequest,
-    FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, OffsetsRequest, OffsetsResponse,
-    OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse,
-    TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest,
-    TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest,
-    TrimResponse, WithOptions,
+    ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, ConditionalProduce,
+    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode,
+    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, KeyIndexInfo,
+    KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest,
+    PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest,
+    TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -81,6 +81,10 @@ fn no_compaction() -> ApiError {
 
 fn no_transactions() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support transactions")
+}
+
+fn no_key_streams() -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, "the node does not support key indexes")
 }
 
 /// An implementation of [`QuorateApi`] as tarpc serves it.
@@ -264,6 +268,22 @@ service! {
         fn pending_offsets(_api, _context, request: PendingOffsetsRequest) -> Vec<PartitionId> {
             drop(request);
             Ok(Vec::new())
+        }
+        /// Since version 15: the records of one key.
+        fn read_key(_api, _context, request: KeyRequest) -> KeyResponse {
+            drop(request);
+            Err(no_key_streams())
+        }
+        /// Since version 15: like `produce`, with a condition on the key. It is not ordered with other appends of the
+        /// connection. A conflict is `EndOffsetMismatch`, and means that no attempt has appended the batch.
+        fn produce_if(_api, _context, request: ConditionalProduce) -> ProduceResponse {
+            drop(request);
+            Err(no_key_streams())
+        }
+        /// Since version 15: the state of a partition's key index, as its leader sees it.
+        fn key_index(_api, _context, partition: PartitionId) -> KeyIndexInfo {
+            let PartitionId { .. } = partition;
+            Err(no_key_streams())
         }
     }
 }

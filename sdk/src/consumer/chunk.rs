@@ -16,7 +16,7 @@ const DECODED_BYTES_MAX: usize = 128 << 20;
 
 /// Whole batches of one partition, with all records that exist from `offset` to `next_offset`.
 #[derive(Debug)]
-pub(super) struct Chunk {
+pub(crate) struct Chunk {
     place: Box<Place>,
     /// The first offset wanted. The first batch may begin before it.
     offset: u64,
@@ -31,17 +31,17 @@ pub(super) struct Chunk {
 
 /// The first records of a chunk.
 #[derive(Debug)]
-pub(super) struct Decoded {
-    pub(super) records: Vec<ConsumedRecord>,
+pub(crate) struct Decoded {
+    pub(crate) records: Vec<ConsumedRecord>,
     /// The offset of the next read.
-    pub(super) next_offset: u64,
+    pub(crate) next_offset: u64,
     /// The reason why decoding stopped before the end of the chunk, if it did.
-    pub(super) stop: Option<Stop>,
+    pub(crate) stop: Option<Stop>,
 }
 
 /// A reason to stop decoding a chunk.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// The records have reached their memory limit.
     Full,
     /// The next batch was damaged in transit.
@@ -53,7 +53,7 @@ pub(super) enum Stop {
 impl Chunk {
     /// Checks that the batches continue at `offset`, and have gaps only in the range that the node reports as
     /// `compacted`. Their CRCs are checked when they are handed out.
-    pub(super) fn check(
+    pub(crate) fn check(
         place: Box<Place>,
         offset: u64,
         batches: Bytes,
@@ -87,33 +87,33 @@ impl Chunk {
     }
 
     /// A chunk without batches: reading continues at another offset.
-    pub(super) fn moved(place: Box<Place>, offset: u64) -> Self {
+    pub(crate) fn moved(place: Box<Place>, offset: u64) -> Self {
         Self { place, offset, batches: Bytes::new(), next_offset: offset, epochs: None, compacted: None }
     }
 
-    pub(super) fn epochs(&self) -> Option<(i32, i32)> {
+    pub(crate) fn epochs(&self) -> Option<(i32, i32)> {
         self.epochs
     }
 
-    pub(super) fn compacted(&self) -> Option<CompactedRange> {
+    pub(crate) fn compacted(&self) -> Option<CompactedRange> {
         self.compacted
     }
 
     /// Returns true if the chunk covers no offsets. A chunk that covers only a gap is not empty.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.next_offset == self.offset
     }
 
-    pub(super) fn has_batches(&self) -> bool {
+    pub(crate) fn has_batches(&self) -> bool {
         !self.batches.is_empty()
     }
 
-    pub(super) fn next_offset(&self) -> u64 {
+    pub(crate) fn next_offset(&self) -> u64 {
         self.next_offset
     }
 
     /// The batches as they are, their CRCs checked.
-    pub(super) fn verified(self) -> Result<(Bytes, u64), Error> {
+    pub(crate) fn verified(self) -> Result<(Bytes, u64), Error> {
         let mut offset = self.offset;
         for batch in split_batches(self.batches.clone()) {
             let header = batch
@@ -125,7 +125,7 @@ impl Chunk {
     }
 
     /// The records from the wanted offset on.
-    pub(super) fn decode(self, id: PartitionId, topic: &Arc<TopicName>) -> Decoded {
+    pub(crate) fn decode(self, id: PartitionId, topic: &Arc<TopicName>) -> Decoded {
         let mut reader = RecordReader::new(self.batches, self.offset, DecodeLimits::of_readers());
         let (mut records, mut next_offset, mut bytes) = (Vec::new(), self.offset, 0);
         let stop = loop {

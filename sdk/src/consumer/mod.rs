@@ -17,6 +17,7 @@ mod unreadable;
 
 pub use builder::ConsumerBuilder;
 pub(crate) use builder::{FetchSettings, OFFSETS_IN_FLIGHT_MAX};
+pub(crate) use chunk::{Chunk, Stop};
 pub(crate) use engine::{AbortOnDrop, Engine, Start};
 pub(crate) use handle::not_read;
 pub use handle::{ConsumedRecord, Consumer, RawBatches};

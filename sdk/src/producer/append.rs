@@ -10,7 +10,9 @@ use quorate_cluster_config::{
     PartitionId, PartitionIndex, TopicName, TopicOptions,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
-use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, TopicInfo, stamp_of_key};
+use quorate_protocol::{
+    ApiError, ConditionalProduce, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, TopicInfo, stamp_of_key,
+};
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 
 use super::{
@@ -25,6 +27,7 @@ use crate::{
     client::Client,
     connection::NodeApi,
     error::Error,
+    key_stream::if_supported,
     place::Place,
     routing::{Call, attempt_timeout},
 };
@@ -43,6 +46,10 @@ pub struct Append {
     partition: Option<PartitionIndex>,
     expected_end_offset: Option<u64>,
     idempotency_key: Option<Vec<u8>>,
+    /// The key that all records must have.
+    key: Option<Bytes>,
+    /// The expected offset of the key's last record, if the append has a condition on its key.
+    expected_last_offset: Option<Option<u64>>,
 }
 
 /// The result of a successful append. The records are durable on a majority of replicas.
@@ -62,12 +69,26 @@ pub struct Appended {
 impl Append {
     pub(crate) fn new(client: Client, topic: TopicName) -> Self {
         let (records, partition, expected_end_offset, idempotency_key) = (Vec::new(), None, None, None);
-        Self { client, topic, records, partition, expected_end_offset, idempotency_key }
+        Self {
+            client,
+            topic,
+            records,
+            partition,
+            expected_end_offset,
+            idempotency_key,
+            key: None,
+            expected_last_offset: None,
+        }
+    }
+
+    pub(crate) fn of_key(self, key: Bytes) -> Self {
+        Self { key: Some(key), ..self }
     }
 
     /// Adds records after any that were added before.
     pub fn records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
-        self.records.extend(records);
+        self.records
+            .extend(records.into_iter().map(|record| Record { key: record.key.or(self.key.clone()), ..record }));
         self
     }
 
@@ -87,6 +108,21 @@ impl Append {
     pub fn expect_end(mut self, offset: u64) -> Self {
         self.expected_end_offset = Some(offset);
         self
+    }
+
+    /// Makes the append conditional: it succeeds only if the last record of its key is at `offset`, or, for `None`, if the
+    /// key has no retained record. All records must have the same key, and the topic needs `index.keys`.
+    ///
+    /// If several writers expect the same offset, only one succeeds. The others fail with
+    /// [`ErrorCode::EndOffsetMismatch`], and have appended nothing. A retry after a lost response is never such a conflict.
+    pub fn if_last(mut self, offset: impl Into<Option<u64>>) -> Self {
+        self.expected_last_offset = Some(offset.into());
+        self
+    }
+
+    /// The same as [`if_last(None)`](Self::if_last): the key must have no retained record.
+    pub fn if_new(self) -> Self {
+        self.if_last(None)
     }
 
     /// Sets an idempotency key, so that the records are appended only once, even if the append is retried by another
@@ -142,7 +178,10 @@ impl IntoFuture for Append {
 }
 
 impl Append {
-    async fn run(self) -> Result<Appended, Error> {
+    async fn run(mut self) -> Result<Appended, Error> {
+        if self.expected_last_offset.is_some() {
+            self.idempotency_key.get_or_insert_with(|| rand::random::<[u8; 16]>().into());
+        }
         let deadline = active_clock::now() + self.client.timeout();
         let batch = match self.gather(RECORD_BYTES_MAX) {
             // The topic may allow larger records.
@@ -155,8 +194,23 @@ impl Append {
         if self.idempotency_key.as_ref().is_some_and(Vec::is_empty) {
             return Err(self.invalid("the idempotency key is empty: use a value that uniquely identifies this append"));
         }
-        let topic = self.client.topic(&self.topic).await?;
-        let partition = self.choose_partition(&topic)?;
+        if self.key.is_none() {
+            return self.send_to(&self.client.topic(&self.topic).await?, batch, deadline).await;
+        }
+        // The appends of a key are small, so a lookup for each would halve their rate.
+        let (router, fetch) = (self.client.router(), self.client.topic(&self.topic));
+        let metadata_index = router.topology().metadata_index();
+        let recent = router.recent_topics.get_or_fetch(&self.topic, metadata_index, fetch).await?;
+        match self.send_to(&recent, batch, deadline).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicDeleted) && error.has_no_side_effects() => {
+                self.send_to(&self.client.topic(&self.topic).await?, self.gather(BATCH_BYTES_MAX)?, deadline).await
+            }
+            sent => sent,
+        }
+    }
+
+    async fn send_to(&self, topic: &TopicInfo, batch: BatchBuilder, deadline: Instant) -> Result<Appended, Error> {
+        let partition = self.choose_partition(topic)?;
         let place = PartitionId { topic: topic.id, index: partition };
         let answer = match &self.idempotency_key {
             Some(key) => {
@@ -171,6 +225,7 @@ impl Append {
 
     /// Puts all records into one batch.
     fn gather(&self, record_bytes_max: usize) -> Result<BatchBuilder, Error> {
+        self.check_keys()?;
         let mut batch = BatchBuilder::new(Compression::None);
         for record in &self.records {
             check_headers(record).map_err(|message| self.refused(ErrorCode::TooLarge, message))?;
@@ -197,6 +252,22 @@ impl Append {
             return Err(self.invalid("no records specified: add at least one record"));
         }
         Ok(batch)
+    }
+
+    fn check_keys(&self) -> Result<(), Error> {
+        let is_conditional = self.expected_last_offset.is_some();
+        let key = self.key.as_ref().or_else(|| self.records.first()?.key.as_ref());
+        if (is_conditional || self.key.is_some())
+            && self.records.iter().any(|record| key.is_none() || record.key.as_ref() != key)
+        {
+            return Err(self.invalid(
+                "the append is for one key, but the records have several keys or none: give all the same key",
+            ));
+        }
+        if is_conditional && self.expected_end_offset.is_some() {
+            return Err(self.invalid("the append has a condition on its key and an expected end offset: use only one"));
+        }
+        Ok(())
     }
 
     fn choose_partition(&self, topic: &TopicInfo) -> Result<PartitionIndex, Error> {
@@ -287,6 +358,7 @@ impl Append {
         let described = Place::of_partition(Some(&self.topic), partition);
         let call = Call::new(format!("append to {described}"), left).about(described);
         let (expected_end_offset, timeout) = (self.expected_end_offset, attempt_timeout(left));
+        let expected_last_offset = self.expected_last_offset;
         let needed = if self.idempotency_key.is_some() { KEYS_SINCE } else { 0 };
         let produce = |api: NodeApi, context| {
             let request = ProduceRequest { topic, partition, batch: batch.clone(), expected_end_offset, timeout };
@@ -299,10 +371,19 @@ impl Append {
                     let message = "the process was suspended for so long that a retry could append the records twice";
                     return Ok(Err(ApiError::new(ErrorCode::UnknownProducer, message)));
                 }
-                api.produce(context, request).await
+                match expected_last_offset {
+                    Some(last_offset) => {
+                        if_supported(&api, api.produce_if(context, ConditionalProduce { request, last_offset })).await
+                    }
+                    None => api.produce(context, request).await,
+                }
             }
         };
-        self.client.router().change_at_leader(topic, partition, call, produce).await
+        // The leader reports a conflict only once it knows that no earlier attempt has succeeded.
+        let is_conflict =
+            |error: &Error| expected_last_offset.is_some() && error.code() == Some(ErrorCode::EndOffsetMismatch);
+        let sent = self.client.router().change_at_leader(topic, partition, call, produce).await;
+        sent.map_err(|error| if is_conflict(&error) { error.without_effects() } else { error })
     }
 
     /// The error of an append that is rejected before anything is sent.

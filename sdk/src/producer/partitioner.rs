@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_cluster_config::PartitionIndex;
 use quorate_record::Record;
+pub use quorate_record::partition_of_key;
 
 /// The partition chosen for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +47,6 @@ impl Partitioner {
     }
 }
 
-/// Returns the partition that this crate's producers choose for a key in a topic with `partition_count` partitions. The
-/// formula is that of Kafka's Java client: `toPositive(murmur2(key)) % partition_count`. librdkafka uses it only with
-/// `partitioner=murmur2_random`.
-#[must_use]
-pub fn partition_of_key(key: &[u8], partition_count: u32) -> PartitionIndex {
-    (murmur2(key) & 0x7fff_ffff) % partition_count.max(1)
-}
-
 /// The one partition to which all records with a key belong. `None` if no record has one.
 ///
 /// # Errors
@@ -68,50 +61,9 @@ pub(super) fn partition_of_all(
     partitions.find(|other| *other != first).map_or(Ok(Some(first)), |other| Err([first, other]))
 }
 
-/// MurmurHash2, 32 bits, with the seed of Kafka's `Utils.murmur2`.
-fn murmur2(data: &[u8]) -> u32 {
-    const SEED: u32 = 0x9747_b28c;
-    const M: u32 = 0x5bd1_e995;
-    const R: u32 = 24;
-
-    // Kafka's lengths are 32 bits; keys are far below.
-    let mut hash = SEED ^ data.len() as u32;
-    let (words, tail) = data.as_chunks::<4>();
-    for word in words {
-        let mut k = u32::from_le_bytes(*word).wrapping_mul(M);
-        k ^= k >> R;
-        hash = hash.wrapping_mul(M) ^ k.wrapping_mul(M);
-    }
-    if !tail.is_empty() {
-        for (index, byte) in tail.iter().enumerate() {
-            hash ^= u32::from(*byte) << (8 * index);
-        }
-        hash = hash.wrapping_mul(M);
-    }
-    hash ^= hash >> 13;
-    hash = hash.wrapping_mul(M);
-    hash ^ (hash >> 15)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn hashes_are_those_of_kafka() {
-        // From `UtilsTest.testMurmur2` of Apache Kafka.
-        let cases: [(&[u8], i32); 6] = [
-            (b"21", -973_932_308),
-            (b"foobar", -790_332_482),
-            (b"a-little-bit-long-string", -985_981_536),
-            (b"a-little-bit-longer-string", -1_486_304_829),
-            (b"lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
-            (b"abc", 479_470_107),
-        ];
-        for (key, expected) in cases {
-            assert_eq!(murmur2(key) as i32, expected, "{key:?}");
-        }
-    }
 
     #[test]
     fn a_key_always_goes_to_one_partition_within_the_topic() {

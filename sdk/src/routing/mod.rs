@@ -2,6 +2,7 @@
 
 mod attempts;
 mod parking;
+mod recent_topics;
 mod refresh;
 mod replicas;
 mod router;

@@ -7,12 +7,14 @@ use std::{
 };
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
-use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, TopicId};
+use quorate_cluster_config::{
+    Address, NodeId, PartitionId, PartitionIndex, TopicId, limits::REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX,
+};
 use quorate_protocol::{ApiError, ErrorCode};
 use tarpc::{client::RpcError, context::Context};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 
-use super::{Refreshed, ReplicaChoice, attempts::Attempts};
+use super::{Refreshed, ReplicaChoice, attempts::Attempts, recent_topics::RecentTopics};
 use crate::{
     active_clock,
     connection::{CallFailure, Connection, NodeApi},
@@ -59,6 +61,9 @@ pub(crate) struct Router {
     current: AtomicUsize,
     coordinators: OnceCell<TopicId>,
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
+    /// The permits for key reads that wait on a node. Other requests share the same connections.
+    pub(crate) key_waits: Semaphore,
+    pub(crate) recent_topics: RecentTopics,
     _watched: active_clock::Watched,
 }
 
@@ -71,6 +76,8 @@ impl Router {
             current: AtomicUsize::new(0),
             coordinators: OnceCell::new(),
             refreshed: tokio::sync::Mutex::default(),
+            recent_topics: RecentTopics::default(),
+            key_waits: Semaphore::new(REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX / 4),
             _watched: active_clock::Watched::new(),
         }
     }

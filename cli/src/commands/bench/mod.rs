@@ -8,6 +8,7 @@ mod cpu_time;
 mod disk;
 mod disk_files;
 mod follow;
+mod keys;
 mod latency;
 mod load;
 mod payload;
@@ -38,6 +39,8 @@ pub(crate) enum BenchCommand {
     Latency(latency::LatencyArgs),
     /// Measure end-to-end latency and the CPU cost of an idle consumer
     Follow(follow::FollowArgs),
+    /// Measure conditional appends and reads of single keys
+    Keys(keys::KeysArgs),
     /// Measure raw disk write and sync performance, without a cluster
     Disk(disk::DiskArgs),
 }
@@ -49,6 +52,7 @@ pub(crate) async fn run(context: &Context, command: BenchCommand) -> Result<(), 
         BenchCommand::Consume(args) => consume::run(&context, args).await,
         BenchCommand::Latency(args) => latency::run(&context, args).await,
         BenchCommand::Follow(args) => follow::run(&context, args).await,
+        BenchCommand::Keys(args) => keys::run(&context, args).await,
         // The disk's figures do not depend on the build.
         BenchCommand::Disk(args) => return disk::run(&context, args).await,
     }?;

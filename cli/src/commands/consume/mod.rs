@@ -2,10 +2,13 @@
 
 mod ends;
 mod group;
+mod key;
 mod newest;
 mod range;
 mod writer;
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
@@ -13,6 +16,7 @@ use quorate::{ConsumedRecord, Consumer, Isolation, Name, ServeFrom, TimeKind};
 
 use self::ends::Ends;
 use self::group::GroupRead;
+pub(crate) use self::key::warn_of_scan;
 pub(crate) use self::range::{From, partitions};
 pub(crate) use self::writer::{NULL, RecordWriter};
 use crate::args::TopicArg;
@@ -43,6 +47,9 @@ With --group, the members share the partitions, and each partition is read from 
 applies only to partitions without a committed offset. Printed records are committed after each fetch. Without --count \
 or --follow, consume stops once the group has read all records that existed at startup.
 
+With --key, only the committed records of that key are printed. Without --follow, consume stops after the last one, \
+even if --count is larger. In a topic without --index-keys, the key's whole partition is read.
+
 --format accepts the placeholders of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v value, %d timestamp \
 in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
 format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
@@ -61,6 +68,7 @@ an exact copy, use `json`.
 Examples:
   quorate consume orders
   quorate consume orders --partition 0 --from 42 --count 10
+  quorate consume orders --key order-17 --follow
   quorate consume orders --from -20 --follow
   quorate consume orders --from 2026-01-30 --until 2026-01-31 --by timestamp
   quorate consume orders --from @-1h --any-replica
@@ -75,6 +83,9 @@ pub(crate) struct ConsumeArgs {
     /// Read as a member of this consumer group, and commit the records that were printed
     #[arg(long, value_name = "GROUP", value_parser = Name::parse_group)]
     group: Option<Name>,
+    /// Print only the records with this key
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["partition", "group", "until", "any_replica", "uncommitted", "skip_unreadable"])]
+    key: Option<OsString>,
     /// Start position: first, last, an offset, the last N records or a time
     #[arg(long, value_name = "first|last|OFFSET|-N|TIME", default_value = "first", allow_hyphen_values = true)]
     from: range::From,
@@ -116,6 +127,12 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
     let client = context.connect().await?;
     let topic = &args.topic.topic;
     let info = context.within("fetching the topic", client.topic(topic)).await?;
+    if let Some(key) = args.key {
+        let records = key::open(context, &client, &info, key.into_vec(), (args.from, by)).await?;
+        let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
+        let written = unless_closed(key::print(records, &mut writer, args.follow)).await;
+        return writer.flush().and(written);
+    }
     let partitions = range::partitions(&info, &args.partition)?;
     let isolation = if args.uncommitted { Isolation::Uncommitted } else { Isolation::Committed };
     let ranges = range::ranges(&client, &info, &partitions, isolation);
@@ -170,14 +187,19 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
         }
         read_until_end(context, &mut consumer, &mut writer, ends, args.follow).await
     };
-    let written = tokio::select! {
-        biased;
-        closed = closed_pipe::wait() => Err(closed),
-        written = read => written,
-    };
+    let written = unless_closed(read).await;
     // Print the records that were read before a failure.
     writer.flush()?;
     written
+}
+
+/// Prints records until the reader of stdout closes it.
+async fn unless_closed(printing: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    tokio::select! {
+        biased;
+        closed = closed_pipe::wait() => Err(closed),
+        written = printing => written,
+    }
 }
 
 /// Rejects combinations of positions that can only be mistakes.

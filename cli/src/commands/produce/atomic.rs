@@ -34,7 +34,7 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         .delivery_timeout(context.timeout())
         .build();
     let mut producer = context.within("setting up the producer", building).await?;
-    let mut records = Records::new(input, args.parser(), quorate::record_bytes_max(&options));
+    let mut records = Records::new(input, args, quorate::record_bytes_max(&options));
     let (began, mut transaction) = (Instant::now(), producer.begin());
     let fed = tokio::select! {
         biased;

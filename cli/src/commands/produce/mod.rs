@@ -1,6 +1,7 @@
 //! `quorate produce`
 
 mod atomic;
+mod conditional;
 mod input;
 mod json;
 mod line;
@@ -9,6 +10,7 @@ mod parser;
 mod records;
 mod tracker;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -34,6 +36,8 @@ use crate::{format, moment};
 
 /// Signals that arrive within this time count as one.
 const SIGNALS_APART: Duration = Duration::from_secs(1);
+/// The options that do not apply to a conditional append.
+const UNCONDITIONAL: [&str; 5] = ["atomic", "partition", "compression", "batch_size", "linger"];
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -67,11 +71,17 @@ Ctrl-C or a failure, none is committed; only if the commit itself gets no respon
 error says so. The end of the input commits, even if the command that wrote to the pipe has failed. Until then, readers \
 of the partitions wait. The user needs the permission `write transaction:ID`, such as `write transaction:quorate-cli-*`.
 
+With --if-new or --if-last-offset, the whole input is appended atomically, and only if its key has not changed. All \
+records must have the same key, and the topic needs --index-keys. After a conflict, nothing is appended, the exit code \
+is 1, and the error code is EndOffsetMismatch.
+
 Examples:
   echo hello | quorate produce orders
   quorate produce orders --file events.txt --key-separator : --compression zstd
   quorate produce orders --file events.tsv --key-separator '\\t'
   quorate produce orders --file import.txt --atomic
+  echo placed | quorate produce orders --key order-17 --if-new
+  echo paid | quorate produce orders --key order-17 --if-last-offset 41
   echo alice | quorate produce users --tombstone
   quorate consume orders --format json | quorate produce orders-copy --format json
   quorate produce orders --header source=import --header run=7 < orders.txt")]
@@ -84,6 +94,15 @@ pub(crate) struct ProduceArgs {
     /// Input format: one value or one JSON record per line [default: lines]
     #[arg(long, value_name = "lines|json", hide_possible_values = true)]
     format: Option<InputFormat>,
+    /// The key of all records
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["key_separator", "tombstone"])]
+    key: Option<OsString>,
+    /// Append only if the key has no retained record
+    #[arg(long, conflicts_with = "if_last_offset", conflicts_with_all = UNCONDITIONAL)]
+    if_new: bool,
+    /// Append only if the last record of the key has this offset
+    #[arg(long, value_name = "OFFSET", conflicts_with_all = UNCONDITIONAL)]
+    if_last_offset: Option<u64>,
     /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
     #[arg(long, value_name = "C", value_parser = separator())]
     key_separator: Option<Separator>,
@@ -184,6 +203,9 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
         return Err(Failure::Usage(message.to_owned()));
     }
     let input = Input::open(args.file.as_deref(), args.raw)?;
+    if args.if_new || args.if_last_offset.is_some() {
+        return conditional::run(context, &args, input).await;
+    }
     if args.atomic {
         return atomic::run(context, &args, input).await;
     }
@@ -191,7 +213,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     let producer = build(context, &client, &args).await?;
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
-    let mut records = Records::new(input, args.parser(), producer.record_bytes_max());
+    let mut records = Records::new(input, &args, producer.record_bytes_max());
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {

@@ -1,7 +1,11 @@
 //! Turns the input into records, line by line.
 
+use std::os::unix::ffi::OsStrExt;
+
+use bytes::Bytes;
 use quorate::ProducerRecord;
 
+use super::ProduceArgs;
 use super::input::Input;
 use super::parser::Parser;
 use crate::error::Failure;
@@ -12,14 +16,17 @@ pub(super) struct Records {
     input: Input,
     lines: LineSplitter,
     pub(super) parser: Parser,
+    /// The key of all records.
+    key: Option<Bytes>,
     record_bytes_max: usize,
     is_ended: bool,
 }
 
 impl Records {
-    pub(super) fn new(input: Input, parser: Parser, record_bytes_max: usize) -> Self {
+    pub(super) fn new(input: Input, args: &ProduceArgs, record_bytes_max: usize) -> Self {
+        let (parser, key) = (args.parser(), args.key.as_ref().map(|key| Bytes::copy_from_slice(key.as_bytes())));
         let lines = LineSplitter::new(parser.line_bytes_max(record_bytes_max));
-        Self { input, lines, parser, record_bytes_max, is_ended: false }
+        Self { input, lines, parser, key, record_bytes_max, is_ended: false }
     }
 
     /// Returns the next record, or `None` at the end of the input.
@@ -41,7 +48,14 @@ impl Records {
             }
             match line.map_or(Ok(None), |line| self.parser.record(line)) {
                 Ok(None) => {}
-                Ok(record) => return Ok(record),
+                Ok(Some(mut parsed)) => {
+                    if let Some(key) = &self.key
+                        && parsed.record.key.get_or_insert_with(|| key.clone()) != key
+                    {
+                        return Err(self.invalid("the record has another key than --key, remove one of them"));
+                    }
+                    return Ok(Some(parsed));
+                }
                 Err(why) => return Err(self.invalid(&format!("{why}, correct the line or omit --format json"))),
             }
         }

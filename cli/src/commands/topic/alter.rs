@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate::topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate::topic_options::{CLEANUP_POLICY, INDEX_KEYS, PROTECTED, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
 use quorate::{
     Client, ClusterInfo, ConsumedRecord, Position, Tasks, TopicAlteration, TopicConfig, TopicId, TopicInfo,
     TopicOptionChanges, TopicOptions,
 };
 use quorate_views::AlteredView;
 
-use super::options;
+use super::{key_index, options};
 use crate::args::{self, Limit, TopicArg};
 use crate::confirm;
 use crate::context::Context;
@@ -35,8 +35,12 @@ The cleanup policy delete applies the retention limits, compact keeps the last r
 does both. The command asks for confirmation if a new policy removes records that the old one keeps, and before it \
 adds partitions to a compacted topic.
 
+--index-keys waits until the existing records are indexed. If it finds a key outside the partition of the default \
+partitioner, it removes the index again and fails. --protected removes the default retention limits.
+
 Examples:
   quorate topic alter orders --retention-time 30d --retention-size unlimited
+  quorate topic alter orders --index-keys --protected
   quorate topic alter users --cleanup-policy compact --yes
   quorate topic alter orders --replication-factor 5
   quorate topic alter orders --config segment.ms=3600000 --reset-config max.message.bytes
@@ -53,6 +57,18 @@ pub(crate) struct AlterArgs {
     /// How old records are removed: by retention, by compaction, or both
     #[arg(long, value_name = "delete|compact|compact,delete")]
     cleanup_policy: Option<String>,
+    /// Index the records by key
+    #[arg(long, conflicts_with = "no_index_keys")]
+    index_keys: bool,
+    /// Remove the key index
+    #[arg(long)]
+    no_index_keys: bool,
+    /// Reject deletion, trims and a shorter retention
+    #[arg(long, conflicts_with = "no_protected")]
+    protected: bool,
+    /// Lift the protection; requires an administrator
+    #[arg(long)]
+    no_protected: bool,
     /// How long records are retained
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
@@ -71,7 +87,7 @@ pub(crate) struct AlterArgs {
     /// Do not ask for confirmation; required if the command would ask and stdin is not a terminal
     #[arg(long)]
     yes: bool,
-    /// How long to wait for replicas to be added; 0s to return immediately
+    /// How long to wait for replicas to be added, and for the key index; 0s to return immediately
     #[arg(long, value_name = "DURATION", value_parser = args::duration, default_value = "1h")]
     wait: Duration,
 }
@@ -84,9 +100,9 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     let before = context.within("looking up the topic", client.topic(name)).await?;
     let options = context.within("looking up the topic", client.topic_options(&before)).await?;
     let risks = args.compaction_risks(&before, &options, &changes);
-    let had_no_retention = !options.has_retention();
+    let (had_no_retention, had_key_index) = (!options.has_retention(), options.has_key_index());
     let more = args.partitions.filter(|partitions| *partitions > before.config.partitions);
-    if let Some(partitions) = more.filter(|_| !args.yes && risks.is_empty())
+    if let Some(partitions) = more.filter(|_| !args.yes && risks.is_empty() && !had_key_index)
         && context.within("looking for keys", has_keys(&client, &before)).await?
     {
         let question = format!(
@@ -108,6 +124,18 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     };
     let after = context.renewed().within("looking up the topic", client.topic(name)).await?;
     let options = context.renewed().within("looking up the topic", client.topic_options(&after)).await?;
+    if changes.names(INDEX_KEYS) && options.has_key_index() && !args.wait.is_zero() {
+        key_index::wait(&context, &client, &after, args.wait).await?;
+    }
+    if args.protected
+        && options.has_retention()
+        && (after.config.retention_time.is_some() || after.config.retention_bytes.is_some())
+    {
+        warn(&format!(
+            "topic {name} has retention limits, which still delete records; to keep all records, run `quorate topic alter \
+             {name} --retention-time unlimited --retention-size unlimited`"
+        ));
+    }
     let altered = AlteredView::with_options(&after, &options, done);
     options::warn_of_size_limit(name, altered.warning.as_ref());
     if had_no_retention && options.has_retention() && !options::sets_limit(&after.config, &changes, true, true) {
@@ -179,8 +207,17 @@ impl AlterArgs {
             (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
             (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
             (CLEANUP_POLICY, "--cleanup-policy", self.cleanup_policy.is_some()),
+            (INDEX_KEYS, "--index-keys", self.index_keys || self.no_index_keys),
+            (PROTECTED, "--protected", self.protected || self.no_protected),
         ];
-        let changes = options::changes(&self.options, &self.reset_options, flags)?;
+        let mut changes = options::changes(&self.options, &self.reset_options, flags)?;
+        for (name, is_on, is_off) in
+            [(INDEX_KEYS, self.index_keys, self.no_index_keys), (PROTECTED, self.protected, self.no_protected)]
+        {
+            if is_on || is_off {
+                changes = if is_on { changes.set(name, true) } else { changes.reset(name) };
+            }
+        }
         let Some(policy) = &self.cleanup_policy else { return Ok(changes) };
         changes.set(CLEANUP_POLICY, policy).checked().map_err(|error| Failure::Usage(error.to_string()))
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate::topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
+use quorate::topic_options::{CLEANUP_POLICY, INDEX_KEYS, PROTECTED, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES};
 use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits};
 use quorate_views::CreatedView;
 
@@ -26,8 +26,14 @@ With --compact, the topic keeps the last record of each key indefinitely, and re
 retention limit is also given, the cleanup policy is compact,delete: that limit deletes old records even if they are \
 the last of their key. A limit that is not given is unlimited.
 
+With --index-keys, the records of one key are read without a scan, and appends can have a condition on their key. Each \
+key must then be in the partition of the default partitioner, and no partitions can be added. A --protected topic has no \
+default retention limits. It cannot be deleted, trimmed or given a shorter retention until an administrator lifts the \
+protection.
+
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
+  quorate topic create events --partitions 8 --index-keys --protected
   quorate topic create users --compact
   quorate topic create sessions --compact --retention-time 30d
   quorate topic create audit --retention-time unlimited --retention-size 500GiB
@@ -45,13 +51,19 @@ pub(crate) struct CreateArgs {
     /// Keep the last record of each key, and remove older ones
     #[arg(long)]
     compact: bool,
+    /// Index the records by key
+    #[arg(long)]
+    index_keys: bool,
+    /// Reject deletion, trims and a shorter retention
+    #[arg(long)]
+    protected: bool,
     /// The size at which a new segment file is started [default: 256MiB]
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
     segment_size: Option<ByteSize>,
-    /// How long records are retained [default: 7d; with --compact: unlimited]
+    /// How long records are retained [default: 7d; with --compact or --protected: unlimited]
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
-    /// How much data each replica of a partition retains [default: 10GiB; with --compact: unlimited]
+    /// How much data each replica of a partition retains [default: 10GiB; with --compact or --protected: unlimited]
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
     /// Set a topic option, named like the topic config in Kafka; repeatable
@@ -65,10 +77,14 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     let mut changes = args.option_changes()?;
     let mut options = TopicOptions::default();
     options.apply(&changes, &mut config.clone()).map_err(|error| Failure::Usage(error.to_string()))?;
-    // A compacted topic loses a size limit that equals the default, unless it is set as an option.
-    if let Some(Limit(Some(size))) = args.retention_size.filter(|_| options.is_compacted()) {
+    // A compacted or protected topic loses a limit that equals the default, unless it is set as an option.
+    if let Some(Limit(Some(size))) = args.retention_size.filter(|_| options.is_compacted() || options.is_protected()) {
         changes = changes.set(RETENTION_BYTES, size.as_u64());
         options.record(RETENTION_BYTES, &config);
+    }
+    if let Some(Limit(Some(time))) = args.retention_time.filter(|_| options.is_protected()) {
+        changes = changes.set(RETENTION_MS, time.as_millis());
+        options.record(RETENTION_MS, &config);
     }
     if config.replication_factor == 2 {
         warn(
@@ -115,8 +131,16 @@ impl CreateArgs {
             (RETENTION_BYTES, "--retention-size", self.retention_size.is_some()),
             (SEGMENT_BYTES, "--segment-size", self.segment_size.is_some()),
             (CLEANUP_POLICY, "--compact", self.compact),
+            (INDEX_KEYS, "--index-keys", self.index_keys),
+            (PROTECTED, "--protected", self.protected),
         ];
-        let changes = options::changes(&self.options, &[], flags)?;
+        let mut changes = options::changes(&self.options, &[], flags)?;
+        if self.index_keys {
+            changes = changes.index_keys();
+        }
+        if self.protected {
+            changes = changes.protected();
+        }
         if !self.compact {
             return Ok(changes);
         }

@@ -10,6 +10,7 @@ use quorate_views::{
 };
 use serde::Serialize;
 
+use super::key_index::{self, KeyIndexView};
 use super::options;
 use crate::args::{TopicArg, UNLIMITED};
 use crate::context::Context;
@@ -30,6 +31,9 @@ reported by the nodes, up to one second old. During writes, an in-sync replica m
 For a compacted topic, a second table has one line per partition: the offset below which each key occurs only once, \
 the size of the later, dirty records and their share of the partition, whether a compaction pass is due, overdue or \
 running, the end of the last pass, and the reason if a pass has failed.
+
+For a topic with a key index, a table shows how far each leader has indexed its partition, the size of the index files, \
+and the offset of a key that belongs to another partition.
 
 If transactions are open, another table lists them with the last stable offset of their partition, at which readers \
 of committed records stop.
@@ -54,6 +58,9 @@ struct DescribedView {
     /// Present for a compacted topic. It lacks the partitions whose leader does not respond.
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<Vec<CompactionView>>,
+    /// Present for a topic with a key index. It lacks the partitions whose leader does not respond.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_index: Option<Vec<KeyIndexView>>,
     /// It lacks the partitions whose leader does not respond.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     open_transactions: Vec<OpenTransactionView>,
@@ -69,6 +76,7 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
     options::warn_of_size_limit(&info.name, view.warning.as_ref());
     let timeout = TRANSACTIONS_TIMEOUT.min(context.timeout());
     let open_transactions = open_transactions(&client, &info, &info.partitions, timeout).await;
+    let key_index = if options.has_key_index() { Some(key_index::views(&client, &info).await) } else { None };
     let mut compaction = None;
     if options.is_compacted() {
         // The rest of the description is needed most when partitions are unavailable.
@@ -76,7 +84,14 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
         compaction = Some(states.inspect_err(|failure| warn(&failure.to_string())).unwrap_or_default());
     }
     let (cleanup_policy, has_retention) = (options::policy(&options).to_owned(), options.has_retention());
-    context.show(&DescribedView { topic: view, cleanup_policy, compaction, open_transactions, has_retention })
+    context.show(&DescribedView {
+        topic: view,
+        cleanup_policy,
+        compaction,
+        key_index,
+        open_transactions,
+        has_retention,
+    })
 }
 
 async fn compaction_states(
@@ -237,7 +252,9 @@ impl View for DescribedView {
         let recoveries: Vec<String> = topic.recoveries.iter().map(recovery).collect();
         let compaction = self.compaction.as_deref().map(compaction_table).unwrap_or_default();
         let transactions = transaction_table(&self.open_transactions);
-        let parts = [head, option_table(topic), columns.text(), compaction, transactions, recoveries.join("\n")];
+        let key_index = self.key_index.as_deref().map(key_index::table).unwrap_or_default();
+        let parts =
+            [head, option_table(topic), columns.text(), compaction, key_index, transactions, recoveries.join("\n")];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
     }
 }

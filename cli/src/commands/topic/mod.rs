@@ -5,6 +5,7 @@ mod compact;
 mod create;
 mod delete;
 mod describe;
+mod key_index;
 mod list;
 mod options;
 mod recover;

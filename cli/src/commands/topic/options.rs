@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate::topic_options::{
-    CLEANUP_POLICY, DELETE_RETENTION_MS, MAX_COMPACTION_LAG_MS, MIN_CLEANABLE_DIRTY_RATIO, MIN_COMPACTION_LAG_MS,
-    RETENTION_BYTES, RETENTION_MS,
+    CLEANUP_POLICY, DELETE_RETENTION_MS, INDEX_KEYS, MAX_COMPACTION_LAG_MS, MIN_CLEANABLE_DIRTY_RATIO,
+    MIN_COMPACTION_LAG_MS, PROTECTED, RETENTION_BYTES, RETENTION_MS,
 };
 use quorate::{TopicConfig, TopicName, TopicOptionChanges, TopicOptions};
 
@@ -21,7 +21,7 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
 pub(super) fn changes(
     set: &[(String, String)],
     reset: &[String],
-    flags: [(&str, &str, bool); 4],
+    flags: [(&str, &str, bool); 6],
 ) -> Result<TopicOptionChanges, Failure> {
     let set = set.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
     let changes: TopicOptionChanges = set.chain(reset.iter().map(|name| (name.clone(), None))).collect();
@@ -41,9 +41,11 @@ pub(super) fn policy_text(policy: &str) -> String {
     if policy.is_empty() { "none" } else { policy }.to_owned()
 }
 
-/// Returns the end of a result line: the cleanup policy, if it is among the options that are set.
+/// Returns the end of a result line: the cleanup policy, the key index and the protection, if they are set.
 pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
-    options.get(CLEANUP_POLICY).map(|policy| format!(", cleanup policy {}", policy_text(policy))).unwrap_or_default()
+    let policy = options.get(CLEANUP_POLICY).map(|policy| format!(", cleanup policy {}", policy_text(policy)));
+    let flag = |name, text| if options.get(name).is_some_and(|value| value == "true") { text } else { "" };
+    policy.unwrap_or_default() + flag(INDEX_KEYS, ", indexed by key") + flag(PROTECTED, ", protected")
 }
 
 /// Returns true if a command has set a retention limit other than unlimited, with an option or with the flag for the time

@@ -86,8 +86,13 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
     let budget = &shared.read_bytes;
-    let scan = Scan { budget, client: &caller.client, topic, walk, wanted: &wanted, throttle: &shared.searches };
-    let is_compacted = caller.client.topic_options(topic).await?.is_compacted();
+    let options = caller.client.topic_options(topic).await?;
+    let (is_compacted, client, throttle) = (options.is_compacted(), &caller.client, &shared.searches);
+    let indexed_key = match &search {
+        Search::Key(key) if options.has_key_index() && !in_all => Some(key.clone().into()),
+        _ => None,
+    };
+    let scan = Scan { budget, client, topic, walk, wanted: &wanted, indexed_key: indexed_key.as_ref(), throttle };
     let found = scan.page(lanes, &Cursor { has_gaps: before.has_gaps || is_compacted, ..before }).await;
     let address = |name: &str, cursor: &Cursor| {
         let (all, by) = (if in_all { "&all" } else { "" }, if by == TimeKind::Arrival { "&by=arrival" } else { "" });

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use quorate::{Client, Error, Isolation, Record, TopicInfo, Unreadable};
 
@@ -67,6 +68,8 @@ pub(super) struct Scan<'a> {
     pub(super) topic: &'a TopicInfo,
     pub(super) walk: Walk,
     pub(super) wanted: &'a Filter,
+    /// The key that is wanted, if the index has it.
+    pub(super) indexed_key: Option<&'a Bytes>,
     pub(super) throttle: &'a Throttle,
 }
 
@@ -151,6 +154,7 @@ impl Scan<'_> {
                 partition,
                 from,
                 isolation: Isolation::Committed,
+                key: self.indexed_key,
                 bytes,
                 timeout: Some(READ_TIME),
             };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{NodeId, TopicOptionChanges, limits};
+use quorate_cluster_config::{ClusterRight, NodeId, TopicOptionChanges, limits, topic_options::PROTECTED};
 use quorate_metadata::{MetadataCommand, MetadataReply, TopicAlteration};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
@@ -11,7 +11,10 @@ use quorate_protocol::{
 use tokio::time::{Instant, timeout};
 
 use super::{execute, system_topics};
-use crate::{access::Access, errors};
+use crate::{
+    access::{Access, Requirement},
+    errors,
+};
 
 fn invalid(error: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, error.to_string())
@@ -70,6 +73,16 @@ pub async fn topic_alteration(
     let state = member.metadata.state();
     let AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes } = topic;
     let mut alteration = TopicAlteration { partitions, replication_factor, retention_time, retention_bytes };
+    let lifts_protection = |(option, value): (&str, Option<&str>)| {
+        option == PROTECTED && value.is_none_or(|value| value.trim().eq_ignore_ascii_case("false"))
+    };
+    if options.iter().any(lifts_protection) && !access.is_admin(&state) {
+        if state.topic_options(id).is_protected() {
+            access.check(&state, Requirement::Cluster(ClusterRight::Admin))?;
+        }
+        // This node may not know yet that the topic is protected.
+        options = options.without(PROTECTED);
+    }
     if name.is_system() {
         // Options can only stand for the retention here, and are subject to the same rules.
         let changes = std::mem::take(&mut options).checked().map_err(invalid)?;

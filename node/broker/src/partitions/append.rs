@@ -1,5 +1,7 @@
 //! The append path: validation, submission to the partition's Raft group, and the wait for a majority.
 
+mod condition;
+
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{PartitionId, limits};
@@ -9,7 +11,7 @@ use quorate_node_cluster::{
     budget::{Claim, ClientBudget},
 };
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, ProducerEpoch, is_key};
-use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, PartitionReplica, ProposeError};
+use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, PartitionReplica, ProposeError, Turn};
 use quorate_record::{
     BatchHeader, BatchLimits, log_append_time, validate, validate_of_kafka, validate_transactional,
     with_log_append_time,
@@ -17,7 +19,7 @@ use quorate_record::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub use super::validation::AppendRejection;
-use super::validation::{Records, TopicRules};
+use super::validation::{Keys, Records, TopicRules};
 use crate::{
     counters::COUNTERS,
     errors,
@@ -182,7 +184,7 @@ pub fn check(
         ApiError::new(ErrorCode::Overloaded, message)
     })?;
     member.space.take(size as u64);
-    let rules = TopicRules::of(member.metadata.state().topic_options(partition.topic));
+    let rules = TopicRules::of(&member.metadata.state(), partition.topic);
     let arrived = Instant::now();
     Ok(Checked {
         partition,
@@ -262,6 +264,12 @@ impl Checked {
             kind = AppendKind::Transactional { enlisted, is_from_kafka: matches!(self.author, Author::Kafka(_)) };
             until = Instant::now() + ADMISSION_MAX;
         }
+        let turn = match validated {
+            Ok(keys) => {
+                Ok(timeout_at(until, self.replica.turn(keys.hashes)).await.map_err(|_| overloaded(self.partition))?)
+            }
+            Err(rejection) => Err(rejection),
+        };
         let time_ms = self.replica.now_ms();
         let append_time = self.rules.has_append_times.then(|| AppendTime {
             time_ms,
@@ -269,8 +277,8 @@ impl Checked {
             memory: self.validation_memory.clone(),
         });
         let (partition, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
-        let ticket = match validated {
-            Ok(()) => self.submit(kind, time_ms, until).await?,
+        let ticket = match turn {
+            Ok(turn) => self.submit(kind, turn, time_ms, until).await?,
             // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
             Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt(kind).await?.ok_or(rejection)?)),
         };
@@ -305,11 +313,12 @@ impl Checked {
 
     /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout after
     /// a wait for decompression.
-    async fn validate(&self, admit_until: &mut Instant) -> Result<(), AppendRejection> {
+    async fn validate(&self, admit_until: &mut Instant) -> Result<Keys, AppendRejection> {
         let batch = self.request.batch.clone();
         self.rules.check_size(batch.len())?;
-        let records = Records { batch, header: self.header, requires_keys: self.rules.requires_keys };
-        let timestamps = match records.check_at_once() {
+        let placement = self.rules.indexed_partitions.map(|partitions| (self.partition.index, partitions));
+        let records = Records { batch, header: self.header, requires_keys: self.rules.requires_keys, placement };
+        let (timestamps, keys) = match records.check_at_once() {
             Some(checked) => checked?,
             None => {
                 let until = self.arrived + CLAIM_MAX;
@@ -318,7 +327,8 @@ impl Checked {
                 checked?
             }
         };
-        timestamps.map_or(Ok(()), |timestamps| self.rules.check_timestamps(&timestamps, self.replica.now_ms()))
+        timestamps.map_or(Ok(()), |timestamps| self.rules.check_timestamps(&timestamps, self.replica.now_ms()))?;
+        Ok(keys)
     }
 
     async fn earlier_attempt(&self, kind: AppendKind) -> Result<Option<Appended>, ApiError> {
@@ -326,12 +336,18 @@ impl Checked {
         found.map_err(|_| errors::timeout("the append"))?.map_err(|error| errors::of_proposal(self.partition, &error))
     }
 
-    async fn submit(self, kind: AppendKind, time_ms: i64, until: Instant) -> Result<AppendTicket, ApiError> {
+    async fn submit(
+        self,
+        kind: AppendKind,
+        turn: Turn,
+        time_ms: i64,
+        until: Instant,
+    ) -> Result<AppendTicket, ApiError> {
         let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, .. } = self;
         if rules.has_append_times {
             batch = with_log_append_time(&batch, time_ms);
         }
-        let bytes = Arc::new(bytes);
+        let bytes = Arc::new((bytes, turn));
         let holders = Arc::downgrade(&bytes);
         let append = replica.append_at(time_ms, kind, batch, &header, bytes);
         let ticket = {
@@ -345,8 +361,7 @@ impl Checked {
             if !had_claim || holders.strong_count() > 0 {
                 return errors::timeout("the append");
             }
-            let message = format!("partition {} is overloaded; the batch was not appended, try again", partition.index);
-            ApiError::new(ErrorCode::Overloaded, message)
+            overloaded(partition)
         })?;
         // The caller must learn of a rejection before it submits the next batch.
         if let AppendTicket::Known(Err(error)) = &ticket {
@@ -354,6 +369,11 @@ impl Checked {
         }
         Ok(ticket)
     }
+}
+
+fn overloaded(partition: PartitionId) -> ApiError {
+    let message = format!("partition {} is overloaded; the batch was not appended, try again", partition.index);
+    ApiError::new(ErrorCode::Overloaded, message)
 }
 
 impl Admitted {

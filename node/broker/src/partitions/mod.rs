@@ -4,6 +4,7 @@ pub mod append;
 pub mod append_order;
 pub mod compaction;
 pub mod count;
+pub(crate) mod keys;
 pub mod lookups;
 pub mod racks;
 pub mod read;

@@ -1,6 +1,6 @@
 //! Deletes the records before an offset.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::PartitionId;
 use quorate_node_cluster::Member;
@@ -12,6 +12,9 @@ use crate::{
     errors,
     locate::find_to_change,
 };
+
+/// The time for which a trim waits for the newest metadata.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Deletes the records before an offset, and records that in the audit log.
 pub async fn trim(
@@ -35,6 +38,14 @@ async fn trim_partition(
 ) -> Result<TrimResponse, ApiError> {
     let replica = find_to_change(member, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    // The topic may have been protected through another node just now. A trim may have to free a full disk, so it does not
+    // depend on a metadata leader.
+    member.refresh_metadata(REFRESH_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2)).await;
+    let state = member.metadata.state();
+    if let Some(topic) = state.topic(id.topic) {
+        let checked = state.topic_options(id.topic).check_unprotected(&topic.name, "trim it");
+        checked.map_err(|message| ApiError::new(ErrorCode::InvalidRequest, message))?;
+    }
     let mut end = replica.high_watermark();
     if before > end {
         // A new leader learns the high watermark with a short delay.

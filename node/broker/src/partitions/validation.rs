@@ -3,12 +3,19 @@
 use std::{ops::RangeInclusive, time::Duration};
 
 use bytes::Bytes;
-use quorate_cluster_config::{TopicOptions, limits::BATCH_BYTES_MAX};
+use quorate_cluster_config::{PartitionIndex, TopicId, limits::BATCH_BYTES_MAX, visible_bytes};
 use quorate_coordinator::TransactionRefusal;
+use quorate_metadata::MetadataState;
 use quorate_node_cluster::budget::ClientBudget;
 use quorate_protocol::{ApiError, ErrorCode};
-use quorate_record::{BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck, for_each_key};
+use quorate_raft::BatchKeys;
+use quorate_record::{
+    BatchError, BatchHeader, Codec, DecodeLimits, RecordError, RecordsCheck, for_each_key, hash_of_key,
+    partition_of_hash,
+};
 use tokio::time::{Instant, timeout_at};
+
+use super::keys::SHOWN_KEY_BYTES_MAX;
 
 /// The memory for batches that are being decompressed on blocking threads.
 pub(crate) const VALIDATION_BYTES: u64 = 64 << 20;
@@ -31,6 +38,8 @@ pub enum AppendRejection {
     Timestamp(String),
     /// The topic is compacted, and some records have no key. Lists the first of their positions in the batch.
     NoKey(Vec<i32>),
+    /// The topic has a key index, and a key belongs to another partition. The text explains it.
+    MisplacedKey(String),
     /// The coordinator of its transaction has rejected it.
     Transaction(TransactionRefusal),
     /// Any other error.
@@ -53,7 +62,9 @@ impl From<AppendRejection> for ApiError {
     fn from(rejection: AppendRejection) -> Self {
         match rejection {
             AppendRejection::Batch(error) => crate::errors::of_batch(&error),
-            AppendRejection::Timestamp(message) => Self::new(ErrorCode::InvalidRequest, message),
+            AppendRejection::Timestamp(message) | AppendRejection::MisplacedKey(message) => {
+                Self::new(ErrorCode::InvalidRequest, message)
+            }
             AppendRejection::NoKey(positions) => {
                 let message = format!(
                     "the record batch was rejected: record {} has no key, but the topic is compacted; give every \
@@ -74,13 +85,18 @@ pub(super) struct TopicRules {
     batch_bytes_max: usize,
     pub(super) has_append_times: bool,
     pub(super) requires_keys: bool,
+    /// The partition count, if the topic has a key index.
+    pub(super) indexed_partitions: Option<u32>,
     before_max: Option<Duration>,
     after_max: Option<Duration>,
 }
 
 impl TopicRules {
-    pub(super) fn of(options: &TopicOptions) -> Self {
+    pub(super) fn of(state: &MetadataState, topic: TopicId) -> Self {
+        let options = state.topic_options(topic);
+        let indexed = options.has_key_index().then(|| state.topic(topic)).flatten();
         Self {
+            indexed_partitions: indexed.map(|topic| topic.config.partitions),
             batch_bytes_max: options.max_message_bytes().map_or(BATCH_BYTES_MAX, |bytes| bytes as usize),
             has_append_times: options.log_append_time(),
             requires_keys: options.is_compacted(),
@@ -137,17 +153,29 @@ impl TopicRules {
 /// The earliest and the latest timestamp of the records of a batch, or `None` if no record has one.
 type Timestamps = Option<RangeInclusive<i64>>;
 
+/// The keys of a batch. They are read only if its topic has a key index.
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    pub(super) hashes: BatchKeys,
+    /// The key of all records, if they have the same one.
+    pub(super) only_key: Option<Bytes>,
+}
+
+type Validated = Result<(Timestamps, Keys), AppendRejection>;
+
 /// The records of an intact batch. They are valid if readers can decode them, and if they have the required keys.
 #[derive(Clone, Debug)]
 pub(super) struct Records {
     pub(super) batch: Bytes,
     pub(super) header: BatchHeader,
     pub(super) requires_keys: bool,
+    /// The partition and the partition count, if each key must be in its own partition.
+    pub(super) placement: Option<(PartitionIndex, u32)>,
 }
 
 impl Records {
     /// Validates the records, if that takes little time. Otherwise returns `None`.
-    pub(super) fn check_at_once(&self) -> Option<Result<Timestamps, AppendRejection>> {
+    pub(super) fn check_at_once(&self) -> Option<Validated> {
         let is_compressed = self.header.compression != Codec::None;
         if is_compressed && self.batch.len() > INLINE_BATCH_BYTES_MAX {
             return None;
@@ -162,11 +190,7 @@ impl Records {
     }
 
     /// Validates the records on a blocking thread. Waits for memory up to `until`.
-    pub(super) async fn check_on_thread(
-        &self,
-        memory: &ClientBudget,
-        until: Instant,
-    ) -> Result<Timestamps, AppendRejection> {
+    pub(super) async fn check_on_thread(&self, memory: &ClientBudget, until: Instant) -> Validated {
         match self.clone().run_on_thread(USUAL_RECORD_BYTES_MAX, memory, until).await {
             Err(AppendRejection::Batch(BatchError::MalformedRecord {
                 source: RecordError::TooLargeToRead { .. },
@@ -176,12 +200,7 @@ impl Records {
         }
     }
 
-    async fn run_on_thread(
-        self,
-        record_bytes_max: usize,
-        memory: &ClientBudget,
-        until: Instant,
-    ) -> Result<Timestamps, AppendRejection> {
+    async fn run_on_thread(self, record_bytes_max: usize, memory: &ClientBudget, until: Instant) -> Validated {
         let prepare =
             move |this: &Self| RecordsCheck::new(&this.batch, this.header, &DecodeLimits::default(), record_bytes_max);
         let check = prepare(&self)?;
@@ -199,14 +218,10 @@ impl Records {
     }
 
     /// Runs a check. `again` prepares another one with the same limits.
-    fn run(
-        &self,
-        check: RecordsCheck,
-        again: impl FnOnce() -> Result<RecordsCheck, BatchError>,
-    ) -> Result<Timestamps, AppendRejection> {
+    fn run(&self, check: RecordsCheck, again: impl FnOnce() -> Result<RecordsCheck, BatchError>) -> Validated {
         let checked = check.requiring_keys(self.requires_keys).run();
         if !matches!(checked, Err(BatchError::MalformedRecord { source: RecordError::NoKey, .. })) {
-            return Ok(checked?);
+            return Ok((checked?, self.keys()?));
         }
         // Kafka clients report each record without a key. The search for them has no limits of its own, so the rest of
         // the batch is checked first.
@@ -220,6 +235,31 @@ impl Records {
         })?;
         Err(AppendRejection::NoKey(keyless))
     }
+
+    /// Reads the keys of valid records, and checks their placement.
+    fn keys(&self) -> Result<Keys, AppendRejection> {
+        let Some((partition, partitions)) = self.placement else { return Ok(Keys::default()) };
+        let (mut hashes, mut first, mut has_one_key, mut misplaced) = (Vec::new(), None, true, None);
+        for_each_key(&self.batch, |_, key, _| {
+            has_one_key &= first.get_or_insert_with(|| key.map(Bytes::copy_from_slice)).as_deref() == key;
+            let Some(key) = key else { return };
+            let hash = hash_of_key(key);
+            hashes.push(hash);
+            let home = partition_of_hash(hash, partitions);
+            if home != partition && misplaced.is_none() {
+                let shown = visible_bytes(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)], "");
+                misplaced = Some(format!(
+                    "the record batch was rejected: the key \"{}\" belongs to partition {home}, not {partition}, and the topic \
+                     has a key index; let the default partitioner choose, which in librdkafka is partitioner=murmur2_random",
+                    String::from_utf8_lossy(&shown)
+                ));
+            }
+        })?;
+        hashes.sort_unstable();
+        hashes.dedup();
+        let keys = Keys { hashes: BatchKeys::Known(hashes), only_key: first.flatten().filter(|_| has_one_key) };
+        misplaced.map_or(Ok(keys), |message| Err(AppendRejection::MisplacedKey(message)))
+    }
 }
 
 #[cfg(test)]
@@ -230,6 +270,7 @@ mod tests {
     const BOUNDED: TopicRules = TopicRules {
         batch_bytes_max: 100,
         has_append_times: false,
+        indexed_partitions: None,
         requires_keys: false,
         before_max: Some(Duration::from_millis(500)),
         after_max: Some(Duration::ZERO),

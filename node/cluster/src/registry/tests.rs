@@ -44,6 +44,7 @@ fn environment() -> Environment {
         store: Arc::new(MemoryStore::default()).mount(),
         engine: LogEngine::start(EngineOptions::default()).unwrap(),
         cold_reads: ColdReads::default(),
+        key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
         catch_up: CatchUp::new(0),
         space: DiskSpace::new(0),
         changes: Changes::default(),

@@ -2,6 +2,7 @@
 //! themselves are in `registry/`.
 
 pub(crate) mod compaction;
+pub(crate) mod key_indexes;
 pub(crate) mod maintenance;
 pub(crate) mod open_transactions;
 pub(crate) mod orphan_learners;

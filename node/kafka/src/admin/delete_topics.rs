@@ -52,6 +52,7 @@ async fn delete(
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
     let uuid = names.uuid(&state, topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
-    admin::delete_topic(member, names.access(), request, deadline).await?;
+    let deleted = admin::delete_topic(member, names.access(), request, deadline).await;
+    deleted.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic.id))?;
     Ok((name, uuid))
 }

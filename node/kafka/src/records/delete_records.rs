@@ -92,5 +92,6 @@ async fn delete(
         offset => u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?,
     };
     let request = TrimRequest { topic, partition, before };
-    Ok(trim::trim(member, access, request, deadline).await?.log_start_offset)
+    let trimmed = trim::trim(member, access, request, deadline).await;
+    Ok(trimmed.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic))?.log_start_offset)
 }

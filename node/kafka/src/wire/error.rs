@@ -17,6 +17,17 @@ pub(crate) struct KafkaError {
 }
 
 impl KafkaError {
+    /// Converts the error of a request that deletes records of a topic, which may be protected.
+    pub(crate) fn of_deletion(
+        error: ApiError,
+        state: &quorate_metadata::MetadataState,
+        topic: quorate_cluster_config::TopicId,
+    ) -> Self {
+        let error = Self::from(error);
+        let is_protected = error.code == ErrorCode::INVALID_REQUEST && state.topic_options(topic).is_protected();
+        if is_protected { Self { code: ErrorCode::POLICY_VIOLATION, ..error } } else { error }
+    }
+
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()) }
     }
@@ -50,7 +61,7 @@ impl From<AppendRejection> for KafkaError {
                 Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
             }
             AppendRejection::Timestamp(_) => Some(ErrorCode::INVALID_TIMESTAMP),
-            AppendRejection::NoKey(_) => Some(ErrorCode::INVALID_RECORD),
+            AppendRejection::NoKey(_) | AppendRejection::MisplacedKey(_) => Some(ErrorCode::INVALID_RECORD),
             AppendRejection::Transaction(TransactionRefusal::Busy | TransactionRefusal::StaleConnection) => {
                 Some(ErrorCode::NOT_ENOUGH_REPLICAS)
             }

@@ -156,7 +156,7 @@ pub(crate) struct Compaction {
     /// The total size of all `Survivors` entries ever appended.
     pub(super) survivor_bytes: u64,
     /// One past the last expired tombstone that was removed.
-    pub(super) dropped_to: u64,
+    pub(in crate::partition) dropped_to: u64,
     /// Ascending.
     pub(super) marks: Vec<Mark>,
     pub(super) last_pass: Option<Complete>,
@@ -199,7 +199,7 @@ impl Compaction {
     }
 
     /// The offset below which each key occurs at most once.
-    pub(super) fn clean_to(&self) -> u64 {
+    pub(in crate::partition) fn clean_to(&self) -> u64 {
         self.last_pass.map_or(0, |pass| pass.clean_to)
     }
 

@@ -12,7 +12,7 @@ use crate::{
 
 /// The offsets of aborted transactions, by number.
 #[derive(Default)]
-struct AbortedRanges(HashMap<u64, Range<u64>>);
+pub(in crate::partition) struct AbortedRanges(HashMap<u64, Range<u64>>);
 
 impl AbortedRanges {
     /// Adds those of `all`, which is ordered by marker, that overlap the offsets that were read.
@@ -24,7 +24,7 @@ impl AbortedRanges {
         }
     }
 
-    fn contain(&self, frame: &Frame) -> bool {
+    pub(in crate::partition) fn contain(&self, frame: &Frame) -> bool {
         let number = frame.expected_end_offset.filter(|_| frame.kind.is_transactional());
         number.and_then(|number| self.0.get(&number)).is_some_and(|offsets| offsets.contains(&(frame.next_offset - 1)))
     }
@@ -102,7 +102,7 @@ impl PartitionReplica {
         offset: u64,
         bytes_max: usize,
     ) -> Result<Fetched, FetchError> {
-        let (transactions, held_from) = (&committed.transactions, committed.held_from().unwrap_or(u64::MAX));
+        let held_from = committed.held_from().unwrap_or(u64::MAX);
         #[cfg(feature = "planted-bugs")]
         let held_from = self.planted_held_from(held_from);
         if offset >= held_from {
@@ -113,19 +113,7 @@ impl PartitionReplica {
         if let Some(range) = &mut fetched.compacted {
             range.end = range.end.min(held_from);
         }
-        let mut aborted = AbortedRanges::default();
-        if let Some(read) = transactional_offsets(&fetched.frames) {
-            let later =
-                &transactions.pages[transactions.pages.partition_point(|page| page.offsets.end <= read.start)..];
-            for page in later.iter().filter(|page| page.offsets.start < read.end) {
-                let frames = self.frames(ReadStart::Index(page.index), page.index + 1, 1).await?;
-                let frame =
-                    frames.first().filter(|frame| frame.index == page.index).ok_or(FetchError::Missing(offset))?;
-                let listed = decode_aborts(&frame.payload).map_err(|error| FetchError::BrokenOff(error.to_string()))?;
-                aborted.add(&listed, &read);
-            }
-            aborted.add(&transactions.aborted, &read);
-        }
+        let aborted = self.aborted_among(committed, &fetched.frames, offset).await?;
         #[cfg(feature = "planted-bugs")]
         if quorate_planted_bugs::PlantedBug::FillerSkipsUnread.is_planted() {
             let mut fetched = fetched.without(|frame| aborted.contain(frame));
@@ -134,9 +122,39 @@ impl PartitionReplica {
         }
         Ok(fetched.without(|frame| aborted.contain(frame)))
     }
+
+    /// Returns the aborted transactions that overlap batches which were read at `offset`.
+    pub(in crate::partition) async fn aborted_among(
+        &self,
+        committed: &Committed,
+        frames: &[Frame],
+        offset: u64,
+    ) -> Result<AbortedRanges, FetchError> {
+        let transactions = &committed.transactions;
+        let mut aborted = AbortedRanges::default();
+        if let Some(read) = transactional_offsets(frames) {
+            let later =
+                &transactions.pages[transactions.pages.partition_point(|page| page.offsets.end <= read.start)..];
+            for page in later.iter().filter(|page| page.offsets.start < read.end) {
+                let read_page = self.frames(ReadStart::Index(page.index), page.index + 1, 1).await?;
+                let frame =
+                    read_page.first().filter(|frame| frame.index == page.index).ok_or(FetchError::Missing(offset))?;
+                let listed = decode_aborts(&frame.payload).map_err(|error| FetchError::BrokenOff(error.to_string()))?;
+                aborted.add(&listed, &read);
+            }
+            aborted.add(&transactions.aborted, &read);
+        }
+        Ok(aborted)
+    }
 }
 
 impl Committed {
+    /// Returns true if a batch belongs to an open transaction.
+    pub(in crate::partition) fn is_open(&self, frame: &Frame) -> bool {
+        let mut earlier = self.transactions.open().iter().filter(|open| open.first_offset < frame.next_offset);
+        frame.kind.is_transactional() && earlier.any(|open| Some(open.number) == frame.expected_end_offset)
+    }
+
     /// Keeps the first batches that a reader of committed records gets without a gap, as far as that is known without
     /// reading a page.
     pub(in crate::partition) fn cut_at_hidden(&self, frames: &mut Vec<Frame>) {

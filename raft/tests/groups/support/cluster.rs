@@ -267,6 +267,7 @@ impl TestCluster {
             store: node.store.mount(),
             engine: LogEngine::start(engine).unwrap(),
             cold_reads: ColdReads::default(),
+            key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
             catch_up: CatchUp::new(0),
             space: node.space.clone(),
             changes: Changes::default(),

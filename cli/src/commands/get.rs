@@ -1,0 +1,51 @@
+//! `quorate get`
+
+use std::{ffi::OsString, os::unix::ffi::OsStrExt};
+
+use clap::Args;
+
+use super::consume::{RecordWriter, warn_of_scan};
+use crate::args::TopicArg;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::format::RecordFormat;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The result reflects all records that were acknowledged before the command started. If the key has no record, or its \
+last record is a tombstone, the exit code is 1. In a topic without --index-keys, the key's whole partition is read.
+
+The formats are those of `quorate consume`. %o prints the offset, which a conditional append expects.
+
+Examples:
+  quorate get orders order-17
+  quorate get orders order-17 --format '%o %v\\n'")]
+pub(crate) struct GetArgs {
+    #[command(flatten)]
+    topic: TopicArg,
+    /// The key
+    #[arg(value_name = "KEY")]
+    key: OsString,
+    /// Output format of the record [default: '%v\n'; with --output json: json]
+    #[arg(long, value_name = "FORMAT|json|csv")]
+    format: Option<RecordFormat>,
+}
+
+pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure> {
+    let (topic, format) =
+        (&args.topic.topic, RecordFormat::select(context.format, args.format, RecordFormat::values())?);
+    let history = context.connect().await?.key(topic, args.key.as_bytes().to_vec()).read_last().await?;
+    if !history.is_indexed {
+        warn_of_scan(topic);
+    }
+    let Some(last) = history.records.last().filter(|last| last.record.value.is_some()) else {
+        let why = history.last_offset().map_or_else(
+            || "it has no record, check its spelling".to_owned(),
+            |offset| format!("it was deleted at offset {offset}"),
+        );
+        return Err(Failure::message(format!("topic {topic} has no value for the key {}: {why}", args.key.display())));
+    };
+    let mut writer = RecordWriter::new(topic.to_string(), format, None, None)?;
+    writer.write(last)?;
+    writer.flush()
+}

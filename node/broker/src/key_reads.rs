@@ -1,0 +1,123 @@
+//! Reads of one key, and of the state of a partition's key index.
+
+use bytes::Bytes;
+use quorate_cluster_config::{PartitionId, limits};
+use quorate_metadata::TopicAccess;
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, ErrorCode, KeyIndexInfo, KeyRequest, KeyResponse};
+use quorate_raft::{KeyQuery, KeyRecords, LookupError};
+use quorate_record::partition_of_key;
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    access::Requirement,
+    errors,
+    locate::{confirmed_end, find_led},
+    partitions::{
+        keys::{SHOWN_KEY_BYTES_MAX, reject_misplaced, require_index, too_slow},
+        read::{attach_claim, claim_for_fetch, size},
+    },
+    session::ClientSession,
+};
+
+/// Returns records of a key, including all that were acknowledged before the call.
+pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instant) -> Result<KeyResponse, ApiError> {
+    let KeyRequest { partition: id, key, from, only_last, max_bytes, max_wait } = request;
+    let (member, budget) = (session.member()?, session.fetch_budget());
+    let bytes_max = session.account.fetch_bytes_max(max_bytes as usize);
+    if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
+        let message = format!("max_bytes is {bytes_max}; it must be between 1 and {}", limits::FETCH_BYTES_MAX);
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let overloaded =
+        || ApiError::new(ErrorCode::Overloaded, "the node has too many fetched records in flight; try again");
+    let (replica, until) = (find_led(member, id)?, deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX)));
+    confirmed_end(&replica, id, deadline).await?;
+    let (mut query, mut known_last) = (KeyQuery { key, from, only_last, needs_last_offset: true, bytes_max }, None);
+    loop {
+        let (partitions, seen) = (member.indexed_partitions(id), replica.high_watermark());
+        check_partition(member, id, &query.key)?;
+        let failed = |error| errors::of_lookup(id, &LookupError::Fetch(error));
+        let timed_out = || too_slow(&replica, id, partitions, "the read of the key has timed out; try again");
+        // An index that is being built must not hold up the memory of other readers.
+        if let Some(partitions) = partitions {
+            match timeout_at(deadline, replica.index_keys_to(partitions, seen)).await {
+                Ok(indexed) => indexed.map_err(failed)?,
+                Err(_) => return Err(timed_out().await),
+            }
+        }
+        let mut claim = claim_for_fetch(&budget, bytes_max, until).await.ok_or_else(overloaded)?;
+        let read = async {
+            match partitions {
+                Some(partitions) => replica.read_key(partitions, &query).await,
+                None => replica.scan_key(&query).await,
+            }
+        };
+        let KeyRecords { batches, next_offset, is_complete, last_offset } = match timeout_at(deadline, read).await {
+            Ok(read) => read.map_err(failed)?,
+            Err(_) => return Err(timed_out().await),
+        };
+        reject_misplaced(&replica, id, partitions).await?;
+        let last_offset = last_offset.or(known_last);
+        let retained = replica.log_start_offset()..replica.high_watermark();
+        let is_in_range = (retained.start..=retained.end).contains(&from) || from == 0;
+        if batches.is_empty() && is_complete && is_in_range && Instant::now() < until {
+            drop(claim);
+            (query.from, query.needs_last_offset, known_last) = (next_offset, false, last_offset);
+            let has_records = tokio::select! {
+                moved = timeout_at(until, replica.moved_from(seen, false)) => moved.is_ok(),
+                () = replica.deposed() => false,
+            };
+            find_led(member, id)?;
+            if has_records {
+                continue;
+            }
+            let is_indexed = partitions.is_some();
+            return Ok(KeyResponse {
+                batches: Default::default(),
+                next_offset,
+                retained,
+                is_complete,
+                is_indexed,
+                last_offset,
+            });
+        }
+        // The last batch may exceed the limit.
+        claim.merge(budget.try_claim(size(&batches).saturating_sub(claim.units())).ok_or_else(overloaded)?);
+        // The permission may have been revoked during the wait.
+        let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
+        session.access.check(&member.metadata.state(), requirement)?;
+        session.count_fetched(size(&batches));
+        let (batches, is_indexed) = (attach_claim(batches, claim).into(), partitions.is_some());
+        return Ok(KeyResponse { batches, next_offset, retained, is_complete, is_indexed, last_offset });
+    }
+}
+
+/// Rejects a read of a key in another partition. A topic without an index may have got more partitions.
+fn check_partition(member: &Member, id: PartitionId, key: &[u8]) -> Result<(), ApiError> {
+    let home = member.metadata.state().topic(id.topic).map(|topic| partition_of_key(key, topic.config.partitions));
+    let Some(home) = home.filter(|home| *home != id.index) else { return Ok(()) };
+    let message = format!("the key belongs to partition {home} now, not {}; start the read again", id.index);
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+/// Returns the state of the key index of a partition that this node leads.
+pub async fn index_info(session: &ClientSession, id: PartitionId, deadline: Instant) -> Result<KeyIndexInfo, ApiError> {
+    let member = session.member()?;
+    let (replica, partitions) = (find_led(member, id)?, require_index(member, id).await?);
+    let end_offset = confirmed_end(&replica, id, deadline).await?;
+    let unreadable = |error| errors::of_lookup(id, &LookupError::Fetch(error));
+    let status = replica.key_index_status(partitions).await.map_err(unreadable)?;
+    let state = member.metadata.state();
+    let may_read =
+        state.topic(id.topic).is_some_and(|topic| session.access.on_topic(&state, topic) >= TopicAccess::Read);
+    let shown = |key: Bytes| key.slice(..if may_read { key.len().min(SHOWN_KEY_BYTES_MAX) } else { 0 });
+    let misplaced = match status.misplaced {
+        Some(offset) => {
+            Some((offset, replica.key_at(offset).await.map_err(unreadable)?.map(shown).unwrap_or_default()))
+        }
+        None => None,
+    };
+    let (log_start_offset, indexed_to) = (replica.log_start_offset(), status.indexed_to.min(end_offset));
+    Ok(KeyIndexInfo { log_start_offset, indexed_to, end_offset, bytes: status.bytes, misplaced })
+}

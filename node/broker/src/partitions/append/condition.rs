@@ -1,0 +1,83 @@
+//! Appends with a condition on the last record of their key.
+
+use std::sync::Arc;
+
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, ErrorCode, ProduceResponse};
+use quorate_raft::{AppendError, AppendKind, AppendTicket, KeyCheck, LookupError};
+use tokio::time::{Instant, timeout_at};
+
+use super::{ADMISSION_MAX, Admitted, AppendRejection, Author, Checked, RESPONSE_WAIT_MAX};
+use crate::{
+    errors,
+    partitions::keys::{reject_misplaced, require_index, too_slow},
+};
+
+impl Checked {
+    /// Appends the batch if the last record of its key is at `expected`, or if the key has none, and waits for a majority.
+    ///
+    /// It may wait for other batches with the key, so it must not be in the queue of its connection.
+    pub async fn append_if(
+        mut self,
+        member: &Arc<Member>,
+        expected: Option<u64>,
+        deadline: Instant,
+    ) -> Result<ProduceResponse, AppendRejection> {
+        let (Author::Keyed(supported), None) = (self.author, self.request.expected_end_offset) else {
+            let message =
+                "a batch with a condition on its key must have an idempotency key, and no expected end offset";
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
+        };
+        let (id, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
+        let admitted =
+            |ticket, batch_bytes| Admitted { partition: id, ticket, timeout, batch_bytes, arrived, append_time: None };
+        let validated = async {
+            let partitions = require_index(member, id).await?;
+            self.rules.indexed_partitions = Some(partitions);
+            let key = self.validate(&mut Instant::now()).await?.only_key.ok_or_else(|| {
+                let message =
+                    "a condition applies to one key, but the records have several keys or none; give all the same key";
+                ApiError::new(ErrorCode::InvalidRequest, message)
+            })?;
+            Ok::<_, AppendRejection>((partitions, key))
+        };
+        let (partitions, key) = match validated.await {
+            Ok(validated) => validated,
+            // Options change, so an earlier attempt may have passed the same checks.
+            Err(rejection) => {
+                let earlier = self.earlier_attempt(self.kind()).await?.ok_or(rejection)?;
+                return Ok(admitted(AppendTicket::Known(Ok(earlier)), 0).finish().await?);
+            }
+        };
+        let batch_bytes = self.request.batch.len() as u64;
+        let ticket = match timeout_at(deadline, self.replica.check_key(partitions, &key, expected, &self.header)).await
+        {
+            Ok(Ok(KeyCheck::Holds(term, turn))) => {
+                reject_misplaced(&self.replica, id, Some(partitions)).await?;
+                let (kind, time_ms) = (AppendKind::Conditional { term, supported }, self.replica.now_ms());
+                self.submit(kind, turn, time_ms, Instant::now() + ADMISSION_MAX).await?
+            }
+            Ok(Ok(KeyCheck::Duplicate(appended))) => AppendTicket::Known(Ok(appended)),
+            Ok(Ok(KeyCheck::Refused(outcome))) => AppendTicket::Known(Err(AppendError::Refused(outcome))),
+            Ok(Ok(KeyCheck::Fails(found))) => return Err(conflict(expected, found).into()),
+            // Unlike the usual codes, this one tells the client that nothing was appended.
+            Ok(Err(error @ LookupError::Fetch(_))) => {
+                return Err(ApiError { code: ErrorCode::NotReady, ..errors::of_lookup(id, &error) }.into());
+            }
+            Ok(Err(error)) => return Err(errors::of_lookup(id, &error).into()),
+            Err(_) => {
+                let cause = "the key has records in flight or in an open transaction; try again, or see `quorate transaction list`";
+                return Err(too_slow(&self.replica, id, Some(partitions), cause).await.into());
+            }
+        };
+        Ok(admitted(ticket, batch_bytes).finish().await?)
+    }
+}
+
+fn conflict(expected: Option<u64>, found: Option<u64>) -> ApiError {
+    let found =
+        found.map_or_else(|| "has no record".to_owned(), |offset| format!("has its last record at offset {offset}"));
+    let expected = expected.map_or_else(|| "none".to_owned(), |offset| format!("offset {offset}"));
+    let message = format!("the key {found}, but the condition expects {expected}; read the key again, and retry");
+    ApiError::new(ErrorCode::EndOffsetMismatch, message)
+}

@@ -1,0 +1,64 @@
+//! The errors of requests that need the key index of a partition.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_cluster_config::PartitionId;
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, ErrorCode};
+use quorate_raft::PartitionReplica;
+
+/// The time for which a node looks for newer metadata before it reports that a topic has no index.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The bytes of a key that a response or a message shows.
+pub(crate) const SHOWN_KEY_BYTES_MAX: usize = 256;
+
+/// Fails if the index has found a key of another partition. Other keys are then likely to be misplaced, too.
+pub(crate) async fn reject_misplaced(
+    replica: &PartitionReplica,
+    id: PartitionId,
+    partitions: Option<u32>,
+) -> Result<(), ApiError> {
+    let Some(partitions) = partitions else { return Ok(()) };
+    let Some(offset) = replica.key_index_status(partitions).await.ok().and_then(|status| status.misplaced) else {
+        return Ok(());
+    };
+    let message = format!(
+        "the key index is unusable, because the key at offset {offset} of partition {} belongs to another partition; copy the \
+             records to a new topic with the default partitioner",
+        id.index
+    );
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+/// Returns the error for a request that has timed out without an effect. It says `otherwise` unless the index is the cause.
+pub(crate) async fn too_slow(
+    replica: &PartitionReplica,
+    id: PartitionId,
+    partitions: Option<u32>,
+    otherwise: &str,
+) -> ApiError {
+    let status = async { replica.key_index_status(partitions?).await.ok() };
+    let status = tokio::time::timeout(Duration::ZERO, status).await.ok().flatten();
+    let (start, end) = (replica.log_start_offset(), replica.high_watermark());
+    let done = status.map(|status| status.indexed_to.saturating_sub(start) * 100 / end.saturating_sub(start).max(1));
+    let cause = match done.filter(|percent| *percent < 99 && end > start) {
+        Some(percent) => format!("its key index is being built, and is {percent}% complete; try again"),
+        None => otherwise.to_owned(),
+    };
+    ApiError::new(ErrorCode::NotReady, format!("partition {}: {cause}", id.index))
+}
+
+/// Returns the partition count of a topic that must have a key index.
+pub(crate) async fn require_index(member: &Arc<Member>, id: PartitionId) -> Result<u32, ApiError> {
+    // The option may have been set through another node just now.
+    if member.indexed_partitions(id).is_none() {
+        member.refresh_metadata(REFRESH_TIMEOUT).await;
+    }
+    member.indexed_partitions(id).ok_or_else(|| {
+        let state = member.metadata.state();
+        let name = state.topic(id.topic).map_or_else(|| id.topic.to_string(), |topic| topic.name.to_string());
+        let message = format!("topic {name} has no key index; add one with `quorate topic alter {name} --index-keys`");
+        ApiError::new(ErrorCode::InvalidRequest, message)
+    })
+}

@@ -1,0 +1,149 @@
+//! Keeps the key indexes of this node's replicas up to date, so that a new leader has little to index.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::join;
+use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
+use quorate_raft::PartitionReplica;
+use tokio::time::{Instant, sleep};
+
+use crate::{Member, log_limit::Kind};
+
+/// The pause between rounds. It is short, so that records are indexed while they are still in memory.
+const INDEX_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between searches for indexed replicas, between merges, and between attempts after a failure.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between searches for unused files, unless an index was just closed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+
+const CONDITION: &str = "key_index";
+
+static FAILED: Kind = Kind::new(|times, error| tracing::warn!(%error, times, "cannot update a key index; retrying"));
+
+/// A replica whose topic has a key index.
+struct Indexed {
+    replica: Arc<PartitionReplica>,
+    partition: PartitionId,
+    partitions: u32,
+}
+
+impl Member {
+    /// Returns the partition count of a partition's topic, if that has a key index.
+    pub fn indexed_partitions(&self, partition: PartitionId) -> Option<u32> {
+        let state = self.metadata.state();
+        let topic = state.topic_options(partition.topic).has_key_index().then(|| state.topic(partition.topic))?;
+        topic.map(|topic| topic.config.partitions)
+    }
+}
+
+fn find_indexed(member: &Member) -> Vec<Indexed> {
+    let state = member.metadata.state();
+    if !state.topics().any(|topic| state.topic_options(topic.id).has_key_index()) {
+        return Vec::new();
+    }
+    let indexed = |replica: &Arc<PartitionReplica>| {
+        let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
+        member.indexed_partitions(partition).map(|partitions| Indexed {
+            replica: replica.clone(),
+            partition,
+            partitions,
+        })
+    };
+    member.replicas.all_running().iter().filter_map(indexed).collect()
+}
+
+/// Indexes new records, merges runs, and deletes the indexes that are no longer needed.
+pub(crate) async fn keep_key_indexes(member: Arc<Member>) {
+    join(index_records(&member), merge_runs(&member)).await;
+}
+
+async fn index_records(member: &Arc<Member>) {
+    let (mut before, mut next_sweep) = (BTreeSet::new(), Instant::now());
+    loop {
+        let (indexed, next_check) = (find_indexed(member), Instant::now() + CHECK_INTERVAL);
+        let now: BTreeSet<ReplicaId> = indexed.iter().map(|indexed| indexed.replica.raft().id()).collect();
+        if member.replicas.all_started() && (!before.is_subset(&now) || Instant::now() >= next_sweep) {
+            sweep(member).await;
+            next_sweep = Instant::now() + SWEEP_INTERVAL;
+        }
+        before = now;
+        let mut failed = BTreeMap::new();
+        while Instant::now() < next_check {
+            let mut is_behind = false;
+            for Indexed { replica, partition, partitions } in &indexed {
+                if failed.contains_key(partition) || member.replicas.running(replica.raft().id()).is_none() {
+                    continue;
+                }
+                match replica.index_keys(*partitions).await {
+                    Ok(has_more) => is_behind |= has_more,
+                    Err(error) => {
+                        FAILED.count(format_args!("partition {partition}: {error}"));
+                        failed.insert(*partition, format!("cannot be updated: {error}"));
+                    }
+                }
+            }
+            match is_behind {
+                true => tokio::task::yield_now().await,
+                false => sleep(if indexed.is_empty() { CHECK_INTERVAL } else { INDEX_INTERVAL }).await,
+            }
+        }
+        report(member, &indexed, failed).await;
+    }
+}
+
+/// Sets the condition for the first index that has failed or has found a misplaced key.
+async fn report(member: &Member, indexed: &[Indexed], mut problems: BTreeMap<PartitionId, String>) {
+    for Indexed { replica, partition, partitions } in indexed.iter().filter(|of| of.replica.check_leader().is_ok()) {
+        if let Some(offset) = replica.key_index_status(*partitions).await.ok().and_then(|status| status.misplaced) {
+            problems.entry(*partition).or_insert(format!(
+                "has found a key of another partition at offset {offset}, so reads and conditions are rejected; copy the \
+                 records to a new topic with the default partitioner, or remove the index"
+            ));
+        }
+    }
+    let state = member.metadata.state();
+    let message = problems.iter().find_map(|(partition, problem)| {
+        Some(format!(
+            "the key index of partition {} of {} {problem}",
+            partition.index,
+            state.topic(partition.topic)?.name
+        ))
+    });
+    // The node still serves all other requests.
+    let condition = |message| quorate_protocol::Condition { unhealthy: false, ..member.unhealthy(CONDITION, message) };
+    member.task_conditions.set(CONDITION, message.map(condition));
+}
+
+/// Closes and deletes the indexes of replicas that are gone, or whose topics have none any more.
+async fn sweep(member: &Arc<Member>) {
+    let is_wanted = |member: &Member, id| {
+        member.replicas.partition_of(id).is_some_and(|partition| member.indexed_partitions(partition).is_some())
+    };
+    for replica in member.replicas.all_running().iter().filter(|replica| !is_wanted(member, replica.raft().id())) {
+        replica.close_key_index().await;
+    }
+    let member = member.clone();
+    let remove = move || member.replicas.environment().key_indexes.remove_unwanted(|id| is_wanted(&member, id));
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(remove).await {
+        FAILED.count(format_args!("cannot delete unused files: {error}"));
+    }
+}
+
+async fn merge_runs(member: &Member) {
+    loop {
+        let mut has_merged = false;
+        for Indexed { replica, partition, .. } in find_indexed(member) {
+            let merged = replica.merge_key_index(member.space.available().saturating_sub(member.space.reserve())).await;
+            has_merged |= merged
+                .inspect_err(|error| FAILED.count(format_args!("partition {partition}: {error}")))
+                .is_ok_and(|merged| merged);
+        }
+        if !has_merged {
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Indexing of committed records. A background task does it for all replicas, and a request does what it still needs.
+
+use std::{io, sync::Arc};
+
+use bytes::Bytes;
+use quorate_cluster_config::GroupId;
+use quorate_log_engine::Frame;
+use quorate_record::{BatchHeader, Codec, for_each_key, partition_of_key};
+
+use super::{
+    KeyIndex,
+    index::Addition,
+    merge::{Deleted, plan},
+    run::{Row, Run},
+};
+use crate::{
+    cold_reads::FetchError,
+    partition::{Fetched, PartitionReplica},
+};
+
+/// The bytes of batches per step.
+const STEP_BYTES: usize = 512 << 10;
+
+/// The number of steps that the background task takes before it turns to another replica.
+const STEPS_PER_ROUND: usize = 32;
+
+/// The size up to which uncompressed batches are decoded on the async worker: a change of threads would cost more.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+
+/// The state of a replica's key index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyIndexStatus {
+    /// The first offset that is not indexed.
+    pub indexed_to: u64,
+    /// The size of its files.
+    pub bytes: u64,
+    /// The offset of a retained record whose key belongs to another partition.
+    pub misplaced: Option<u64>,
+}
+
+pub(super) fn unusable(error: io::Error) -> FetchError {
+    FetchError::BrokenOff(format!("the key index is unusable: {error}"))
+}
+
+/// Calls `visit` with the offset and the key of each record that has one. Records that no reader can decode have none.
+pub(super) fn for_each_key_of(frame: &Frame, mut visit: impl FnMut(u64, &[u8])) {
+    let Some((stamp, header)) = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok()) else { return };
+    drop(for_each_key(&frame.payload, |offset, key, _| {
+        key.into_iter().for_each(|key| visit(stamp.base_offset + offset.abs_diff(header.base_offset), key));
+    }));
+}
+
+impl PartitionReplica {
+    /// Indexes some of the committed records, given the partition count of the topic. Returns true if more are left.
+    ///
+    /// # Errors
+    /// If the log cannot be read, or the index cannot be written.
+    pub async fn index_keys(&self, partitions: u32) -> Result<bool, FetchError> {
+        let (index, end) = (self.key_index(partitions).await?, self.high_watermark());
+        #[cfg(feature = "planted-bugs")]
+        let end = match quorate_planted_bugs::PlantedBug::IndexAheadOfLog.is_planted() {
+            true => self.raft.store().log().end_offset(),
+            false => end,
+        };
+        for _ in 0..STEPS_PER_ROUND {
+            if index.is_filled_to(2) {
+                self.flush(&index).await?;
+            }
+            if index.end() >= end {
+                return Ok(false);
+            }
+            self.index_step(&index, end).await?;
+        }
+        Ok(true)
+    }
+
+    /// Merges runs of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must not
+    /// overlap.
+    ///
+    /// # Errors
+    /// If the index cannot be read or written.
+    pub async fn merge_key_index(&self, free_bytes: u64) -> Result<bool, FetchError> {
+        let Some(index) = self.key_index.lock().await.clone().filter(|index| !index.is_retired()) else {
+            return Ok(false);
+        };
+        let committed = self.machine.now();
+        let deleted =
+            Deleted { log_start_offset: committed.log_start_offset, clean_to: committed.compaction.clean_to() };
+        let Some(runs) = plan(&index.state.lock().runs, deleted.log_start_offset).map(<[Run]>::to_vec) else {
+            return Ok(false);
+        };
+        let live = runs.iter().filter(|run| run.offsets.end > deleted.log_start_offset);
+        if live.map(Run::file_bytes).sum::<u64>() > free_bytes {
+            return Ok(false);
+        }
+        // A large merge would delay the end of the process.
+        let caller = Arc::new(());
+        let awaited = Arc::downgrade(&caller);
+        let merge = move || index.merge(&runs, deleted, || awaited.strong_count() > 0);
+        self.cold_reads.blocking(merge).await?.map(|()| true).map_err(unusable)
+    }
+
+    /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](super::KeyIndexes::remove_unwanted).
+    pub async fn close_key_index(&self) {
+        self.key_index.lock().await.take().inspect(|index| index.retire());
+    }
+
+    /// Returns the state of the key index.
+    ///
+    /// # Errors
+    /// If the index cannot be opened.
+    pub async fn key_index_status(&self, partitions: u32) -> Result<KeyIndexStatus, FetchError> {
+        let (index, log_start_offset) = (self.key_index(partitions).await?, self.log_start_offset());
+        let state = index.state.lock();
+        Ok(KeyIndexStatus {
+            indexed_to: state.end.max(log_start_offset),
+            bytes: state.runs.iter().map(Run::file_bytes).sum(),
+            misplaced: state.misplaced().filter(|offset| *offset >= log_start_offset),
+        })
+    }
+
+    /// Returns the key of a committed record, unless it was removed.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub async fn key_at(&self, offset: u64) -> Result<Option<Bytes>, FetchError> {
+        let find = move |frames: &[Frame]| {
+            let mut found = None;
+            for frame in frames {
+                for_each_key_of(frame, |at, key| found = found.take().or((at == offset).then(|| key.to_vec().into())));
+            }
+            found
+        };
+        self.decode(self.read(offset, 1).await?, find).await
+    }
+
+    /// Returns the key index. Opens it at the first call, and begins a new one if it is damaged.
+    pub(super) async fn key_index(&self, partitions: u32) -> Result<Arc<KeyIndex>, FetchError> {
+        let mut current = self.key_index.lock().await;
+        if let Some(index) =
+            current.as_ref().filter(|index| !index.is_retired() && index.owner.partitions == partitions)
+        {
+            return Ok(index.clone());
+        }
+        let is_rebuilt = current.as_ref().inspect(|index| index.retire()).is_some();
+        let (shared, replica) = (self.key_indexes.clone(), self.raft.id());
+        let opened = self.cold_reads.blocking(move || KeyIndex::open(shared, replica, partitions, is_rebuilt)).await?;
+        Ok(current.insert(Arc::new(opened.map_err(unusable)?)).clone())
+    }
+
+    /// Indexes the next batches, unless the index has reached `end`, which must be committed.
+    pub(super) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
+        let _indexing = index.indexing.lock().await;
+        if index.is_filled_to(1) {
+            self.flush(index).await?;
+        }
+        let start = index.end();
+        if start >= end {
+            return Ok(());
+        }
+        let from = start.max(self.log_start_offset());
+        let read = self.read_sparse(from, STEP_BYTES).await;
+        #[cfg(feature = "planted-bugs")]
+        let read = match quorate_planted_bugs::PlantedBug::IndexAheadOfLog.is_planted() && from >= self.high_watermark()
+        {
+            true => {
+                let end_index = self.raft.store().log().next_index();
+                self.read_at(
+                    &crate::partition::machine::Committed { end_index, ..self.machine.now() },
+                    from,
+                    STEP_BYTES,
+                )
+                .await
+            }
+            false => read,
+        };
+        let Fetched { frames, compacted } = match read {
+            Err(_) if from < self.log_start_offset() => return Ok(()),
+            read => read?,
+        };
+        let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset)).unwrap_or(from);
+        if end <= start {
+            return Err(FetchError::Missing(from));
+        }
+        let GroupId::Partition(partition) = self.raft.group_id() else { return Ok(()) };
+        let index = index.clone();
+        let add = move |frames: &[Frame]| {
+            let mut addition = Addition { offsets: start..end, ..Addition::default() };
+            for frame in frames {
+                let is_transactional = frame.kind.is_transactional();
+                addition.batch_bytes += frame.payload.len() as u64;
+                for_each_key_of(frame, |offset, key| {
+                    if offset < from {
+                        return;
+                    }
+                    addition.rows.push(Row { hash: index.owner.hash(key), offset, is_transactional });
+                    if partition_of_key(key, index.owner.partitions) != partition.index {
+                        addition.misplaced = Some(offset);
+                    }
+                });
+            }
+            index.add(addition);
+        };
+        self.decode(frames, add).await
+    }
+
+    async fn flush(&self, index: &Arc<KeyIndex>) -> Result<(), FetchError> {
+        let index = index.clone();
+        self.cold_reads.blocking(move || index.flush()).await?.map_err(unusable)
+    }
+
+    /// Runs work that decodes batches, on another thread if it may take long.
+    pub(super) async fn decode<T: Send + 'static>(
+        &self,
+        frames: Vec<Frame>,
+        work: impl FnOnce(&[Frame]) -> T + Send + 'static,
+    ) -> Result<T, FetchError> {
+        let is_plain = |frame: &Frame| BatchHeader::parse(&frame.payload).is_ok_and(|of| of.compression == Codec::None);
+        if frames.iter().map(|frame| frame.payload.len()).sum::<usize>() <= INLINE_BYTES_MAX
+            && frames.iter().all(is_plain)
+        {
+            return Ok(work(&frames));
+        }
+        self.cold_reads.decode(move || work(&frames)).await
+    }
+}

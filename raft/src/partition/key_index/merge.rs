@@ -1,0 +1,75 @@
+//! Merging of runs. It keeps their number logarithmic, and removes the rows of deleted records.
+
+use std::io;
+
+use super::{
+    KeyIndex,
+    run::{Row, Run, RunReader, RunWriter},
+};
+
+/// The maximum number of runs in one merge.
+const INPUTS_MAX: usize = 16;
+
+/// The number of rows after which a merge checks whether it is still wanted.
+const CHECK_INTERVAL_ROWS: u64 = 1 << 16;
+
+/// The records that are known to be deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Deleted {
+    /// All records before this offset.
+    pub(super) log_start_offset: u64,
+    /// All records before this offset but the last visible one of each key.
+    pub(super) clean_to: u64,
+}
+
+impl Deleted {
+    fn includes(&self, row: &Row, next: Option<&Row>) -> bool {
+        let supersedes = |next: &Row| next.hash == row.hash && !next.is_transactional && next.offset < self.clean_to;
+        row.offset < self.log_start_offset || next.is_some_and(supersedes)
+    }
+}
+
+/// Returns the runs to merge next, if any. Expired runs become one without rows, so that the runs still begin at offset 0
+/// and a lost file is noticed. Of the others, each must be more than twice as large as all later ones together.
+pub(super) fn plan(runs: &[Run], log_start_offset: u64) -> Option<&[Run]> {
+    let (expired, live) = runs.split_at(runs.partition_point(|run| run.offsets.end <= log_start_offset));
+    if expired.len() > 1 || expired.first().is_some_and(|run| run.rows > 0) {
+        return Some(expired);
+    }
+    let (mut later_bytes, mut first) = (0, None);
+    for (position, run) in live.iter().enumerate().rev() {
+        first = (run.file_bytes() <= 2 * later_bytes).then_some(position).or(first);
+        later_bytes += run.file_bytes();
+    }
+    live[first?..].chunks(INPUTS_MAX).next()
+}
+
+impl KeyIndex {
+    /// Replaces consecutive runs by one. Only one merge may run at a time. Ends early unless it `is_wanted`. Blocks.
+    pub(super) fn merge(&self, runs: &[Run], deleted: Deleted, is_wanted: impl Fn() -> bool) -> io::Result<()> {
+        let Some((first, last)) = runs.first().zip(runs.last()) else { return Ok(()) };
+        let mut writer = RunWriter::new(&self.shared, &self.owner, first.offsets.start..last.offsets.end)?;
+        let note = |error: &io::Error| self.note_read_error(error);
+        // Each input has its next row, the position of that row, and its reader.
+        let mut inputs = Vec::new();
+        for run in runs.iter().filter(|run| run.offsets.end > deleted.log_start_offset) {
+            let mut reader = RunReader::new(&self.shared, &self.owner, run).inspect_err(note)?;
+            inputs.push((reader.row(0).inspect_err(note)?, 0, reader));
+        }
+        let mut previous: Option<Row> = None;
+        for count in 0_u64.. {
+            if count.is_multiple_of(CHECK_INTERVAL_ROWS) && (!is_wanted() || self.is_retired()) {
+                return Ok(());
+            }
+            let least = inputs.iter_mut().filter(|input| input.0.is_some()).min_by_key(|input| input.0);
+            let next = least.as_ref().and_then(|input| input.0);
+            if let Some(row) = previous.filter(|row| !deleted.includes(row, next.as_ref())) {
+                writer.push(&row)?;
+            }
+            let Some((row, position, reader)) = least else { break };
+            *position += 1;
+            (previous, *row) = (next, reader.row(*position).inspect_err(note)?);
+        }
+        self.install(&mut writer, runs.iter().filter_map(|run| run.misplaced).max())
+    }
+}

@@ -1,0 +1,266 @@
+//! A run: an immutable file with the rows of a range of offsets, sorted by key hash and then by offset.
+//!
+//! ```text
+//! block    4,092 bytes of content, and their CRC-32C
+//! header   block 0: "QRTK" and version u32 (1), secret 16 bytes, partition count u32, row count u64, and the offset of
+//!          a misplaced record u64 (all ones: there is none)
+//! rows     all other blocks: up to 204 rows of hash 3 × u32, and offset × 2 + is_transactional u64
+//! ```
+//! Integers are little-endian. A checksum also covers the secret, the replica, the offsets and the number of the block, so
+//! a block in the wrong place or of an earlier index counts as damage. Any unknown file is discarded, and rebuilt.
+
+use std::{
+    io::{self, IoSlice},
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use bytes::{Buf, BufMut};
+use crc32c::{crc32c, crc32c_append};
+use quorate_cluster_config::ReplicaId;
+use quorate_log_engine::VfsFile;
+use siphasher::sip128::SipHasher13;
+
+use super::KeyIndexes;
+
+pub(super) const BLOCK_BYTES: usize = 4_096;
+const CONTENT_BYTES: usize = BLOCK_BYTES - size_of::<u32>();
+const ROW_BYTES: usize = 20;
+const ROWS_PER_BLOCK: u64 = (CONTENT_BYTES / ROW_BYTES) as u64;
+const MAGIC: [u8; 8] = *b"QRTK\x01\0\0\0";
+/// The size of one write.
+const WRITE_BYTES: usize = 64 * BLOCK_BYTES;
+/// The number of steps for which a search relies on the even spread of hashes. Keys with many records defeat that.
+const INTERPOLATIONS_MAX: u32 = 4;
+
+/// 96 bits of a keyed hash. Two of a billion keys in a partition collide with a probability below 10⁻¹¹.
+pub(super) type KeyHash = [u32; 3];
+
+/// A record in the index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Row {
+    pub(super) hash: KeyHash,
+    pub(super) offset: u64,
+    /// If true, only the log knows whether the record is visible.
+    pub(super) is_transactional: bool,
+}
+
+impl Row {
+    /// The least row of a key at an offset.
+    pub(super) fn at(hash: KeyHash, offset: u64) -> Self {
+        Self { hash, offset, is_transactional: false }
+    }
+}
+
+/// The properties that all runs of one index share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Owner {
+    /// An unsafe recovery, which may reuse offsets, gives a replica a new id.
+    pub(super) replica: ReplicaId,
+    /// The partition count of the topic, against which keys were checked.
+    pub(super) partitions: u32,
+    /// The key of the hash, so that no producer can craft a collision.
+    pub(super) secret: [u8; 16],
+}
+
+impl Owner {
+    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
+        let hash = SipHasher13::new_with_key(&self.secret).hash(key);
+        [(hash.h1 >> 32) as u32, hash.h1 as u32, hash.h2 as u32]
+    }
+
+    fn checksum(&self, offsets: &Range<u64>, number: u64, content: &[u8]) -> [u8; 4] {
+        let place = [self.replica.0, offsets.start, offsets.end, number].map(u64::to_le_bytes);
+        crc32c_append(crc32c_append(crc32c(&self.secret), place.as_flattened()), content).to_le_bytes()
+    }
+}
+
+/// The description of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Run {
+    pub(super) offsets: Range<u64>,
+    pub(super) rows: u64,
+    /// The last record whose key belongs to another partition.
+    pub(super) misplaced: Option<u64>,
+}
+
+impl Run {
+    /// Reads the header of a run.
+    pub(super) fn open(shared: &KeyIndexes, replica: ReplicaId, offsets: Range<u64>) -> io::Result<(Owner, Self)> {
+        let (file, mut block) = (shared.vfs.open_read_only(&shared.path(replica, &offsets))?, [0; BLOCK_BYTES]);
+        read_block(&*file, 0, &mut block)?;
+        let (mut header, mut secret) = (&block[MAGIC.len()..], [0; 16]);
+        header.copy_to_slice(&mut secret);
+        let owner = Owner { replica, secret, partitions: header.get_u32_le() };
+        let (rows, misplaced) = (header.get_u64_le(), Some(header.get_u64_le()).filter(|offset| *offset != u64::MAX));
+        verify(&owner, &offsets, 0, &block)?;
+        let run = Self { offsets, rows, misplaced };
+        if !block.starts_with(&MAGIC) || file.size()? != run.file_bytes() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "unknown version, or wrong size"));
+        }
+        Ok((owner, run))
+    }
+
+    pub(super) fn file_bytes(&self) -> u64 {
+        (1 + self.rows.div_ceil(ROWS_PER_BLOCK)) * BLOCK_BYTES as u64
+    }
+}
+
+fn read_block(file: &dyn VfsFile, number: u64, block: &mut [u8; BLOCK_BYTES]) -> io::Result<()> {
+    let mut done = 0;
+    while done < BLOCK_BYTES {
+        match file.read_at(&mut block[done..], number * BLOCK_BYTES as u64 + done as u64)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => done += count,
+        }
+    }
+    Ok(())
+}
+
+fn verify(owner: &Owner, offsets: &Range<u64>, number: u64, block: &[u8; BLOCK_BYTES]) -> io::Result<()> {
+    let (content, checksum) = block.split_at(CONTENT_BYTES);
+    if owner.checksum(offsets, number, content) == checksum {
+        return Ok(());
+    }
+    let message = format!("block {number} of the run for offsets {offsets:?} has a wrong checksum");
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
+}
+
+/// An open run, with the block that was read last.
+pub(super) struct RunReader<'a> {
+    file: Arc<dyn VfsFile>,
+    owner: &'a Owner,
+    run: &'a Run,
+    /// The number of `block`; 0 if it is not valid.
+    number: u64,
+    block: [u8; BLOCK_BYTES],
+}
+
+impl<'a> RunReader<'a> {
+    pub(super) fn new(shared: &KeyIndexes, owner: &'a Owner, run: &'a Run) -> io::Result<Self> {
+        let file = shared.vfs.open_read_only(&shared.path(owner.replica, &run.offsets))?;
+        Ok(Self { file, owner, run, number: 0, block: [0; BLOCK_BYTES] })
+    }
+
+    /// Returns the row at a position, or `None` beyond the last one.
+    pub(super) fn row(&mut self, position: u64) -> io::Result<Option<Row>> {
+        if position >= self.run.rows {
+            return Ok(None);
+        }
+        let number = 1 + position / ROWS_PER_BLOCK;
+        if self.number != number {
+            self.number = 0;
+            read_block(&*self.file, number, &mut self.block)?;
+            verify(self.owner, &self.run.offsets, number, &self.block)?;
+            self.number = number;
+        }
+        let mut bytes = &self.block[(position % ROWS_PER_BLOCK) as usize * ROW_BYTES..];
+        let (hash, tagged) = ([(); 3].map(|()| bytes.get_u32_le()), bytes.get_u64_le());
+        Ok(Some(Row { hash, offset: tagged >> 1, is_transactional: tagged & 1 == 1 }))
+    }
+
+    /// Returns the position of the first row that is not less than `wanted`. Usually this reads two or three blocks.
+    pub(super) fn position_of(&mut self, wanted: &Row) -> io::Result<u64> {
+        let (mut positions, mut hashes, mut steps) = (0..self.run.rows, 0..1_u64 << 32, 0);
+        while !positions.is_empty() {
+            let count = positions.end - positions.start;
+            let guess = match steps < INTERPOLATIONS_MAX {
+                true => {
+                    let part = u128::from(u64::from(wanted.hash[0]) - hashes.start);
+                    (u128::from(count) * part / u128::from(hashes.end - hashes.start)) as u64
+                }
+                false => count / 2,
+            };
+            steps += 1;
+            // Narrow the search with all rows of the block.
+            let first = (positions.start + guess) / ROWS_PER_BLOCK * ROWS_PER_BLOCK;
+            let mut block = first.max(positions.start)..(first + ROWS_PER_BLOCK).min(positions.end);
+            while !block.is_empty() {
+                let middle = block.start.midpoint(block.end);
+                match self.row(middle)?.unwrap_or(*wanted) {
+                    row if row < *wanted => {
+                        (block.start, positions.start, hashes.start) = (middle + 1, middle + 1, row.hash[0].into());
+                    }
+                    row => (block.end, positions.end, hashes.end) = (middle, middle, u64::from(row.hash[0]) + 1),
+                }
+            }
+        }
+        Ok(positions.start)
+    }
+}
+
+/// A run that is being written under a temporary name. Dropping it deletes that file.
+pub(super) struct RunWriter<'a> {
+    shared: &'a KeyIndexes,
+    owner: &'a Owner,
+    path: PathBuf,
+    file: Arc<dyn VfsFile>,
+    run: Run,
+    buffer: Vec<u8>,
+    /// The number of the block at the start of the buffer.
+    number: u64,
+}
+
+impl<'a> RunWriter<'a> {
+    pub(super) fn new(shared: &'a KeyIndexes, owner: &'a Owner, offsets: Range<u64>) -> io::Result<Self> {
+        if !shared.vfs.directory_exists(&shared.directory) {
+            shared.vfs.create_directory(&shared.directory)?;
+        }
+        let path = shared.temporary_path(owner.replica);
+        let (file, run) = (shared.vfs.create(&path)?, Run { offsets, rows: 0, misplaced: None });
+        Ok(Self { shared, owner, path, file, run, buffer: Vec::new(), number: 1 })
+    }
+
+    /// Adds a row, which must be greater than the last one.
+    pub(super) fn push(&mut self, row: &Row) -> io::Result<()> {
+        row.hash.iter().for_each(|part| self.buffer.put_u32_le(*part));
+        self.buffer.put_u64_le(row.offset << 1 | u64::from(row.is_transactional));
+        self.run.rows += 1;
+        if self.run.rows.is_multiple_of(ROWS_PER_BLOCK) {
+            self.end_block();
+        }
+        if self.buffer.len() == WRITE_BYTES { self.write() } else { Ok(()) }
+    }
+
+    fn end_block(&mut self) {
+        let before = self.buffer.len() / BLOCK_BYTES;
+        self.buffer.resize(before * BLOCK_BYTES + CONTENT_BYTES, 0);
+        let content = &self.buffer[before * BLOCK_BYTES..];
+        let checksum = self.owner.checksum(&self.run.offsets, self.number + before as u64, content);
+        self.buffer.extend(checksum);
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        if !self.buffer.is_empty() {
+            self.file.write_all_at(&[IoSlice::new(&self.buffer)], self.number * BLOCK_BYTES as u64)?;
+        }
+        self.number += (self.buffer.len() / BLOCK_BYTES) as u64;
+        self.buffer.clear();
+        Ok(())
+    }
+
+    /// Writes the header and syncs the file. Returns the run, and the path from which it must be renamed.
+    pub(super) fn finish(&mut self, misplaced: Option<u64>) -> io::Result<(Run, &Path)> {
+        if !self.run.rows.is_multiple_of(ROWS_PER_BLOCK) {
+            self.end_block();
+        }
+        self.write()?;
+        self.number = 0;
+        self.buffer.extend(MAGIC.iter().chain(&self.owner.secret));
+        self.buffer.put_u32_le(self.owner.partitions);
+        self.buffer.put_u64_le(self.run.rows);
+        self.buffer.put_u64_le(misplaced.unwrap_or(u64::MAX));
+        self.end_block();
+        self.write()?;
+        self.file.sync_data()?;
+        Ok((Run { misplaced, ..self.run.clone() }, &self.path))
+    }
+}
+
+impl Drop for RunWriter<'_> {
+    fn drop(&mut self) {
+        // This fails if the run was renamed.
+        drop(self.shared.vfs.remove_file(&self.path));
+    }
+}
