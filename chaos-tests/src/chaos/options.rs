@@ -26,10 +26,13 @@ const COMPACTED_NAME: &str = "shop/prices";
 pub(super) const LEDGER: u32 = COMPACTED + 1;
 const LEDGER_NAME: &str = "shop/ledger";
 pub(super) const LEDGER_PARTITIONS: u32 = 3;
+/// The number and the name of the topic with a key index.
+pub(super) const EVENTS: u32 = LEDGER + 1;
+const EVENTS_NAME: &str = "shop/events";
 
 /// Returns the names of all topics that a run may have, in the order of their numbers.
 pub(super) fn topic_names() -> impl Iterator<Item = &'static str> {
-    TOPICS.into_iter().map(|(name, _)| name).chain([COMPACTED_NAME, LEDGER_NAME])
+    TOPICS.into_iter().map(|(name, _)| name).chain([COMPACTED_NAME, LEDGER_NAME, EVENTS_NAME])
 }
 
 /// Small, so that logs have sealed segments.
@@ -63,6 +66,8 @@ pub struct RunOptions {
     pub has_compaction: bool,
     /// The kinds of clients that run transactions; empty if the run has none.
     pub transactions: Vec<ClientKind>,
+    /// True if the run has a topic with a key index.
+    pub has_key_streams: bool,
     /// The kind of process that runs the nodes.
     pub nodes: NodeKind,
     /// The directory in which a directory for the results is created.
@@ -143,6 +148,8 @@ struct Asked {
     compaction: bool,
     #[serde(default)]
     transactions: Vec<ClientKind>,
+    #[serde(default)]
+    key_streams: bool,
     faults: Vec<(String, u64)>,
     #[serde(default)]
     command: String,
@@ -176,6 +183,7 @@ impl RunOptions {
             secure,
             compaction: has_compaction,
             transactions,
+            key_streams: has_key_streams,
             faults,
             command,
         } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
@@ -209,15 +217,20 @@ impl RunOptions {
             secure,
             has_compaction,
             transactions,
+            has_key_streams,
             nodes,
             results,
             simulated: None,
         })
     }
 
-    /// Returns the numbers of the topics, including the compacted one and the ledger.
+    /// Returns the numbers of the topics, including the optional ones.
     pub(super) fn topics(&self) -> Vec<u32> {
-        let optional = [self.has_compaction.then_some(COMPACTED), (!self.transactions.is_empty()).then_some(LEDGER)];
+        let optional = [
+            self.has_compaction.then_some(COMPACTED),
+            (!self.transactions.is_empty()).then_some(LEDGER),
+            self.has_key_streams.then_some(EVENTS),
+        ];
         (0..COMPACTED).chain(optional.into_iter().flatten()).collect()
     }
 
@@ -255,10 +268,11 @@ impl RunOptions {
         let secure = if self.secure { " --secure" } else { "" };
         let compaction = if self.has_compaction { "" } else { " --no-compaction" };
         let transactions = if self.transactions.is_empty() { "" } else { " --transactions" };
+        let key_streams = if self.has_key_streams { " --key-streams" } else { "" };
         // The rate of the clients depends on the build.
         let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}",
             self.seed,
             self.faults_for.as_secs()
         )

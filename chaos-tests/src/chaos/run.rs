@@ -19,7 +19,7 @@ use super::{
     results::Results,
     timing::{latencies, longest_gaps},
     verdict::{Facts, Outcome, Verdict},
-    workload::{Choices, Compacted, Transactions, Workload, is_lasting_producer},
+    workload::{Choices, Compacted, Streams, Transactions, Workload, is_lasting_producer},
 };
 use crate::{
     checker::{Report, check},
@@ -61,6 +61,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         secure: options.secure,
         has_compaction: options.has_compaction,
         transactions: options.transactions.clone(),
+        has_key_streams: options.has_key_streams,
         nemeses: options.nemeses.clone(),
         is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
@@ -72,6 +73,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     let mut settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
     settings.extend(options.simulated.iter().flat_map(|simulated| simulated.settings.clone()));
     settings.extend(Choices::of(options).into_iter().flat_map(Choices::settings));
+    settings.extend(Streams::settings(options));
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
         Ok(mut cluster) => {
@@ -163,6 +165,7 @@ async fn phases(
     let mut compacted = Compacted::start(options, cluster, recorder, defects).await?;
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     let mut transactions = Transactions::start(options, cluster, recorder, defects).await?;
+    let mut streams = Streams::start(options, cluster, recorder, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
     let observer = Observer::start(&servers, options.topics(), recorder, defects).await?;
@@ -189,6 +192,9 @@ async fn phases(
     control_plane.after_faults(cluster, recorder, &damaged).await?;
     if let Some(compacted) = &mut compacted {
         compacted.stop_writing().await;
+    }
+    if let Some(streams) = &mut streams {
+        streams.stop().await;
     }
     workload.stop_sending().await;
     facts.topics_deleted = workload.topics_deleted().unwrap_or_default();
@@ -219,6 +225,9 @@ async fn phases(
     }
     if let Some((transactions, (_, info))) = transactions.zip(topics.iter().find(|(topic, _)| *topic == LEDGER)) {
         drained = transactions.finish(info).await.and(drained);
+    }
+    if let Some(streams) = streams {
+        streams.finish().await;
     }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);

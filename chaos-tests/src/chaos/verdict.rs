@@ -16,7 +16,7 @@ use super::{
     timing::Latencies,
 };
 use crate::{
-    checker::{CompactedCounts, Counts, Done, Findings, Report, TransactionCounts},
+    checker::{CompactedCounts, Counts, Done, Findings, Report, StreamCounts, TransactionCounts},
     history::ClientKind,
 };
 
@@ -61,6 +61,8 @@ pub struct Verdict {
     pub compaction: bool,
     /// The kinds of clients that ran transactions.
     pub transactions: Vec<ClientKind>,
+    /// True if the run had a topic with a key index.
+    pub key_streams: bool,
     /// Counts of what clients did.
     pub counts: Counts,
     /// The activity of each kind of client.
@@ -119,6 +121,7 @@ pub(super) struct Facts {
     pub(super) secure: bool,
     pub(super) has_compaction: bool,
     pub(super) transactions: Vec<ClientKind>,
+    pub(super) has_key_streams: bool,
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
@@ -167,6 +170,7 @@ impl Verdict {
             secure: facts.secure,
             compaction: facts.has_compaction,
             transactions: facts.transactions,
+            key_streams: facts.has_key_streams,
             counts: report.counts,
             by_clients: report.clients,
             faults,
@@ -263,6 +267,10 @@ impl Display for Verdict {
                 formatter,
                 "  transactions  {committed} committed, {aborted} aborted, {unknown} unknown; {inputs} records processed; {write_cycles} in write cycles (G0)"
             )?;
+        }
+        if self.key_streams {
+            let StreamCounts { appends, conflicts, reads } = self.counts.streams;
+            writeln!(formatter, "  key streams   {appends} conditional appends, {conflicts} conflicts; {reads} reads")?;
         }
         writeln!(formatter, "  faults        {faults}")?;
         for procedure in &self.procedures {

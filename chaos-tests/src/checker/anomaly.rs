@@ -79,11 +79,17 @@ pub enum AnomalyKind {
     NotExactlyOnce,
     /// See [`definition`](Self::definition).
     ReadCycle,
+    /// See [`definition`](Self::definition).
+    LostUpdate,
+    /// See [`definition`](Self::definition).
+    FalseConflict,
+    /// See [`definition`](Self::definition).
+    KeyReadMismatch,
 }
 
 impl AnomalyKind {
     /// All kinds.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 35] = [
         Self::LostWrite,
         Self::Unseen,
         Self::Duplicate,
@@ -116,6 +122,9 @@ impl AnomalyKind {
         Self::HangingTransaction,
         Self::NotExactlyOnce,
         Self::ReadCycle,
+        Self::LostUpdate,
+        Self::FalseConflict,
+        Self::KeyReadMismatch,
     ];
 
     /// The kind's name in reports.
@@ -154,6 +163,9 @@ impl AnomalyKind {
             Self::HangingTransaction => "hanging-transaction",
             Self::NotExactlyOnce => "not-exactly-once",
             Self::ReadCycle => "read-cycle",
+            Self::LostUpdate => "lost-update",
+            Self::FalseConflict => "false-conflict",
+            Self::KeyReadMismatch => "key-read-mismatch",
         }
     }
 
@@ -223,6 +235,13 @@ impl AnomalyKind {
                 "committed transactions processed a record twice, or disagree with their group's offset"
             }
             Self::ReadCycle => "transactions have read each other's records",
+            Self::LostUpdate => "a conditional append took effect although its key had another last record",
+            Self::FalseConflict => {
+                "a conditional append was rejected although it took effect, or its condition held throughout"
+            }
+            Self::KeyReadMismatch => {
+                "a read of a key differs from the key's records in the log, or lacks an acknowledged one"
+            }
         }
     }
 }

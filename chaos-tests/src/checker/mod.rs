@@ -15,6 +15,7 @@ mod loss;
 mod order;
 mod polls;
 mod replicas;
+mod streams;
 mod transactions;
 mod trims;
 mod values;
@@ -28,6 +29,7 @@ use crate::history::{Call, ClientKind, Operation, Outcome, PartitionKey, Value};
 
 pub use anomaly::{Anomaly, AnomalyKind, Findings, Found};
 pub use compaction::CompactedCounts;
+pub use streams::StreamCounts;
 pub use transactions::TransactionCounts;
 use view::View;
 
@@ -82,6 +84,8 @@ pub struct Counts {
     pub compacted: CompactedCounts,
     /// The transactions.
     pub transactions: TransactionCounts,
+    /// The operations on the topic with a key index.
+    pub streams: StreamCounts,
 }
 
 /// The activity of one kind of client.
@@ -107,6 +111,7 @@ pub fn check(history: &[Operation]) -> Report {
         let view = View::new(partition, &operations);
         if compaction::check(&view, &operations, &mut report)
             || transactions::check_partition(&view, &operations, &mut report)
+            || streams::check(&view, &operations, &mut report)
         {
             continue;
         }

@@ -181,7 +181,8 @@ impl<'a> View<'a> {
             | Call::DrainOfNode { .. }
             | Call::Committed { .. }
             | Call::Keyed(_)
-            | Call::Ledger(_) => {}
+            | Call::Ledger(_)
+            | Call::Stream(_) => {}
         }
     }
 

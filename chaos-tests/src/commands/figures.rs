@@ -205,6 +205,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
                 secure: false,
                 has_compaction: false,
                 transactions: Vec::new(),
+                has_key_streams: false,
                 nodes: NodeKind::PowerLoss,
                 results: results.clone(),
                 simulated: None,

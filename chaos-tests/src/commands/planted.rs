@@ -105,6 +105,9 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::LateBatchReopens => &["hanging-transaction"],
         PlantedBug::PendingOffsetsIgnored | PlantedBug::ZombieCommitsOffsets => &["not-exactly-once"],
         PlantedBug::AnswerBeforeMarkers => &["stale-end"],
+        PlantedBug::ConditionIgnoresInFlight | PlantedBug::ConditionNotBoundToTerm => &["lost-update"],
+        PlantedBug::RetryCheckedAfterCondition => &["false-conflict"],
+        PlantedBug::IndexAheadOfLog | PlantedBug::ReadSkipsUnindexedTail => &["key-read-mismatch"],
     }
 }
 
@@ -163,7 +166,8 @@ fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
     }
     for bug in bugs {
         let (clients, has_transactions) = (arguments.clients.clone(), Some(bug.needs_transactions()));
-        let limits = Limits { seconds: SECONDS, clients, has_transactions, ..Limits::default() };
+        let has_key_streams = Some(bug.needs_key_streams());
+        let limits = Limits { seconds: SECONDS, clients, has_transactions, has_key_streams, ..Limits::default() };
         let simulator = simulator(limits, arguments.results.clone())?;
         let row = search(&simulator, bug, arguments)?;
         let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;

@@ -75,6 +75,9 @@ pub(crate) struct Arguments {
     /// Add clients that run transactions, and the fault mid-commit
     #[arg(long)]
     transactions: bool,
+    /// Add a topic with a key index, conditional writers and readers of keys
+    #[arg(long)]
+    key_streams: bool,
     /// Run the shipped binaries: kills do not simulate power cuts, and disks and clocks do not fail
     #[arg(long)]
     shipped: bool,
@@ -149,6 +152,7 @@ impl Arguments {
             secure: self.secure,
             has_compaction: !self.no_compaction,
             transactions: if has_transactions { clients.clone() } else { Vec::new() },
+            has_key_streams: self.key_streams,
             nodes,
             results: results.clone(),
             simulated: None,

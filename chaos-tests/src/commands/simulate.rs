@@ -77,6 +77,12 @@ pub(crate) struct Arguments {
     /// Give no seed transactions
     #[arg(long, conflicts_with = "transactions")]
     no_transactions: bool,
+    /// Give every seed a topic with a key index [default: one in four seeds]
+    #[arg(long)]
+    key_streams: bool,
+    /// Give no seed a topic with a key index
+    #[arg(long, conflicts_with = "key_streams")]
+    no_key_streams: bool,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -118,6 +124,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         procedures: (arguments.no_procedures || !arguments.procedure.is_empty()).then(|| arguments.procedure.clone()),
         has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
         has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),
+        has_key_streams: (arguments.key_streams || arguments.no_key_streams).then_some(arguments.key_streams),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
     };
     let ran = match arguments.seed {
@@ -160,6 +167,11 @@ impl Totals {
         }
         if verdict["compaction"] == true {
             add("scans with gaps".to_owned(), &verdict["counts"]["compacted"]["scans_with_gaps"]);
+        }
+        if verdict["key_streams"] == true {
+            for field in ["appends", "conflicts", "reads"] {
+                add(format!("{field} of key streams"), &verdict["counts"]["streams"][field]);
+            }
         }
         if verdict["transactions"].as_array().is_some_and(|kinds| !kinds.is_empty()) {
             for field in ["committed", "aborted", "inputs"] {

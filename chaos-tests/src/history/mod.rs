@@ -8,6 +8,7 @@ mod file;
 mod keyed;
 mod operation;
 mod recorder;
+mod streams;
 mod transactions;
 mod value;
 
@@ -17,5 +18,6 @@ pub use keyed::{Ages, FinalScan, Keyed, KeyedCall, KeyedRead};
 pub use operation::{Call, Digest, LogEntry, Operation, Outcome, PartitionKey, Read, ReplicaLog};
 pub(crate) use operation::{FNV_OFFSET, fnv1a};
 pub use recorder::{Acknowledged, PendingOperation, Recorder};
+pub use streams::{Expected, StreamCall};
 pub use transactions::{Ending, LedgerCall, Transacted, Written};
 pub use value::Value;

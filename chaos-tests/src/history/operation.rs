@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
-use super::{KeyedCall, LedgerCall, Value};
+use super::{KeyedCall, LedgerCall, StreamCall, Value};
 
 /// A partition of one of the run's topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -181,6 +181,8 @@ pub enum Call {
     Keyed(KeyedCall),
     /// An operation on the topic of transactions.
     Ledger(LedgerCall),
+    /// An operation on the topic with a key index.
+    Stream(StreamCall),
 }
 
 impl Call {
@@ -190,7 +192,8 @@ impl Call {
         match self {
             Self::Send { outcome, .. }
             | Self::Append { outcome, .. }
-            | Self::Keyed(KeyedCall::Write { outcome, .. }) => outcome.ok().copied(),
+            | Self::Keyed(KeyedCall::Write { outcome, .. })
+            | Self::Stream(StreamCall::Append { outcome, .. }) => outcome.ok().copied(),
             _ => None,
         }
     }

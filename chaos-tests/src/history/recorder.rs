@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use super::{Call, KeyedCall, LedgerCall, Operation, Outcome, PartitionKey};
+use super::{Call, KeyedCall, LedgerCall, Operation, Outcome, PartitionKey, StreamCall};
 
 /// The maximum number of operations and read records that a history may hold: some 2 GiB. When they are reached, the
 /// run ends its faults.
@@ -145,7 +145,7 @@ impl History {
             Call::Keyed(KeyedCall::Scan { reads, .. } | KeyedCall::Table { outcome: Outcome::Ok(reads), .. }) => {
                 reads.len()
             }
-            Call::Ledger(LedgerCall::Range { reads, .. }) => reads.len(),
+            Call::Ledger(LedgerCall::Range { reads, .. }) | Call::Stream(StreamCall::Read { reads, .. }) => reads.len(),
             _ => 0,
         };
         let next = match &operation.call {

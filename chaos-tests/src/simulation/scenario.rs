@@ -19,6 +19,8 @@ const STREAM: u64 = u64::MAX;
 const COMPACTION_STREAM: u64 = u64::MAX - 21;
 /// The stream that decides whether a run has transactions, and their clients.
 const TRANSACTIONS_STREAM: u64 = u64::MAX - 22;
+/// The stream that decides whether a run has a topic with a key index.
+const KEY_STREAMS_STREAM: u64 = u64::MAX - 24;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
@@ -42,6 +44,8 @@ pub struct Limits {
     pub has_compaction: Option<bool>,
     /// True if every run has transactions, and false if none has.
     pub has_transactions: Option<bool>,
+    /// True if every run has a topic with a key index, and false if none has.
+    pub has_key_streams: Option<bool>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
 }
@@ -65,6 +69,7 @@ impl Limits {
             }),
             self.has_compaction.map(|is_on| if is_on { "--compaction" } else { "--no-compaction" }.to_owned()),
             self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
+            self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
             faults,
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
@@ -153,6 +158,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         secure: random.chance(1, 8),
         has_compaction: limits.has_compaction.unwrap_or(SplitMix64::stream(seed, COMPACTION_STREAM).chance(2, 3)),
         transactions,
+        has_key_streams: limits.has_key_streams.unwrap_or(SplitMix64::stream(seed, KEY_STREAMS_STREAM).chance(1, 4)),
         nodes: NodeKind::Simulated,
         // Paths appear in messages between nodes, so they must be the same wherever the run takes place.
         results: PathBuf::from("."),
@@ -176,6 +182,7 @@ mod tests {
         assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
         assert!((31..60).contains(&all.iter().filter(|options| options.has_compaction).count()));
         assert!((8..=22).contains(&all.iter().filter(|options| !options.transactions.is_empty()).count()));
+        assert!((8..=22).contains(&all.iter().filter(|options| options.has_key_streams).count()));
         let transactional: BTreeSet<_> = all.iter().flat_map(|options| options.transactions.clone()).collect();
         assert_eq!(transactional, ClientKind::ALL.into());
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();

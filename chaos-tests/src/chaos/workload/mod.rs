@@ -12,6 +12,7 @@ pub(super) mod groups;
 mod kafka;
 mod mix;
 mod producers;
+mod streams;
 mod transactions;
 
 use std::{
@@ -35,6 +36,7 @@ pub(super) use compacted::{Choices, Compacted};
 use groups::Group;
 use mix::Mix;
 pub(super) use producers::outcome;
+pub(super) use streams::Streams;
 pub(super) use transactions::Transactions;
 
 use super::{

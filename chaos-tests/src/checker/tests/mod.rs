@@ -4,6 +4,7 @@ mod compaction;
 mod generate;
 mod kafka;
 mod mutate;
+mod streams;
 mod transactions;
 
 use std::collections::BTreeSet;

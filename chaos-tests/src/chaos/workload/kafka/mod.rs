@@ -2,7 +2,7 @@
 //! so that their operations are part of the same history.
 //!
 //! Simulated runs use the client in `protocol`. All others use unmodified librdkafka, and require the `librdkafka`
-//! feature. The compacted topic and transactions always use the former.
+//! feature. The compacted topic, transactions and key streams always use the former.
 
 #[cfg(feature = "librdkafka")]
 mod librdkafka;
@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::{NUMBERS_EACH, Process, groups::Group};
 use crate::history::KAFKA_FROM;
-pub(super) use protocol::{LedgerReader, TransactionalClient, scan};
+pub(super) use protocol::{LedgerReader, TransactionalClient, scan, write_streams};
 use reads::{partition_key, record_reads};
 
 /// Process numbers. Crashing producers and members take a new number for each life.

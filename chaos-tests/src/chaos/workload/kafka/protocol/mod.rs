@@ -12,6 +12,7 @@ mod producers;
 mod reader;
 mod router;
 mod scan;
+mod streams;
 mod topics;
 mod transactions;
 
@@ -22,7 +23,9 @@ use tokio::{spawn, task::JoinHandle};
 use super::{CRASHING_FROM, MEMBERS, STALLING, consumer, first_member, lasting_producers};
 use crate::chaos::{options::TOPICS, workload::Process};
 use error::Error;
-pub(in crate::chaos::workload) use {ledger::LedgerReader, scan::scan, transactions::TransactionalClient};
+pub(in crate::chaos::workload) use {
+    ledger::LedgerReader, scan::scan, streams::write_streams, transactions::TransactionalClient,
+};
 
 /// The delay before a retry.
 const BACKOFF: Duration = Duration::from_millis(300);
