@@ -13,8 +13,8 @@ export CARGO
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
 .PHONY: demo test test-late kafka-clients http console install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
-	packaging installed from-git bench bench-kafka bench-compaction bench-transactions bench-http bench-engine build build-times programs optimized \
-	simulator rocksdb rocksdb-release rocksdb-bindings help
+	packaging installed from-git bench bench-kafka bench-compaction bench-transactions bench-keys bench-http bench-engine build build-times programs \
+	optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
 	@echo "make demo    replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -44,6 +44,7 @@ help:
 	@echo "make bench-kafka    benchmark Quorate and Apache Kafka with Kafka client tools: see docs/benchmarks.md"
 	@echo "make bench-compaction   benchmark log compaction in Quorate and Apache Kafka: see docs/benchmarks.md"
 	@echo "make bench-transactions benchmark transactions in Quorate and Apache Kafka: see docs/benchmarks.md"
+	@echo "make bench-keys     benchmark conditional appends in Quorate, NATS JetStream and PostgreSQL: see docs/benchmarks.md"
 	@echo "make bench-http     measure the load that subscribers, NDJSON and consoles put on a node: see docs/benchmarks.md"
 	@echo "make bench-engine   benchmark the log engine alone, compared with a plain write+fdatasync loop"
 
@@ -139,7 +140,7 @@ chaos-tests:
 # Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
 SEED ?= 1
 chaos: chaos-tests
-	"$(BIN)/quorate-chaos" run --profile quick --transactions --seed $(SEED)
+	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --seed $(SEED)
 
 # The binary with deliberately planted bugs is kept separate from the others.
 planted: rocksdb
@@ -191,6 +192,9 @@ bench-compaction: optimized
 
 bench-transactions: optimized
 	@scripts/bench-transactions.py "$(OPTIMIZED)"
+
+bench-keys: optimized
+	@scripts/bench-keys.py "$(OPTIMIZED)"
 
 bench-http: optimized
 	@scripts/bench-http.py "$(OPTIMIZED)"
