@@ -132,7 +132,8 @@ async fn nothing_is_lost_or_taken_back_while_coordinators_die_and_members_come_a
         member.await.unwrap();
     }
     let looks = commits.await.unwrap();
-    assert!(looks > 50, "{looks}");
+    // The count depends on how fast the coordinators fail over. It only shows that the watcher has run.
+    assert!(looks > 3, "{looks}");
     // All members have left and committed their last positions.
     let group = client.group(&billing()).await.unwrap();
     assert_eq!(group.state, GroupState::Empty);

@@ -269,6 +269,15 @@ async fn a_node_given_up_with_the_only_replica_of_a_partition_may_come_back() {
     assert_eq!(ids(&info(&cluster).await), [1, 2, 3, 4]);
 
     client.remove_node(NodeId(4), None).await.unwrap();
+    // A node that has not applied the cancellation yet would tell node 4 that it was removed.
+    for node in &cluster.nodes[..3] {
+        let asked = quorate_chaos_tests::harness::connect(&node.client_address(), WITHIN).await;
+        let has_applied = async || match asked.cluster_info().await.map_err(|error| error.to_string())? {
+            info if info.nodes.iter().all(|node| node.leaving.is_none()) => Ok(()),
+            info => Err(format!("{info:?}")),
+        };
+        until("the node has applied the cancellation", WITHIN, has_applied).await;
+    }
     cluster.nodes[3].start();
     cluster.wait_until_up().await;
     assert_eq!(consume_all(&cluster.client().await, &topic).await.len(), 4);
