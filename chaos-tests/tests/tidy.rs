@@ -15,7 +15,9 @@ const FILE_LINES_MAX: usize = 500;
 const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
-const MAY_USE: [(&str, &[&str]); 26] = [
+const MAY_USE: [(&str, &[&str]); 28] = [
+    ("quorate-archive", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
+    ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
     ("base2histogram", &[]),
@@ -25,7 +27,10 @@ const MAY_USE: [(&str, &[&str]); 26] = [
     ("quorate-log-engine", &["quorate-record", "quorate-cluster-config"]),
     ("quorate-faulty-vfs", &["quorate-log-engine"]),
     ("quorate-metadata", &["quorate-cluster-config"]),
-    ("quorate-raft", &["quorate-metadata", "quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
+    (
+        "quorate-raft",
+        &["quorate-archive", "quorate-metadata", "quorate-log-engine", "quorate-record", "quorate-cluster-config"],
+    ),
     ("quorate-protocol", &["quorate-record", "quorate-cluster-config"]),
     ("quorate", &["quorate-protocol", "quorate-record", "quorate-cluster-config"]),
     ("quorate-views", &["quorate", "quorate-cluster-config"]),
@@ -35,6 +40,8 @@ const MAY_USE: [(&str, &[&str]); 26] = [
         &[
             // For its HTTP interface, which is a client of the cluster.
             "quorate",
+            "quorate-archive",
+            "quorate-archive-s3",
             "quorate-http",
             "quorate-node-kafka",
             "quorate-node-broker",
@@ -66,6 +73,7 @@ const MAY_USE: [(&str, &[&str]); 26] = [
             "quorate-node-cluster",
             "quorate-coordinator",
             "quorate-raft",
+            "quorate-archive",
             "quorate-metadata",
             "quorate-log-engine",
             "quorate-protocol",
@@ -95,6 +103,7 @@ const MAY_USE: [(&str, &[&str]); 26] = [
             "quorate-testing",
             "quorate-node",
             "quorate-log-engine",
+            "quorate-archive",
             "quorate-faulty-vfs",
             "quorate-cluster-config",
         ],
@@ -102,7 +111,8 @@ const MAY_USE: [(&str, &[&str]); 26] = [
 ];
 
 /// The only packages that may use certain external ones, also in tests. A name that ends in `*` is a prefix.
-const CONFINED: [(&str, &[&str]); 7] = [
+const CONFINED: [(&str, &[&str]); 8] = [
+    ("object_store", &["quorate-archive-s3"]),
     ("openraft*", &["quorate-raft"]),
     ("rocksdb", &["quorate-raft"]),
     ("rdkafka*", &["quorate-chaos-tests"]),

@@ -102,6 +102,11 @@ impl Display {
             bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("=> "));
             return Self::Bar(bar);
         }
+        Self::lines(format)
+    }
+
+    /// For progress that is not measured in bytes.
+    pub(crate) fn lines(format: Format) -> Self {
         Self::Lines { format, last: None }
     }
 

@@ -1,5 +1,6 @@
 //! The settings of one node process.
 
+mod archive;
 mod bootstrap;
 mod compaction;
 mod error;
@@ -29,6 +30,7 @@ use crate::text::{
 };
 use crate::{Address, Name, OutOfBounds};
 
+pub use archive::ArchiveConfig;
 pub use compaction::CompactionConfig;
 pub use error::NodeConfigError;
 pub use http::HttpConfig;
@@ -138,6 +140,9 @@ pub struct NodeConfig {
     /// The resources for compaction.
     #[serde(default)]
     pub compaction: CompactionConfig,
+    /// The location of backups, and the source of a restore.
+    #[serde(default)]
+    pub archive: ArchiveConfig,
     /// Settings for Kafka clients.
     #[serde(default)]
     pub kafka: KafkaConfig,
@@ -175,6 +180,7 @@ impl NodeConfig {
             limits: LimitsConfig::default(),
             retention: RetentionConfig::default(),
             compaction: CompactionConfig::default(),
+            archive: ArchiveConfig::default(),
             kafka: KafkaConfig::default(),
             tls: TlsConfig::default(),
             http: HttpConfig::default(),
@@ -226,6 +232,7 @@ impl NodeConfig {
         self.limits.validate()?;
         self.retention.validate()?;
         self.compaction.validate()?;
+        self.archive.validate()?;
         self.tls.validate()?;
         Ok(())
     }
@@ -307,6 +314,7 @@ impl NodeConfig {
             limits,
             retention,
             compaction,
+            archive,
             kafka,
             tls,
             http,
@@ -355,6 +363,17 @@ impl NodeConfig {
             ("compaction.bytes_per_second", size::format(compaction.bytes_per_second)),
             ("compaction.memory", size::format(compaction.memory)),
             ("compaction.overdue_after", duration::format(compaction.overdue_after)),
+            ("archive.url", archive.url.clone().unwrap_or_default()),
+            ("archive.endpoint", archive.endpoint.clone().unwrap_or_default()),
+            ("archive.region", archive.region.clone()),
+            ("archive.ca_file", path(&archive.ca_file)),
+            ("archive.credentials", archive.credentials.clone().unwrap_or_default()),
+            ("archive.bytes_per_second", size::format(archive.bytes_per_second)),
+            ("archive.chunk_bytes", size::format(archive.chunk_bytes)),
+            ("archive.cache_bytes", size::format(archive.cache_bytes)),
+            ("archive.restore_from", archive.restore_from.clone().unwrap_or_default()),
+            ("archive.restore_to", archive.restore_to.clone().unwrap_or_default()),
+            ("archive.restore_point", archive.restore_point.clone().unwrap_or_default()),
             ("kafka.create_topics", kafka.create_topics.to_string()),
             ("tls.cert", path(&tls.cert)),
             ("tls.key", path(&tls.key)),

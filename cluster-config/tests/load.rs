@@ -118,6 +118,17 @@ standby = false
         bytes_per_second = '1MiB'
         memory = '16MiB'
         overdue_after = '2h'
+        [archive]
+        url = 's3://logs/prod'
+        endpoint = 'https://store.example'
+        region = 'eu-west-1'
+        ca_file = '/etc/store.pem'
+        credentials = 'env'
+        bytes_per_second = '1MiB'
+        chunk_bytes = '2MiB'
+        cache_bytes = '3MiB'
+        restore_from = '/mnt/old'
+        restore_to = '2026-01-31'
         [kafka]
         create_topics = true
         [tls]
@@ -174,6 +185,17 @@ standby = false
         ("compaction.bytes_per_second", "1MiB"),
         ("compaction.memory", "16MiB"),
         ("compaction.overdue_after", "2h"),
+        ("archive.url", "s3://logs/prod"),
+        ("archive.endpoint", "https://store.example"),
+        ("archive.region", "eu-west-1"),
+        ("archive.ca_file", "/etc/store.pem"),
+        ("archive.credentials", "env"),
+        ("archive.bytes_per_second", "1MiB"),
+        ("archive.chunk_bytes", "2MiB"),
+        ("archive.cache_bytes", "3MiB"),
+        ("archive.restore_from", "/mnt/old"),
+        ("archive.restore_to", "2026-01-31"),
+        ("archive.restore_point", ""),
         ("kafka.create_topics", "true"),
         ("tls.cert", "/etc/node.pem"),
         ("tls.key", "/etc/node.key"),
@@ -183,7 +205,9 @@ standby = false
         ("http.cors_origins", "https://shop.example,http://localhost:8080"),
     ];
     assert_eq!(found, expected);
-    assert!(loaded.settings.iter().all(|setting| matches!(setting.origin, Origin::File(_))));
+    // It excludes archive.restore_to.
+    let mut given = loaded.settings.iter().filter(|setting| setting.key != "archive.restore_point");
+    assert!(given.all(|setting| matches!(setting.origin, Origin::File(_))));
 
     // The shown values can be given back as flags and as variables with the same result. Settings without a value are
     // left out.

@@ -11,13 +11,14 @@ use quorate_cluster_config::{
 };
 
 /// The files that declare settings, and the prefix of their keys.
-const DECLARED: [(&str, &str); 9] = [
+const DECLARED: [(&str, &str); 10] = [
     ("", "src/node.rs"),
     ("raft.", "src/node/raft.rs"),
     ("log.", "src/node/log.rs"),
     ("limits.", "src/node/limits.rs"),
     ("retention.", "src/node/retention.rs"),
     ("compaction.", "src/node/compaction.rs"),
+    ("archive.", "src/node/archive.rs"),
     ("kafka.", "src/node/kafka.rs"),
     ("tls.", "src/node/tls.rs"),
     ("http.", "src/node/http.rs"),

@@ -9,8 +9,8 @@ use crate::{
     moves::{MoveRow, MoveStep},
     placement::Change,
     state::{
-        AuditRecord, Authority, ChangeUsers, Invitation, InvitedNode, Leaving, Levels, NodePlace, PeerSecurity,
-        RecoverMetadata, RecoverPartition, Targets, TopicAlteration,
+        ArchiveSchedule, ArchivedTopic, AuditRecord, Authority, Catalog, ChangeUsers, Invitation, InvitedNode, Leaving,
+        Levels, NodePlace, PeerSecurity, RecoverMetadata, RecoverPartition, RestoreSource, Targets, TopicAlteration,
     },
 };
 
@@ -221,6 +221,38 @@ pub enum MetadataCommand {
         /// The nodes for which it is complete.
         nodes: Vec<NodeId>,
     },
+    /// Enables the archive, changes its schedule, or disables it.
+    SetArchive {
+        /// `None` to disable it.
+        schedule: Option<ArchiveSchedule>,
+        /// True if the archive has no point, so that chunks which were uploaded earlier are lost.
+        is_empty: bool,
+    },
+    /// Has all partitions uploaded again.
+    RepairArchive,
+    /// Gives a new cluster the topics and users of a point.
+    RestoreCluster {
+        /// The point.
+        source: RestoreSource,
+        /// Its metadata.
+        catalog: Catalog,
+        /// The nodes that are preferred as leaders.
+        live: Vec<NodeId>,
+    },
+    /// Creates a topic from one in a point.
+    RestoreTopic {
+        /// The point.
+        source: RestoreSource,
+        /// The archived topic, with its new name and settings.
+        topic: ArchivedTopic,
+        /// The nodes that are preferred as leaders.
+        live: Vec<NodeId>,
+    },
+    /// Records that all partitions of restored topics have had a leader, so that no replica needs the archive.
+    EndRestores {
+        /// The topics.
+        topics: Vec<TopicId>,
+    },
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested
@@ -315,6 +347,8 @@ pub enum MetadataReply {
     Invited,
     /// The audit records are removed.
     RecordsForgotten,
+    /// The schedule of the archive or the restores are changed.
+    ArchiveChanged,
 }
 
 /// The reason a command was rejected. Nothing was changed.

@@ -18,9 +18,10 @@ pub use command::{Join, MetadataCommand, MetadataRefusal, MetadataReply, Recorde
 pub use moves::{MoveRow, MoveStep};
 pub use placement::{Change, Goal, NodeLoad, Placed, choose_voters, place, plan, plan_at_most, prefer_leaders};
 pub use state::{
-    Assignment, AuditOutcome, AuditRecord, AuditedRow, Authority, AuthorityRow, ChangeUsers, ClientKeyRow, Credential,
-    DecodeMetadataError, FormerAuthority, Invitation, InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels,
-    LostRecords, MetadataRecoveryRow, MetadataState, NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow,
-    PinRow, QuotaRow, Reassignment, RecoverMetadata, RecoverPartition, RecoveryRow, Row, Targets, Tombstone,
-    TopicAlteration, TopicCommandError, TopicRow, Transactions, UserChange, UserRow,
+    ArchiveRow, ArchiveSchedule, ArchivedTopic, Assignment, AuditOutcome, AuditRecord, AuditedRow, Authority,
+    AuthorityRow, Catalog, ChangeUsers, ClientKeyRow, Credential, DecodeMetadataError, FormerAuthority, Invitation,
+    InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels, LostRecords, MetadataRecoveryRow, MetadataState,
+    NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow, PinRow, QuotaRow, Reassignment, RecoverMetadata,
+    RecoverPartition, RecoveryRow, RestoreRow, RestoreSource, Row, Targets, Tombstone, TopicAlteration,
+    TopicCommandError, TopicRow, Transactions, UserChange, UserRow,
 };

@@ -20,6 +20,7 @@ use crate::{
     placement::Placed,
 };
 
+pub use archive::{ArchiveRow, ArchiveSchedule, ArchivedTopic, Catalog, RestoreRow, RestoreSource};
 use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
@@ -136,6 +137,12 @@ pub enum Row {
     PinGone(PartitionId),
     /// The first topic whose Kafka UUID depends on the cluster, if earlier ones do not. Since level 7.
     ClusterUuidsFrom(TopicId),
+    /// The cluster's use of archives.
+    Archive(ArchiveRow),
+    /// A topic that is being restored.
+    Restore(Arc<RestoreRow>),
+    /// A finished restore.
+    RestoreGone(TopicId),
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -204,6 +211,8 @@ pub struct MetadataState {
     peers: Arc<PeersRow>,
     invitations: Arc<Vec<Invitation>>,
     audit: Audit,
+    archive: ArchiveRow,
+    restores: Map<TopicId, Arc<RestoreRow>>,
 }
 
 impl MetadataState {
@@ -289,6 +298,13 @@ impl MetadataState {
             MetadataCommand::SetPeerSecurity { revision, security } => self.set_peer_security(*revision, *security),
             MetadataCommand::Invite { invitation, now_ms } => self.invite(invitation, *now_ms),
             MetadataCommand::AddInvitedNode(node) => self.add_invited_node(node),
+            MetadataCommand::SetArchive { schedule, is_empty } => self.set_archive(*schedule, *is_empty),
+            MetadataCommand::RepairArchive => self.set_archive(self.archive.schedule, true),
+            MetadataCommand::RestoreCluster { source, catalog, live } => {
+                self.restore_cluster(*source, catalog, live, index)
+            }
+            MetadataCommand::RestoreTopic { source, topic, live } => self.restore_topic(*source, topic, live, index),
+            MetadataCommand::EndRestores { topics } => self.end_restores(topics),
             MetadataCommand::As { record, command } => self.apply_as(record, command, index),
             MetadataCommand::ForgetRecords { until, lost } => Ok(self.forget_records(*until, *lost)),
         };
@@ -352,7 +368,7 @@ impl MetadataState {
         // These rows are omitted below their level, so that builds that do not support them can read the others.
         let rows = rows.chain((peers.revision > 0).then(|| Row::Peers(peers.clone())));
         let rows = rows.chain((!invitations.is_empty()).then(|| Row::Invitations(invitations.clone())));
-        let rows = rows.chain(audit.rows());
+        let rows = rows.chain(audit.rows()).chain(self.archive_rows());
         let options = self.options.iter();
         let rows =
             rows.chain(options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: options.clone() }));
@@ -416,6 +432,9 @@ impl MetadataState {
                 Row::Quota(row) => self.users.load_quota(row),
                 Row::Peers(row) => self.peers = row,
                 Row::Invitations(invitations) => self.invitations = invitations,
+                Row::Archive(row) => self.archive = row,
+                Row::Restore(row) => self.restores.insert_mut(row.topic, row),
+                Row::RestoreGone(topic) => _ = self.restores.remove_mut(&topic),
                 Row::Audited(row) => self.audit.load(row),
                 Row::AuditedGone(index) => self.audit.unload(index),
                 Row::RecordsLost(lost) => self.audit.load_lost(lost),
@@ -428,6 +447,7 @@ impl MetadataState {
     }
 }
 
+mod archive;
 mod audit;
 mod authority;
 mod invitations;

@@ -97,12 +97,26 @@ pub(crate) struct Args {
     /// Failure domain of this node; the replicas of a partition are spread over as many domains as possible
     #[arg(long, global = true, value_name = "NAME")]
     rack: Option<String>,
+    /// Archive from which a new cluster is restored, the same on all seeds
+    #[arg(long, global = true, value_name = "URL")]
+    restore_from: Option<String>,
+    /// Time up to which the cluster is restored, such as 2027-01-31T12:00 or @-2h [default: the newest point]
+    #[arg(long, global = true, value_name = "TIME")]
+    restore_to: Option<String>,
+    /// Hash of the point to restore, instead of a time
+    #[arg(long, global = true, value_name = "HASH")]
+    restore_point: Option<String>,
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Inspect an archive; needs no running cluster
+    Archive {
+        #[command(subcommand)]
+        command: ArchiveCommand,
+    },
     /// Inspect the configuration
     Config {
         #[command(subcommand)]
@@ -150,10 +164,30 @@ pub(crate) enum ConfigCommand {
     Show,
 }
 
+#[derive(Debug, Subcommand)]
+pub(crate) enum ArchiveCommand {
+    /// List the points that can be restored, oldest first
+    List {
+        /// The directory or the s3:// URL of the archive, or of one cluster in it [default: archive.url]
+        url: Option<String>,
+    },
+    /// Check all objects and the hash chain; exit code 1 if there is a problem
+    Verify {
+        /// The directory or the s3:// URL of the archive, or of one cluster in it [default: archive.url]
+        url: Option<String>,
+        /// Also require a point with this hash
+        #[arg(long, value_name = "HASH")]
+        expect: Option<String>,
+    },
+}
+
 impl Args {
     pub(crate) fn load(&self) -> Result<Loaded, ConfigError> {
+        // An archive is inspected without one.
+        let data_dir =
+            self.data_dir.clone().or(matches!(self.command, Some(Command::Archive { .. })).then(|| ".".to_owned()));
         let flags = [
-            ("data_dir", &self.data_dir),
+            ("data_dir", &data_dir),
             ("listen", &self.listen),
             ("advertise", &self.advertise),
             ("listeners", &self.listeners),
@@ -167,6 +201,9 @@ impl Args {
             ("cluster_secret_file", &self.cluster_secret_file),
             ("invitation_file", &self.invitation_file),
             ("rack", &self.rack),
+            ("archive.restore_from", &self.restore_from),
+            ("archive.restore_to", &self.restore_to),
+            ("archive.restore_point", &self.restore_point),
         ];
         let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))).collect();
         let sources = Sources { file: self.config.clone(), flags, ..Sources::default() };

@@ -31,6 +31,14 @@ impl ClientServices for BrokerServices {
         Box::pin(audit::append_here(member, records))
     }
 
+    fn archive_call<'a>(
+        &'a self,
+        member: &'a Arc<Member>,
+        request: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, PeerFailure>> {
+        Box::pin(self.0.archive.serve_peer(member, request))
+    }
+
     fn transaction_call<'a>(
         &'a self,
         member: &'a Arc<Member>,

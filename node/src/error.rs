@@ -64,6 +64,12 @@ pub enum NodeError {
         advice = advice::for_access(.0).map(|advice| format!("; {advice}")).unwrap_or_default()
     )]
     Engine(io::Error),
+    /// The archive has no usable point for the restore of a new cluster.
+    #[error("cannot restore the cluster: {0}")]
+    Restore(String),
+    /// The settings name a bucket, but the build lacks the feature for it.
+    #[error("this build does not support s3:// archives; build quorate-node with its feature s3, or use a directory")]
+    WithoutS3,
 }
 
 impl NodeError {

@@ -1,5 +1,6 @@
 //! The `quorate-node` binary, which runs one node of a cluster.
 
+mod archive;
 mod args;
 mod man;
 mod ready;
@@ -96,6 +97,9 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         return Ok(ExitCode::SUCCESS);
     }
     let loaded = args.load()?;
+    if let Some(Command::Archive { command }) = &args.command {
+        return archive::run(command, loaded.config.archive);
+    }
     if let Some(Command::Ready { caught_up }) = args.command {
         ready::check(loaded.config.http_listen.as_ref(), caught_up)?;
         return Ok(ExitCode::SUCCESS);

@@ -1,5 +1,6 @@
 //! The node's Prometheus metrics. Their values are collected on each scrape.
 
+mod archive;
 pub(crate) mod catalog;
 mod compaction;
 pub(crate) mod prometheus_text;
@@ -32,6 +33,7 @@ pub(crate) fn render(broker: &Broker) -> String {
         collect_health(&mut samples, member);
         collect_storage(&mut samples, member);
         collect_clients(&mut samples, broker, member);
+        archive::collect(&mut samples, broker, member);
         let mut series = topics::TopicSeries::take(broker, member);
         let mut unused = series.unused();
         series.left_out += transactions::collect(&mut samples, member, &mut unused);

@@ -86,6 +86,12 @@ impl Node {
         if identity.is_none() && data_dir.has_replicas() {
             return Err(NodeError::IdentityLost { path: config.data_dir });
         }
+        let archives = seams.archive.open(&config.archive)?;
+        if identity.is_none() && config.archive.restore_from.is_some() && config.forms() {
+            quorate_node_broker::archive::choose_for_cluster(&archives, &config.archive)
+                .await
+                .map_err(NodeError::Restore)?;
+        }
         let net = dialer(&config, &seams, &data_dir, &store).await?;
         let cluster = Cluster::new(
             config.clone(),
@@ -126,6 +132,7 @@ impl Node {
         let transport = Arc::new(transport(net, &identity, seams.build, cluster.directory().clone()));
         let environment =
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
+        let environment = Environment { archives, ..environment };
         let metadata = MetadataReplica::open(&environment, &record).await?;
         let member =
             cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
@@ -226,6 +233,7 @@ pub(crate) fn environment(
         store: store.clone(),
         engine,
         cold_reads: ColdReads::default(),
+        archives: Arc::default(),
         key_indexes: KeyIndexes::new(seams.vfs.clone(), data_dir.key_indexes(), config.limits.key_index_memory),
         catch_up: CatchUp::new(config.raft.catch_up_bytes_per_second),
         space: DiskSpace::new(config.log.reserve_bytes),

@@ -6,12 +6,16 @@ use std::{
     sync::Arc,
 };
 
+use quorate_archive::{Archives, Directory, Store};
+use quorate_cluster_config::ArchiveConfig;
 use quorate_log_engine::{RealVfs, Vfs};
 use quorate_node_cluster::{
     Build,
     net::{Net, TcpNet},
 };
 use quorate_raft::{KvError, KvStore, RocksStore, SystemClock, WallClock};
+
+use crate::NodeError;
 
 /// A function that opens the key-value store in a directory.
 #[derive(Clone)]
@@ -36,10 +40,54 @@ impl Debug for OpenStore {
     }
 }
 
+/// A function that returns the store of an archive with a URL.
+#[derive(Clone)]
+pub struct OpenArchive(Arc<OpenArchiveFn>);
+
+type OpenArchiveFn = dyn Fn(&ArchiveConfig, &str) -> Arc<dyn Store> + Send + Sync;
+
+impl OpenArchive {
+    /// Wraps a function that returns the store without accessing it.
+    pub fn new(open: impl Fn(&ArchiveConfig, &str) -> Arc<dyn Store> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(open))
+    }
+
+    /// Returns the stores that the settings name.
+    ///
+    /// # Errors
+    /// If one is a bucket, and this build does not support those.
+    pub fn open(&self, config: &ArchiveConfig) -> Result<Arc<Archives>, NodeError> {
+        if !cfg!(feature = "s3")
+            && [&config.url, &config.restore_from].into_iter().flatten().any(|url| url.starts_with("s3://"))
+        {
+            return Err(NodeError::WithoutS3);
+        }
+        Ok(Arc::new(Archives::new(config, |url| (self.0)(config, url))))
+    }
+}
+
+impl Default for OpenArchive {
+    fn default() -> Self {
+        Self::new(|_config, url| {
+            #[cfg(feature = "s3")]
+            if url.starts_with("s3://") {
+                return Arc::new(quorate_archive_s3::Bucket::new(_config, url));
+            }
+            Arc::new(Directory::new(url))
+        })
+    }
+}
+
+impl Debug for OpenArchive {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("OpenArchive")
+    }
+}
+
 /// The size of a journal region. Each writer thread has four regions.
 const JOURNAL_REGION_BYTES: u64 = 16 << 20;
 
-/// The node's replaceable dependencies: file system, key-value store, network and clock.
+/// The node's replaceable dependencies: file system, key-value store, network, clock and archive.
 #[derive(Clone, Debug)]
 pub struct Seams {
     /// The file system of the logs.
@@ -50,6 +98,8 @@ pub struct Seams {
     pub net: Arc<dyn Net>,
     /// The wall clock.
     pub clock: Arc<dyn WallClock>,
+    /// The stores of the archive.
+    pub archive: OpenArchive,
     /// The versions that the node reports as supported. Only upgrade tests change this.
     pub build: Build,
     /// The size in bytes of a region of the shared journal. Only tests change this, because small regions are reused
@@ -65,6 +115,7 @@ impl Default for Seams {
             store: OpenStore::new(|directory| Ok(Arc::new(RocksStore::open(directory)?))),
             net: Arc::new(TcpNet),
             clock: Arc::new(SystemClock),
+            archive: OpenArchive::default(),
             build: Build::default(),
             journal_region_bytes: JOURNAL_REGION_BYTES,
         }

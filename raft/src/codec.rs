@@ -131,13 +131,15 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
         | FrameKind::TransactionalBatch
         | FrameKind::KafkaTransactionalBatch
         | FrameKind::Marker
-        | FrameKind::Aborts => {
+        | FrameKind::Aborts
+        | FrameKind::Archived => {
             // Reject malformed payloads before they reach the log: they are about to change its state.
             match frame.kind {
                 FrameKind::Trim => drop(decode_trim(frame.payload.clone())?),
                 FrameKind::ProducerExpiry => drop(decode_expiry(frame.payload.clone())?),
                 FrameKind::Compaction => drop(crate::partition::Step::decode(&frame.payload)?),
                 FrameKind::Aborts => drop(crate::partition::decode_aborts(&frame.payload)?),
+                FrameKind::Archived => _ = crate::partition::entries::decode_change(&frame.payload)?,
                 _ => {}
             }
             EntryPayload::Normal(Proposal {

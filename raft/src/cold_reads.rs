@@ -21,6 +21,9 @@ pub enum FetchError {
     /// The entries with this offset have been purged, or this replica has not received their replacement yet.
     #[error("this replica does not have offset {0}")]
     Missing(u64),
+    /// The records are in the archive, and cannot be read there.
+    #[error(transparent)]
+    Archive(#[from] quorate_archive::ArchiveError),
     /// The read did not finish: it panicked, or the node is stopping.
     #[error("the read was aborted: {0}")]
     BrokenOff(String),

@@ -6,6 +6,7 @@ use std::{
 };
 
 use openraft::{Config, SnapshotPolicy};
+use quorate_archive::Archives;
 use quorate_cluster_config::{ClusterId, GroupId, GroupKind, RaftConfig, ReplicaId, limits};
 use quorate_log_engine::{LogEngine, Vfs};
 use quorate_metadata::Levels;
@@ -43,6 +44,8 @@ pub struct Environment {
     pub cold_reads: ColdReads,
     /// The directory and the memory of the key indexes.
     pub key_indexes: Arc<KeyIndexes>,
+    /// The stores of the archive.
+    pub archives: Arc<Archives>,
     /// Bounds how fast lagging replicas catch up.
     pub catch_up: CatchUp,
     /// The free disk space.

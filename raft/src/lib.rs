@@ -50,16 +50,17 @@ pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
 pub use open::ReplicaOpenError;
 pub use partition::{
     Append, AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange,
-    CompactionStatus, Enlisted, EpochEnd, Fetched, IdleProducer, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery,
-    KeyRecords, KeyTable, KeyedBatch, LookupError, Marker, OpenTransaction, Outcome, PartitionReplica, PartitionState,
-    PassError, PassReason, PassSummary, ProducerEntry, ProducerStatus, ProducerTable, Turn, Undo, Written,
+    CompactionStatus, Cut, Enlisted, EpochEnd, Fetched, IdleProducer, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery,
+    KeyRecords, KeyTable, KeyedBatch, LogRestore, LookupError, Marker, OpenTransaction, Outcome, PartitionReplica,
+    PartitionState, PassError, PassReason, PassSummary, ProducerEntry, ProducerStatus, ProducerTable, Turn, Undo,
+    Written,
 };
 pub use repair::RepairOutcome;
 pub use replacement::{
     GroupMembers, GroupProgress, MemberProgress, Replacement, ReplacementStep, StepError, StepProgress,
 };
 pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica, RaftStatus, Role};
-pub use retention::Retention;
+pub use retention::{Retention, is_due};
 pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};
 pub use store::{
     FAMILY_NODE, KvBatch, KvError, KvStore, MemoryStore, ReplicaPhase, ReplicaRecord, ReplicaRecords, RocksStore,

@@ -70,7 +70,8 @@ pub(crate) fn ms(duration: Duration) -> i64 {
 }
 
 /// Returns true if records are due for deletion, given that the newest was written at `ended_ms`.
-pub(crate) fn is_due(ended_ms: i64, kept: Duration, time: AgreedTime) -> bool {
+#[must_use]
+pub fn is_due(ended_ms: i64, kept: Duration, time: AgreedTime) -> bool {
     let due_ms = ended_ms.saturating_add(ms(kept));
     let was_overdue = due_ms.saturating_add(ms(kept / 10)) < time.since_ms;
     time.now_ms > if was_overdue { time.since_ms.saturating_add(ms(kept)) } else { due_ms }

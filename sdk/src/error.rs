@@ -134,7 +134,7 @@ pub(crate) fn advice(code: Option<ErrorCode>) -> &'static str {
     match code {
         Some(ErrorCode::DiskFull) => "free up disk space on the nodes, or reduce topic retention",
         Some(ErrorCode::Overloaded) => "reduce the load, or increase the timeout",
-        Some(ErrorCode::Storage) => "check that node's log: its disk may be failing",
+        Some(ErrorCode::Storage) => "check that node's log: its disk or the archive may be failing",
         _ => "check which nodes are up with `quorate node list`, or increase the timeout",
     }
 }

@@ -5,6 +5,7 @@
 mod active_clock;
 mod admin;
 mod alteration;
+mod archive;
 mod authority;
 mod backoff;
 mod builder;
@@ -65,14 +66,15 @@ pub use quorate_cluster_config::{
 pub use quorate_protocol::scram::{Secret, SecretError};
 pub use quorate_protocol::tls::{CertificateProblem, client_key};
 pub use quorate_protocol::{
-    AnonymousClient, AnonymousClients, AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo,
-    CommittedOffset, CompactionInfo, CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode,
-    Fingerprint, FingerprintError, GroupInfo, GroupState, GroupSummary, Isolation, KeyIndexInfo, LeavingInfo, MemberId,
-    MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState,
-    OffsetQuery, OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress,
-    PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, SecurityInfo, ServeFrom,
-    SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
-    transaction_coordinator_of,
+    AnonymousClient, AnonymousClients, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification,
+    AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo, CommittedOffset, CompactionInfo,
+    CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode, Fingerprint, FingerprintError,
+    GroupInfo, GroupState, GroupSummary, Isolation, KeyIndexInfo, LeavingInfo, MemberId, MemberInfo, MemberSettings,
+    MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery, OpenTransaction,
+    OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress, PeersInfo, PeersState, Problem,
+    ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, RestoreTopicRequest, RestoredOffsets, RestoredTopic,
+    SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState,
+    UserInfo, coordinator_of, transaction_coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{

@@ -104,11 +104,21 @@ pub enum PlantedBug {
     IndexAheadOfLog,
     /// See [`what`](Self::what).
     ReadSkipsUnindexedTail,
+    /// See [`what`](Self::what).
+    PurgeBeforeArchived,
+    /// See [`what`](Self::what).
+    RetentionIgnoresArchive,
+    /// See [`what`](Self::what).
+    UploadsUncommitted,
+    /// See [`what`](Self::what).
+    GroupsCutLast,
+    /// See [`what`](Self::what).
+    PointIgnoresMarkers,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 46] = [
+    pub const ALL: [Self; 51] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -155,6 +165,11 @@ impl PlantedBug {
         Self::RetryCheckedAfterCondition,
         Self::IndexAheadOfLog,
         Self::ReadSkipsUnindexedTail,
+        Self::PurgeBeforeArchived,
+        Self::RetentionIgnoresArchive,
+        Self::UploadsUncommitted,
+        Self::GroupsCutLast,
+        Self::PointIgnoresMarkers,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -207,6 +222,11 @@ impl PlantedBug {
             Self::RetryCheckedAfterCondition => "retry-checked-after-condition",
             Self::IndexAheadOfLog => "index-ahead-of-log",
             Self::ReadSkipsUnindexedTail => "read-skips-unindexed-tail",
+            Self::PurgeBeforeArchived => "purge-before-archived",
+            Self::RetentionIgnoresArchive => "retention-ignores-archive",
+            Self::UploadsUncommitted => "uploads-uncommitted",
+            Self::GroupsCutLast => "groups-cut-last",
+            Self::PointIgnoresMarkers => "point-ignores-markers",
         }
     }
 
@@ -220,6 +240,12 @@ impl PlantedBug {
     #[must_use]
     pub fn needs_key_streams(self) -> bool {
         (Self::ConditionIgnoresInFlight as usize..=Self::ReadSkipsUnindexedTail as usize).contains(&(self as usize))
+    }
+
+    /// Returns true if only a run with an archive shows the bug.
+    #[must_use]
+    pub fn needs_archive(self) -> bool {
+        (Self::PurgeBeforeArchived as usize..=Self::PointIgnoresMarkers as usize).contains(&(self as usize))
     }
 
     /// The bug with this name.
@@ -288,6 +314,11 @@ impl PlantedBug {
             }
             Self::IndexAheadOfLog => "the key index includes records that are not committed",
             Self::ReadSkipsUnindexedTail => "a read of a key ends with the last file of the index",
+            Self::PurgeBeforeArchived => "a tiered topic purges entries that are not in the archive",
+            Self::RetentionIgnoresArchive => "retention deletes the records of a tiered topic that have left the disk",
+            Self::UploadsUncommitted => "a point includes entries that are not committed",
+            Self::GroupsCutLast => "a point takes the offsets of groups after the ends of the partitions",
+            Self::PointIgnoresMarkers => "transactions write their markers while the partitions are cut",
         }
     }
 

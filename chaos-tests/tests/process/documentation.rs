@@ -127,7 +127,7 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
     // The README itself shows how to find the programs. The other pages assume that they are in the path.
     let path = if page.ends_with("README.md") { "" } else { "export PATH=$PWD/target/debug:$PATH\n" };
     fs::write(at("page.sh"), [PRELUDE, path, commands].concat()).unwrap();
-    let _nodes = Nodes(at("state/quorate/local"));
+    let _nodes = [Nodes(at("state/quorate/local")), Nodes(at("restored"))];
     // Peer ports are 100 above the client ports, HTTP ports 200.
     let base_port = free_ports(210)[0];
     let servers: Vec<_> = (base_port..base_port + 8).map(|port| format!("127.0.0.1:{port}")).collect();

@@ -79,7 +79,8 @@ fn asked_for() -> BTreeSet<String> {
     let files = ["alerts.yaml", "grafana/quorate.json"].map(|file| fs::read_to_string(packaging.join(file)).unwrap());
     let is_of_name = |character: char| character.is_ascii_alphanumeric() || character == '_';
     let words = files.iter().flat_map(|file| file.split(|character| !is_of_name(character)));
-    words.filter(|word| word.starts_with("quorate_")).map(str::to_owned).collect()
+    // A healthy node has no series for conditions.
+    words.filter(|word| word.starts_with("quorate_") && *word != "quorate_condition").map(str::to_owned).collect()
 }
 
 /// Waits until the service manager hears this.
@@ -129,9 +130,12 @@ async fn a_service_manager_and_health_checks_hear_how_far_a_node_is() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     let _alone = alone().await;
-    let (_place, mut nodes) = seeds();
+    let (place, mut nodes) = seeds();
+    let archive = ("QUORATE_ARCHIVE__URL".to_owned(), place.path().join("archive").display().to_string());
+    nodes.iter_mut().for_each(|node| node.settings.push(archive.clone()));
     start_all(&mut nodes).await;
     let cli = Cli::new(&servers(&nodes));
+    cli.ok(&["archive", "enable"], b"").await;
     cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "2"], b"").await;
     cli.ok(&["topic", "create", "prices", "--replication-factor", "2", "--config", "cleanup.policy=compact"], b"")
         .await;

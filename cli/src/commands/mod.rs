@@ -1,5 +1,6 @@
 //! The commands, one per file.
 
+mod archive;
 mod bench;
 mod cluster;
 mod completions;
@@ -47,7 +48,7 @@ pub(crate) enum Command {
     /// Show node certificates and manage the certificate authority (CA)
     #[command(subcommand)]
     Tls(tls::TlsCommand),
-    /// Create, list, describe, alter, compact, trim, recover and delete topics
+    /// Create, list, describe, alter, compact, trim, recover, restore and delete topics
     #[command(subcommand)]
     Topic(topic::TopicCommand),
     /// List, describe, reset and delete consumer groups
@@ -56,6 +57,9 @@ pub(crate) enum Command {
     /// List, describe and abort transactions
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
+    /// Back up the cluster continuously, and check the backup
+    #[command(subcommand)]
+    Archive(archive::ArchiveCommand),
     /// Create, list, describe and delete users, and change their passwords
     #[command(subcommand)]
     User(user::UserCommand),
@@ -120,6 +124,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Security(command) => security::run(&context, command).await,
             Command::Produce(args) => produce::run(&context, args).await,
             Command::Consume(args) => consume::run(&context, args).await,
+            Command::Archive(command) => archive::run(&context, command).await,
             Command::Get(args) => get::run(&context, args).await,
             Command::Table(args) => table::run(&context, args).await,
             Command::Bench(command) => bench::run(&context, command).await,

@@ -169,7 +169,7 @@ fn warn_of_others(users: &[UserInfo], owner: &Name) {
 }
 
 /// Connects through the admin socket in a node's data directory, which needs no login.
-async fn administrator(cluster: &LocalCluster, timeout: Duration) -> Result<Client, Failure> {
+pub(crate) async fn administrator(cluster: &LocalCluster, timeout: Duration) -> Result<Client, Failure> {
     let running = cluster.members().find(|node| node.running().is_some());
     let node = running.ok_or_else(|| Failure::message("cannot enable authentication, no node is running"))?;
     let socket = node.admin_socket();

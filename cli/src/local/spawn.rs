@@ -42,7 +42,7 @@ pub(crate) fn start(
     if cluster.context.is_some() {
         dir.hide(number)?;
     }
-    let mut child = spawn(program, dir, node, [bootstrap_args, &nodes.join(",")], share)
+    let mut child = spawn(program, dir, (cluster, node), [bootstrap_args, &nodes.join(",")], share)
         .map_err(|error| Failure::message(format!("cannot start node {number} with {}, {error}", program.display())))?;
     let Some(process) = ProcessIdentity::of(child.id()) else {
         let _ = child.wait();
@@ -89,7 +89,7 @@ fn share_of_cores(nodes: usize) -> usize {
 fn spawn(
     program: &Path,
     dir: &LocalDir,
-    node: &LocalNode,
+    (cluster, node): (&LocalCluster, &LocalNode),
     bootstrap_args: [&str; 2],
     threads: usize,
 ) -> std::io::Result<Child> {
@@ -103,6 +103,14 @@ fn spawn(
     let secret = dir.cluster_secret(node.number);
     if secret.exists() {
         node_command.arg("--cluster-secret-file").arg(secret);
+    }
+    for (setting, value) in [
+        ("archive.url", &cluster.archive),
+        ("archive.restore_from", &cluster.restore_from),
+        ("archive.restore_to", &cluster.restore_to),
+        ("archive.restore_point", &cluster.restore_point),
+    ] {
+        node_command.envs(value.as_ref().map(|value| (variable_name(setting), value)));
     }
     let writers = threads.min(limits::WRITER_THREADS_DEFAULT as usize);
     let ours = [

@@ -39,6 +39,17 @@ pub(crate) struct LocalCluster {
     /// The context that the owner logs in with, if the cluster was started with `--secure`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) context: Option<Name>,
+    /// The location of backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) archive: Option<String>,
+    /// The archive from which the cluster was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restore_from: Option<String>,
+    /// The choice of the point. Only the first start needs it.
+    #[serde(skip)]
+    pub(crate) restore_to: Option<String>,
+    #[serde(skip)]
+    pub(crate) restore_point: Option<String>,
 }
 
 /// One node of a local cluster.
@@ -67,7 +78,15 @@ impl LocalCluster {
     /// A new cluster that has never run.
     pub(crate) fn new(dir: &LocalDir, base_port: NonZeroU16, ports: &[NodePorts]) -> Self {
         let nodes = (1..).zip(ports).map(|(number, ports)| LocalNode::new(dir, number, *ports));
-        Self { base_port, nodes: nodes.collect(), context: None }
+        Self {
+            base_port,
+            nodes: nodes.collect(),
+            context: None,
+            archive: None,
+            restore_from: None,
+            restore_to: None,
+            restore_point: None,
+        }
     }
 
     /// Adds a node that will join the cluster, and returns its number.

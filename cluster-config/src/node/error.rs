@@ -41,6 +41,14 @@ pub enum NodeConfigError {
         /// The advertised address.
         found: Address,
     },
+    /// A setting of the archive is invalid.
+    #[error("{key} is invalid: {why}")]
+    Archive {
+        /// The setting.
+        key: &'static str,
+        /// What to do.
+        why: String,
+    },
     /// See [`ListenersError`].
     #[error(transparent)]
     Listeners(#[from] ListenersError),
@@ -142,6 +150,7 @@ impl NodeConfigError {
     pub fn keys(&self) -> Vec<&'static str> {
         match self {
             Self::OutOfBounds(OutOfBounds { key, .. }) | Self::FractionOfMillisecond { key, .. } => vec![key],
+            Self::Archive { key, .. } => vec![key],
             Self::DataDirEmpty => vec!["data_dir"],
             Self::ListenersCollide { one, other, .. } => vec![one, other],
             Self::Unreachable { key, fallback, .. } => vec![key, fallback],

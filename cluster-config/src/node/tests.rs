@@ -163,6 +163,12 @@ fn the_settings_are_exactly_the_keys_of_the_toml() {
         client_ca: Some("ca.pem".into()),
     };
     config.listeners = listeners_text::parse("outside=a:1").unwrap();
+    let ArchiveConfig { url, endpoint, credentials, restore_from, restore_to, restore_point, ca_file, .. } =
+        &mut config.archive;
+    [url, endpoint, credentials, restore_from, restore_to, restore_point]
+        .into_iter()
+        .for_each(|text| *text = Some(String::new()));
+    *ca_file = Some("store.pem".into());
     let mut expected = Vec::new();
     for (key, value) in toml::Table::try_from(&config).unwrap() {
         match value {

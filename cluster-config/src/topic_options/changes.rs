@@ -50,6 +50,16 @@ impl TopicOptionChanges {
         self.set(super::PROTECTED, true)
     }
 
+    /// Makes the topic tiered: a replica keeps at least these many bytes or the records of this time on disk, whichever is less.
+    /// Older records are read from the archive. `None` is no limit.
+    #[must_use]
+    pub fn tiered(self, time: Option<std::time::Duration>, bytes: Option<u64>) -> Self {
+        let limit = |value: Option<u128>| value.map_or(-1, |value| i64::try_from(value).unwrap_or(i64::MAX));
+        self.set(super::REMOTE_STORAGE_ENABLE, true)
+            .set(super::LOCAL_RETENTION_MS, limit(time.map(|time| time.as_millis())))
+            .set(super::LOCAL_RETENTION_BYTES, limit(bytes.map(u128::from)))
+    }
+
     /// Removes the change of an option.
     #[must_use]
     pub fn without(mut self, name: &str) -> Self {
@@ -65,7 +75,7 @@ impl TopicOptionChanges {
     }
 
     /// Resets all options that these changes do not set, including retention and the segment size, but not
-    /// `index.keys` and `protected`.
+    /// `archive`, `index.keys`, `protected`, and `remote.storage.enable` once it is true.
     #[must_use]
     pub fn reset_others(self) -> Self {
         Self { resets_others: true, ..self }

@@ -58,6 +58,9 @@ pub enum TopicOptionError {
         /// The value of `max.compaction.lag.ms`.
         max: u64,
     },
+    /// The change does not suit a tiered topic.
+    #[error("a tiered topic {0}")]
+    Tiered(&'static str),
     /// One request changes a setting twice.
     #[error("{0} is given more than once; give it only once")]
     Repeated(String),

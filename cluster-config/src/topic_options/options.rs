@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    INDEX_KEYS, MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, PROTECTED, RETENTION_BYTES, SEGMENT_MS,
-    TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges,
-    TopicOptionError, changes::check_lags, linked, table::LOG_APPEND_TIME,
+    ARCHIVE, INDEX_KEYS, MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, PROTECTED, REMOTE_STORAGE_ENABLE,
+    RETENTION_BYTES, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS,
+    TopicOption, TopicOptionChanges, TopicOptionError, changes::check_lags, linked, table::LOG_APPEND_TIME,
 };
 use crate::{TopicConfig, limits};
 
@@ -137,10 +137,12 @@ impl TopicOptions {
     /// # Errors
     /// If the options become too large, contradict each other, or do not suit `config`. Both must then be discarded.
     pub fn apply(&mut self, changes: &TopicOptionChanges, config: &mut TopicConfig) -> Result<(), TopicOptionError> {
-        let was_protected = self.is_protected();
+        let (was_protected, was_tiered) = (self.is_protected(), self.is_tiered());
         if changes.resets_others() {
             // Tools that know only Kafka's configs replace all of them at once.
-            self.0.retain(|name, _| name == INDEX_KEYS || name == PROTECTED);
+            self.0.retain(|name, _| {
+                [ARCHIVE, INDEX_KEYS, PROTECTED].contains(&name.as_str()) || was_tiered && name == REMOTE_STORAGE_ENABLE
+            });
             linked::LINKED.iter().for_each(|name| linked::write(config, name, None));
         }
         for (name, value) in changes.iter() {
@@ -153,6 +155,7 @@ impl TopicOptions {
         if self.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > OPTIONS_BYTES_MAX {
             return Err(TopicOptionError::TooLarge);
         }
+        self.check_tiering(was_tiered)?;
         if self.is_protected() && !was_protected {
             self.remove_default_limits(config);
         }

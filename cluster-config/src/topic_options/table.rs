@@ -1,4 +1,4 @@
-//! The table of all topic options: every topic config of Kafka 4.4, and two of Quorate's own.
+//! The table of all topic options: every topic config of Kafka 4.4, and three of Quorate's own.
 //!
 //! The node that receives a request checks it against this table; the metadata state machine does not. A build may
 //! therefore add options and values, provided that it gives them the metadata level at which all nodes honor them.
@@ -10,6 +10,14 @@ use super::{
 };
 use crate::limits;
 
+/// The option that includes a topic's records in the archive.
+pub const ARCHIVE: &str = "archive";
+/// The option that makes a topic tiered.
+pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
+/// The option for the bytes that a partition of a tiered topic keeps on disk.
+pub const LOCAL_RETENTION_BYTES: &str = "local.retention.bytes";
+/// The option for the time for which a tiered topic keeps a record on disk.
+pub const LOCAL_RETENTION_MS: &str = "local.retention.ms";
 /// The option that selects retention, compaction, or both.
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The option for the time that compaction keeps a tombstone.
@@ -46,12 +54,17 @@ pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 /// The metadata level that introduces [`INDEX_KEYS`] and [`PROTECTED`].
 pub const KEY_STREAMS_LEVEL: u32 = 10;
 
+/// The metadata level that introduces the archive, [`ARCHIVE`] and tiered topics.
+pub const ARCHIVE_LEVEL: u32 = 11;
+
 pub(super) const LOG_APPEND_TIME: &str = "LogAppendTime";
 
 const INT_MAX: i64 = i32::MAX as i64;
 const LONG_MAX: &str = "9223372036854775807";
 
-const ONLY_REMOTE: &str = "Applies only to remote storage, which is always disabled.";
+const NO_COPY_LAG: &str = "Has no effect: records are copied to the archive at its own interval.";
+const STAYS_TIERED: &str =
+    "Has no effect: a tiered topic stays tiered, and its records are always copied to the archive.";
 const NO_RECOMPRESSION: &str = "Has no effect: batches keep the compression that the producer chose.";
 const NO_THROTTLE: &str =
     "Has no effect: the node setting raft.catch_up_bytes_per_second limits all replicas that catch up.";
@@ -60,6 +73,14 @@ const NO_INDEX_TUNING: &str = "Has no effect: indexes need no tuning.";
 
 /// All topic options, by class and then by name.
 pub static TOPIC_OPTIONS: &[TopicOption] = &[
+    option(
+        ARCHIVE,
+        Boolean,
+        "Whether the archive has the topic's records. With false, a restore brings the topic back empty.",
+        Implemented,
+    )
+    .default("true")
+    .since(ARCHIVE_LEVEL),
     option(
         CLEANUP_POLICY,
         Words(&["delete", "compact"]),
@@ -87,6 +108,24 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("false")
     .since(KEY_STREAMS_LEVEL),
+    option(
+        LOCAL_RETENTION_BYTES,
+        Long(-2),
+        "With remote.storage.enable, the minimum number of bytes that each replica keeps on disk, or -1 or -2 for \
+             no limit.",
+        Implemented,
+    )
+    .default("-2")
+    .synonym("log.local.retention.bytes"),
+    option(
+        LOCAL_RETENTION_MS,
+        Long(-2),
+        "With remote.storage.enable, the minimum time for which a record stays on disk in milliseconds, or -1 or -2 \
+             for no limit.",
+        Implemented,
+    )
+    .default("-2")
+    .synonym("log.local.retention.ms"),
     option(
         MAX_COMPACTION_LAG_MS,
         Long(1),
@@ -155,6 +194,14 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     .default("false")
     .since(KEY_STREAMS_LEVEL),
     option(
+        REMOTE_STORAGE_ENABLE,
+        Boolean,
+        "Whether the topic is tiered: records beyond the local retention are read from the archive. It requires \
+             the archive, excludes compaction and index.keys, and cannot be turned off again.",
+        Implemented,
+    )
+    .default("false"),
+    option(
         RETENTION_BYTES,
         Long(i64::MIN),
         "The minimum number of bytes that each partition keeps, or -1 for unlimited. At least 1 MiB is kept.",
@@ -219,8 +266,6 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         .default("4096")
         .synonym("log.index.interval.bytes"),
     option("leader.replication.throttled.replicas", Replicas, NO_THROTTLE, Accepted).default(""),
-    option("local.retention.bytes", Long(-2), ONLY_REMOTE, Accepted).default("-2").synonym("log.local.retention.bytes"),
-    option("local.retention.ms", Long(-2), ONLY_REMOTE, Accepted).default("-2").synonym("log.local.retention.ms"),
     option(
         MIN_INSYNC_REPLICAS,
         Int(1, INT_MAX),
@@ -231,10 +276,10 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     option("preallocate", Boolean, "Has no effect: the log decides how to allocate its files.", Accepted)
         .default("false")
         .synonym("log.preallocate"),
-    option("remote.copy.lag.bytes", Long(-1), ONLY_REMOTE, Accepted).default("-1").synonym("log.remote.copy.lag.bytes"),
-    option("remote.copy.lag.ms", Long(-1), ONLY_REMOTE, Accepted).default("0").synonym("log.remote.copy.lag.ms"),
-    option("remote.log.copy.disable", Boolean, ONLY_REMOTE, Accepted).default("false"),
-    option("remote.log.delete.on.disable", Boolean, ONLY_REMOTE, Accepted).default("false"),
+    option("remote.copy.lag.bytes", Long(-1), NO_COPY_LAG, Accepted).default("-1").synonym("log.remote.copy.lag.bytes"),
+    option("remote.copy.lag.ms", Long(-1), NO_COPY_LAG, Accepted).default("0").synonym("log.remote.copy.lag.ms"),
+    option("remote.log.copy.disable", Boolean, STAYS_TIERED, Accepted).default("false"),
+    option("remote.log.delete.on.disable", Boolean, STAYS_TIERED, Accepted).default("false"),
     option("segment.index.bytes", Int(4, INT_MAX), NO_INDEX_TUNING, Accepted)
         .default("10485760")
         .synonym("log.index.size.max.bytes"),
@@ -264,13 +309,6 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("2147483639")
     .synonym("max.decompressed.message.bytes"),
-    option(
-        "remote.storage.enable",
-        Boolean,
-        "All records are stored on the nodes' disks.",
-        Rejected("there is no remote storage, so all records would stay on the nodes' disks; omit the option"),
-    )
-    .default("false"),
     option(
         "unclean.leader.election.enable",
         Boolean,

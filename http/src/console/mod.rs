@@ -10,6 +10,7 @@
 //! Each section defines its own routes, which keeps a page and its actions together. `live.js` refreshes every element
 //! that has `data-live` and an ID.
 
+mod archive;
 mod assets;
 mod chart;
 mod confirm;

@@ -8,6 +8,7 @@ use quorate::{ClusterInfo, Condition, TopicId, TopicInfo};
 use quorate_views::Health;
 
 use super::{
+    archive,
     chart::{Series, Unit, chart},
     display::{number, size, when},
     groups,
@@ -44,6 +45,11 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
         (history.since(&info, &conditions), rates)
     });
     let behind = groups::furthest(shared, caller, GROUPS).await;
+    let archive = if rights.may_monitor() {
+        archive::section(caller).await
+    } else {
+        html! {}
+    };
     Ok(html! {
         // A separate live region, so that focus on a link below does not pause health updates.
         div #health data-live { (verdict(&info, conditions, &since)) }
@@ -54,6 +60,7 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
             div.columns { (charts(&rates)) }
             (figures(&info, &topics))
             (behind)
+            (archive)
             section {
                 h2 { a href="/console/nodes" { "Nodes" } }
                 (nodes)

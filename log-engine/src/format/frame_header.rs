@@ -82,6 +82,8 @@ pub enum FrameKind {
     Marker = 15,
     /// A page of the index of aborted transactions.
     Aborts = 16,
+    /// A change of the chain of chunks that hold the partition's entries in the archive.
+    Archived = 17,
 }
 
 impl FrameKind {
@@ -103,6 +105,7 @@ impl FrameKind {
             14 => Self::KafkaTransactionalBatch,
             15 => Self::Marker,
             16 => Self::Aborts,
+            17 => Self::Archived,
             _ => return None,
         })
     }

@@ -78,7 +78,7 @@ pub struct FrameCounts {
 }
 
 impl FrameCounts {
-    const KINDS: [FrameKind; 16] = [
+    const KINDS: [FrameKind; 17] = [
         FrameKind::Batch,
         FrameKind::Membership,
         FrameKind::Blank,
@@ -95,6 +95,7 @@ impl FrameCounts {
         FrameKind::KafkaTransactionalBatch,
         FrameKind::Marker,
         FrameKind::Aborts,
+        FrameKind::Archived,
     ];
 
     pub(super) fn count(&mut self, header: &FrameHeader) {

@@ -137,6 +137,7 @@ fn frames() -> Vec<Seed> {
         (FrameKind::Command, "command"),
         (FrameKind::Start, "start"),
         (FrameKind::Aborts, "aborts"),
+        (FrameKind::Archived, "archived"),
     ];
     for (at, (kind, name)) in kinds.into_iter().enumerate() {
         let payload = if kind == FrameKind::Blank { Vec::new() } else { vec![at as u8; 24] };

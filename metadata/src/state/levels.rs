@@ -41,7 +41,8 @@ pub struct Levels {
 /// | 8 | `cleanup.policy=compact`, and with it the log entries and checkpoints of compaction |
 /// | 9 | transactions (see [`Transactions`]), and permissions on transactional ids |
 /// | 10 | the topic options `index.keys` and `protected` |
-pub const LEVELS: Levels = Levels { min: 1, max: 10 };
+/// | 11 | the archive, and restores from it |
+pub const LEVELS: Levels = Levels { min: 1, max: 11 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;

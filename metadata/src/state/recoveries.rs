@@ -10,9 +10,9 @@ use crate::command::{MetadataRefusal, MetadataReply};
 
 /// Lost entries may have allocated topic, replica, node and producer ids. Recovery skips far more than they could have
 /// used.
-const IDS_SKIPPED: u64 = 1 << 20;
+pub(super) const IDS_SKIPPED: u64 = 1 << 20;
 const NODE_IDS_SKIPPED: u64 = 1_000;
-const PRODUCER_IDS_SKIPPED: u64 = 1 << 32;
+pub(super) const PRODUCER_IDS_SKIPPED: u64 = 1 << 32;
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
 

@@ -8,7 +8,10 @@
 
 use quorate_cluster_config::{
     NodeId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions,
-    topic_options::{CLEANUP_POLICY, KEY_STREAMS_LEVEL, RETENTION_BYTES, RETENTION_MS, TopicOption, TopicOptionError},
+    topic_options::{
+        ARCHIVE_LEVEL, CLEANUP_POLICY, KEY_STREAMS_LEVEL, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
+        TopicOption, TopicOptionError,
+    },
 };
 
 use super::{MetadataState, NoKafkaBatches, TopicAlteration, levels::COMPACTION, topics::TOPIC_OPTIONS};
@@ -104,7 +107,7 @@ impl MetadataState {
     /// Returns true if the cluster cannot store all options yet, although all of its nodes support them.
     #[must_use]
     pub fn awaits_topic_options(&self) -> bool {
-        [TOPIC_OPTIONS, COMPACTION, KEY_STREAMS_LEVEL]
+        [TOPIC_OPTIONS, COMPACTION, KEY_STREAMS_LEVEL, ARCHIVE_LEVEL]
             .into_iter()
             .any(|level| self.level() < level && self.level_within_reach() >= Some(level))
     }
@@ -118,6 +121,10 @@ impl MetadataState {
             self.check_option_level(name)?;
             if name == CLEANUP_POLICY && value.is_some_and(|policy| policy.contains("compact")) {
                 let checked = self.kafka_from(COMPACTION, "compacted topics");
+                checked.map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })?;
+            }
+            if name == REMOTE_STORAGE_ENABLE && value == Some("true") {
+                let checked = self.kafka_from(ARCHIVE_LEVEL, "tiered topics");
                 checked.map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })?;
             }
         }

@@ -106,6 +106,7 @@ impl MetadataState {
         }
         let (mut config, mut options) = (config.clone(), TopicOptions::default());
         options.apply(changes, &mut config).map_err(invalid_option)?;
+        self.check_tiering(TopicOptions::EMPTY, &options)?;
         config.validate().map_err(|error| MetadataRefusal::InvalidConfig(error.to_string()))?;
         let mut counters = Counters { topic: self.counters.topic + 1, ..self.counters };
         let partitions =
@@ -126,6 +127,7 @@ impl MetadataState {
         let replicas = placed.chain(self.outdated_survivors(id)).map(tombstone);
         let mut rows: Vec<Row> = replicas.chain(self.end_moves(topic)).chain([Row::TopicGone(id)]).collect();
         rows.extend(self.options_row(id, TopicOptions::default()));
+        rows.extend(self.restore_gone(id));
         self.load(rows.clone());
         Ok((MetadataReply::TopicDeleted { topic: id }, rows))
     }
@@ -151,6 +153,7 @@ impl MetadataState {
             return Err(MetadataRefusal::FewerPartitions { topic: name.clone(), now, wanted: config.partitions });
         };
         let before = self.topic_options(id);
+        self.check_tiering(before, &options)?;
         if let Some(action) = options.loss_since(&config, (before, &topic.config)).filter(|_| options.is_protected()) {
             before.check_unprotected(name, action).map_err(MetadataRefusal::Invalid)?;
         }

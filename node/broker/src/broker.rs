@@ -6,6 +6,7 @@ use quorate_node_cluster::{Cluster, Member, budget::Budget};
 use tokio::task::JoinSet;
 
 use crate::{
+    archive::ArchiveService,
     audit::{self, Audit},
     auth::Logins,
     coordinators::Coordinators,
@@ -37,6 +38,8 @@ pub struct Broker {
     pub coordinators: Arc<Coordinators>,
     /// The transaction coordinators, and the way to those on other nodes.
     pub transactions: Arc<TransactionService>,
+    /// Backups and restores.
+    pub archive: Arc<ArchiveService>,
     pub(crate) request_memory: RequestMemory,
     /// Bytes of appends in flight.
     pub(crate) append_bytes: Arc<Budget>,
@@ -54,13 +57,15 @@ impl Broker {
     pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
         let (limits, audit) = (&cluster.config().limits, Arc::<Audit>::default());
         let coordinators = Arc::<Coordinators>::default();
+        let transactions = TransactionService::new(coordinators.clone());
         Arc::new(Self {
             connections: ConnectionTable::new(limits.client_connections as usize),
             forwarded_connections: ConnectionTable::new(limits.http_connections as usize),
             usage: Arc::default(),
             logins: Logins::new(audit.clone()),
             audit,
-            transactions: TransactionService::new(coordinators.clone()),
+            archive: ArchiveService::new(coordinators.clone(), transactions.clone()),
+            transactions,
             coordinators,
             request_memory: RequestMemory::default(),
             append_bytes: Budget::new(limits.append_bytes_in_flight),
@@ -76,6 +81,7 @@ impl Broker {
     pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
         tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
         tasks.spawn(audit::write_metadata_changes(member.clone()));
+        self.archive.start(tasks, member);
         tasks.spawn(self.transactions.clone().start_led_coordinators(member.clone()));
         tasks.spawn(self.transactions.clone().resolve_old_transactions(member.clone()));
     }

@@ -50,7 +50,7 @@ impl Caller {
         // Until this node is registered, its metadata may contain no nodes at all.
         let is_registered = member.metadata.state().node(member.identity.node).is_some();
         // The owner of the data directory is an administrator, regardless of the users in the metadata.
-        let knows_client = member.knows_users() || self.who == Identity::Owner;
+        let knows_client = member.knows_users() || self.who == Identity::Owner && !member.awaits_restore();
         (is_registered && knows_client).then_some(member)
     }
 }

@@ -10,14 +10,17 @@
 //! * `coordinators/`: the consumer group coordinators on this node.
 //! * `transactions.rs`: the requests of transactional producers. `transaction_service/` has the coordinators on this node,
 //!   and their exchange with participants.
+//! * `archive/`: backups and restores.
 //! * `system_topic.rs`: appends to system topics.
 
 pub mod access;
 pub mod admin;
+pub mod archive;
 pub mod audit;
 pub mod auth;
 mod broker;
 pub mod caller;
+mod commands;
 pub mod coordinators;
 pub mod counters;
 pub mod errors;

@@ -99,7 +99,7 @@ pub(crate) struct CachedStatus {
 
 impl Member {
     /// Returns true if the cluster was formed with authentication required, but the metadata does not record that yet.
-    pub(crate) fn is_enabling_authentication(&self) -> bool {
+    pub fn is_enabling_authentication(&self) -> bool {
         // Checking whether users exist would be wrong: the owner may create one first.
         self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
     }
@@ -201,7 +201,20 @@ impl Member {
     /// the shutdown, so the node first waits for current metadata. If none arrives, it serves clients after a timeout
     /// anyway: reads do not need a majority.
     pub fn knows_users(&self) -> bool {
-        !self.is_enabling_authentication() && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
+        !self.is_enabling_authentication()
+            && !self.awaits_restore()
+            && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
+    }
+
+    /// Returns true if the cluster is to be restored from an archive, but does not have its topics and users yet.
+    pub fn awaits_restore(&self) -> bool {
+        self.config.archive.restore_from.is_some() && self.metadata.state().is_blank()
+    }
+
+    /// Sets or clears a condition that does not make the cluster unhealthy.
+    pub fn set_notice(&self, kind: &'static str, message: Option<String>) {
+        let notice = |message| quorate_protocol::Condition { unhealthy: false, ..self.unhealthy(kind, message) };
+        self.task_conditions.set(kind, message.map(notice));
     }
 
     /// Returns true if this node has just started and is still waiting for current metadata.

@@ -28,6 +28,10 @@ pub trait Topics {
         let _ = metadata_index;
         Vec::new()
     }
+    /// The number of restores through which the cluster descends from the first one.
+    fn generation(&self) -> u32 {
+        0
+    }
     /// The current time, milliseconds since 1970.
     fn now_ms(&self) -> i64 {
         0

@@ -79,6 +79,24 @@ impl CoordinatorState {
         rows
     }
 
+    /// The rows that give each group its committed offsets, and no members.
+    #[must_use]
+    pub fn offset_rows(&self) -> Vec<(Name, Vec<Row>)> {
+        let mut groups = Vec::new();
+        for (name, entry) in self.groups.iter().filter(|(_, entry)| !entry.committed.is_empty()) {
+            let offsets: Vec<_> =
+                entry.committed.iter().map(|(partition, committed)| (*partition, Some(*committed))).collect();
+            let chunks = offsets.chunks(limits::OFFSETS_PER_COMMIT_MAX);
+            let mut rows = vec![Row::Group { name: name.clone(), group: crate::group::Group::default() }];
+            rows.extend(
+                chunks.map(|chunk| Row::Offsets { group: name.clone(), offsets: chunk.iter().copied().collect() }),
+            );
+            rows.extend(Row::notes(name, &entry.notes));
+            groups.push((name.clone(), rows));
+        }
+        groups
+    }
+
     /// The decisions since the last call, in the order in which they must be written.
     pub fn take_changes(&mut self) -> Vec<Row> {
         let changed = self.changed.iter().chain(&self.kafka_changed).chain(&self.modern_changed).cloned().collect();

@@ -121,6 +121,9 @@ fn not_ready(broker: &Broker, query: Option<&str>) -> Option<String> {
     if member.metadata.state().node(member.identity.node).is_none() {
         return Some("the node has not received the metadata of its cluster yet".to_owned());
     }
+    if member.awaits_restore() {
+        return Some("the restore of the cluster has not begun yet".to_owned());
+    }
     let of_node = |why: String| format!("node {}: {why}", member.identity.node);
     match member.replicas.starting() {
         0 if caught_up::is_requested(query) => {

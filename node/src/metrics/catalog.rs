@@ -168,6 +168,18 @@ catalog! {
         PARTITION_HELD_BACK_RECORDS: Gauge "partition_held_back_records" [topic, partition]
             "Offsets from the last stable offset to the end of that partition, which readers of committed records cannot read yet";
     }
+    "Archive" {
+        ARCHIVE_LAG_SECONDS: Gauge "archive_lag_seconds" []
+            "Time since the newest whole point had all acknowledged records; only on the metadata leader, while the archive is enabled";
+        ARCHIVE_BACKLOG_ENTRIES: Gauge "archive_backlog_entries" []
+            "Committed log entries that the last round did not upload; only on the metadata leader";
+        ARCHIVE_REQUESTS: Counter "archive_requests" [operation]
+            "Requests of this node to the store: put, get, list or delete";
+        ARCHIVE_ERRORS: Counter "archive_errors" [operation]
+            "Requests to the store that have failed";
+        ARCHIVE_BYTES: Counter "archive_bytes" [operation]
+            "Bytes that this node has uploaded (put) and downloaded (get)";
+    }
     "Quotas" {
         QUOTA_IN_BYTES: Counter "quota_in_bytes" [user]
             "Bytes of records that a user with a quota has produced on this node";

@@ -25,16 +25,17 @@ use quorate_node_broker::{
 };
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, ConditionalProduce,
-    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest,
-    FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
-    InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
-    PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi,
-    QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
-    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
-    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, AuthorityChange,
+    AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket,
+    Condition, ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
+    ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest,
+    FetchResponse, GroupResponse, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest,
+    OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest,
+    ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse, SparseFetchResponse,
+    TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest,
+    TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest,
+    TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -308,6 +309,16 @@ impl QuorateApi for Server {
 
     async fn read_key(self, context: Context, request: KeyRequest) -> Result<KeyResponse, ApiError> {
         Box::pin(key_reads::read(&self.session, request, work_until(context.deadline))).await
+    }
+
+    async fn archive(self, context: Context, request: ArchiveRequest) -> Result<ArchiveStatus, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.administer(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.restore_topic(session.member()?, &session.access, request, deadline)).await
     }
 
     async fn key_index(self, context: Context, partition: PartitionId) -> Result<KeyIndexInfo, ApiError> {

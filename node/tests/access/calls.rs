@@ -272,6 +272,10 @@ fn on_the_cluster(place: &Targets) -> Vec<Sample> {
         Call::AddNode { request: AddNodeRequest { peer_address: place.peer.clone() } },
         Call::RemoveNode { request: RemoveNodeRequest { node, departure: None } },
         Call::Rebalance {},
+        Call::Archive { request: quorate_protocol::ArchiveRequest::Now },
+        Call::RestoreTopic {
+            request: quorate_protocol::RestoreTopicRequest::new(TopicName::parse("shop/orders").unwrap()),
+        },
         Call::CancelMoves {},
         Call::RecoverPartition { request: recover },
         Call::ChangeAuthority { change: AuthorityChange::Forget { present: another } },

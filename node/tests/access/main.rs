@@ -10,6 +10,7 @@ mod members;
 mod metrics;
 mod own_password;
 mod quotas;
+mod restore;
 mod revoked;
 mod secured_cluster;
 mod tenants;

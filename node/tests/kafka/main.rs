@@ -26,6 +26,7 @@ mod racks;
 mod scram_users;
 mod server;
 mod streams;
+mod tiering;
 mod tools;
 mod topic_configs;
 mod topic_uuids;

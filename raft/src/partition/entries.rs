@@ -1,5 +1,5 @@
-//! The payloads of a partition's control entries: trims and producer expiries, little-endian. Those of compaction and
-//! transactions are bincode with fixed-width integers.
+//! The payloads of a partition's control entries: trims and producer expiries, little-endian. Those of compaction,
+//! transactions and the archive are bincode with fixed-width integers.
 //!
 //! ```text
 //! trim:    0  offset u64: records before it are deleted
@@ -33,6 +33,10 @@ pub(super) fn encode(value: &impl Serialize) -> Bytes {
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
     format().deserialize(bytes).map_err(|_| DecodeError::Malformed(what))
+}
+
+pub(crate) fn decode_change(payload: &[u8]) -> Result<quorate_archive::Change, DecodeError> {
+    decode(payload, "change of the archived chunks")
 }
 
 pub(crate) fn encode_trim(before: u64) -> Bytes {

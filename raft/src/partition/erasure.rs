@@ -39,7 +39,7 @@ impl PartitionReplica {
         let Some(base_index) = segments.iter().map(|segment| segment.base_index).find(|base| *base >= index) else {
             return Ok(false);
         };
-        let may_start_at = committed.compaction.may_start_at(committed.log_start_offset);
+        let may_start_at = committed.may_start_at();
         // Of several segments that begin at one entry, only the last has it.
         let first = segments.iter().rfind(|segment| segment.base_index == base_index);
         let Some(first) =

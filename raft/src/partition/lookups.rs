@@ -1,7 +1,7 @@
 //! Lookups of records by time, and end offsets of leader epochs. Only the leader serves them, and
 //! only from committed entries.
 
-use quorate_log_engine::{ReadStart, RecordTime, TimeLookupStep, TimedRecord};
+use quorate_log_engine::{ReadStart, RecordTime, SegmentInfo, TimeLookupStep, TimedRecord};
 
 use super::{LookupError, PartitionReplica, compaction::select, machine::Committed};
 use crate::{cold_reads::FetchError, log_store::OUTDATED_READS_MAX, replica::ProposeError};
@@ -38,9 +38,13 @@ impl PartitionReplica {
     }
 
     async fn find_record(&self, committed: &Committed, wanted: RecordTime) -> Result<Option<TimedRecord>, FetchError> {
-        let in_runs = self.record_in_runs(committed, wanted).await?;
-        if in_runs.is_some() && wanted != RecordTime::Greatest {
-            return Ok(in_runs);
+        let (start, first) = (committed.log_start_offset, self.first_after_released(committed.log_start_offset));
+        let earlier = match first {
+            Some(first) => Box::pin(self.record_in_archive((start, first), wanted)).await?,
+            None => self.record_in_runs(committed, wanted).await?,
+        };
+        if earlier.is_some() && wanted != RecordTime::Greatest {
+            return Ok(earlier);
         }
         let (log, first_offset) = (self.raft.store().log(), committed.first_original());
         let mut tries = 0;
@@ -53,8 +57,8 @@ impl PartitionReplica {
                 Err(error) => return Err(error),
             }
         };
-        self.check_not_moved(committed)?;
-        Ok(select(in_runs.into_iter().chain(in_originals), wanted))
+        self.check_not_moved(committed, first)?;
+        Ok(select(earlier.into_iter().chain(in_originals), wanted))
     }
 
     /// The first offset of the first retained batch whose leader time is at or after this (milliseconds since 1970), or
@@ -81,10 +85,16 @@ impl PartitionReplica {
         {
             return Ok(Some(found));
         }
+        let first = self.first_after_released(committed.log_start_offset);
+        if let Some(first) = first
+            && let Some(found) = Box::pin(self.offset_in_archive((committed.log_start_offset, first), time_ms)).await?
+        {
+            return Ok(Some(found));
+        }
         let mut start = ReadStart::Time(time_ms);
         loop {
             let frames = self.frames(start, committed.end_index, LOOKUP_BYTES).await?;
-            self.check_not_moved(committed)?;
+            self.check_not_moved(committed, first)?;
             let found =
                 frames.iter().filter(|frame| is_late_enough(frame.leader_time_ms)).find_map(|frame| frame.stamp);
             match (found, frames.last()) {
@@ -96,10 +106,13 @@ impl PartitionReplica {
         }
     }
 
-    /// Fails if compaction has moved original batches that a lookup may have skipped because they were purged.
-    fn check_not_moved(&self, committed: &Committed) -> Result<(), FetchError> {
+    /// Fails if a lookup may have skipped batches that were purged, because compaction or tiering has moved them. It has
+    /// searched the archive up to the segment `searched_to`.
+    fn check_not_moved(&self, committed: &Committed, searched_to: Option<SegmentInfo>) -> Result<(), FetchError> {
+        let number = |segment: SegmentInfo| segment.number;
+        let is_released = self.first_after_released(committed.log_start_offset).map(number) != searched_to.map(number);
         let (first, start) = (committed.first_original(), self.raft.store().log().start().offset);
-        if start > first && self.machine.now().compaction.copied_to() > first {
+        if is_released || start > first && self.machine.now().compaction.copied_to() > first {
             Err(FetchError::Missing(first))
         } else {
             Ok(())

@@ -20,6 +20,7 @@ use crate::{
     types::{Applied, Entry},
 };
 use openraft::EntryPayload;
+use quorate_archive::Chain;
 use quorate_cluster_config::limits::DELIVERY_TIMEOUT_MAX;
 use quorate_record::BatchHeader;
 
@@ -47,6 +48,8 @@ pub(crate) struct Committed {
     pub(crate) compaction: Arc<Compaction>,
     /// The open and aborted transactions among the applied entries.
     pub(crate) transactions: Arc<Transactions>,
+    /// The archived chunks.
+    pub(crate) chain: Arc<Chain>,
 }
 
 impl Committed {
@@ -54,7 +57,20 @@ impl Committed {
     pub(super) fn before(end_index: u64, state: &PartitionState) -> Self {
         let (high_watermark, log_start_offset) = (state.end_offset(), state.log_start_offset());
         let (compaction, transactions) = (state.compaction().clone(), state.transactions().clone());
-        Self { end_index, high_watermark, log_start_offset, compaction, transactions }
+        Self { end_index, high_watermark, log_start_offset, compaction, transactions, chain: state.chain().clone() }
+    }
+
+    /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from this
+    /// replica's entries before it. This is the only rule for what may be purged.
+    pub(super) fn may_start_at(&self) -> impl Fn(u64, u64) -> bool + use<> {
+        let (is_obsolete, released) =
+            (self.compaction.may_start_at(self.log_start_offset), self.chain.released_end().index);
+        #[cfg(feature = "planted-bugs")]
+        let released = match quorate_planted_bugs::PlantedBug::PurgeBeforeArchived.is_planted() {
+            true if released > 0 => self.end_index,
+            _ => released,
+        };
+        move |index, offset| index <= released || is_obsolete(index, offset)
     }
 
     /// The first retained offset that an open transaction holds back.
@@ -111,11 +127,16 @@ impl PartitionMachine {
         self.committed.borrow().clone()
     }
 
+    /// Looks at the committed position without copying it.
+    pub(crate) fn inspect<T>(&self, look: impl FnOnce(&Committed) -> T) -> T {
+        look(&self.committed.borrow())
+    }
+
     pub(crate) fn apply(&self, entry: &Entry) -> Applied {
         let index = entry.log_id.index;
-        let (compaction, transactions, outcome) = {
+        let (compaction, transactions, chain, outcome) = {
             let mut tracker = self.tracker();
-            (tracker.next_compaction(), tracker.next_transactions(), tracker.apply(index))
+            (tracker.next_compaction(), tracker.next_transactions(), tracker.next_chain(), tracker.apply(index))
         };
         self.committed.send_modify(|committed| {
             committed.end_index = index + 1;
@@ -124,6 +145,9 @@ impl PartitionMachine {
             }
             if let Some(transactions) = transactions {
                 committed.transactions = transactions;
+            }
+            if let Some(chain) = chain {
+                committed.chain = chain;
             }
             match (outcome, &entry.payload) {
                 (Some(Outcome::Appended { base_offset }), EntryPayload::Normal(proposal)) => {

@@ -73,7 +73,7 @@ impl PartitionReplica {
             segments = log.segments();
         }
         let start = log.start().index;
-        let may_start_at = committed.compaction.may_start_at(committed.log_start_offset);
+        let may_start_at = committed.may_start_at();
         let newest = segments.iter().rfind(|segment| {
             let kept = segment.checkpointed && segment.durable && segment.base_index > start;
             kept && may_start_at(segment.base_index, segment.base_offset) && segment.base_index <= committed.end_index

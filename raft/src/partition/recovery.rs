@@ -45,7 +45,12 @@ impl PartitionRecovery {
     /// Returns a test whether the log may begin with a segment, given its first log index and offset, as far as is
     /// known to be committed.
     pub(crate) fn may_start_at(&self) -> impl Fn(u64, u64) -> bool + use<> {
-        self.committed.compaction.may_start_at(self.committed.log_start_offset)
+        self.committed.may_start_at()
+    }
+
+    /// The state at the end of the log.
+    pub(super) fn into_tracker(self) -> Tracker {
+        self.tracker
     }
 
     /// The machine of a log that is known to be committed through this log id.

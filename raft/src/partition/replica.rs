@@ -12,6 +12,7 @@ use quorate_record::BatchHeader;
 
 use super::{
     Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry,
+    archived::Archived,
     compaction::CleanerState,
     erasure::RebuiltCheckpoint,
     expiry::Departures,
@@ -180,6 +181,7 @@ pub struct PartitionReplica {
     /// Present once it was needed.
     pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
     pub(super) turns: Arc<Turns>,
+    pub(super) archived: Archived,
 }
 
 impl PartitionReplica {
@@ -224,6 +226,7 @@ impl PartitionReplica {
             key_indexes: environment.key_indexes.clone(),
             key_index,
             turns,
+            archived: Archived::new(environment),
         })
     }
 

@@ -15,10 +15,11 @@ const LOOK_BYTES: usize = 16 << 10;
 /// `None` if none was found.
 pub(super) type FirstTimes = BTreeMap<u64, Option<i64>>;
 
-/// The limits on the time that one segment spans. The shorter one applies.
+/// The limits on the time that one segment spans. The shortest one applies.
 #[derive(Debug, Default)]
 pub(super) struct SegmentSpans {
     of_retention: Option<Duration>,
+    of_local_retention: Option<Duration>,
     of_topic: Option<Duration>,
 }
 
@@ -32,7 +33,8 @@ impl PartitionReplica {
     fn limit_spans(&self, change: impl FnOnce(&mut SegmentSpans)) {
         let mut spans = self.segment_spans.lock();
         change(&mut spans);
-        self.raft.store().finish_by_age(spans.of_retention.into_iter().chain(spans.of_topic).min(), self.seed());
+        let shortest = [spans.of_retention, spans.of_local_retention, spans.of_topic].into_iter().flatten().min();
+        self.raft.store().finish_by_age(shortest, self.seed());
     }
 
     /// As the leader, deletes the records that the retention does not keep; returns the new log start offset if it has
@@ -54,7 +56,16 @@ impl PartitionReplica {
         if committed.end_index.checked_sub(1).and_then(|last| log.term_of(last)) != Some(self.term()) {
             return Ok(None);
         }
-        let (high_watermark, log_start_offset) = (committed.high_watermark, committed.log_start_offset);
+        let log_start_offset = committed.log_start_offset;
+        let first_on_disk = segments.first().map_or(0, |first| first.base_offset);
+        let has_released = first_on_disk.min(committed.chain.released_end().offset) > log_start_offset;
+        #[cfg(feature = "planted-bugs")]
+        let has_released = has_released && !quorate_planted_bugs::PlantedBug::RetentionIgnoresArchive.is_planted();
+        if has_released {
+            let before =
+                self.retained_in_archive(&committed, &segments, (retention, time)).await.min(committed.stable_end());
+            return if before > log_start_offset { self.trim(before).await.map(Some) } else { Ok(None) };
+        }
         let has_runs = committed.first_original() > log_start_offset;
         #[cfg(feature = "planted-bugs")]
         let has_runs = has_runs && !quorate_planted_bugs::PlantedBug::RetentionIgnoresRuns.is_planted();
@@ -72,21 +83,33 @@ impl PartitionReplica {
         }
         // The first segment may begin anywhere in the runs, although none of their offsets has expired.
         let kept_from = if has_runs { committed.first_original() } else { log_start_offset };
-        let (end_offset, newest_ms) = (log.end_offset(), log.newest_time_ms());
-        let view = LogView { segments: &segments, high_watermark, end_offset, newest_ms };
+        let before = self.first_kept(retention, &segments, committed.high_watermark).await;
+        // Retention stops at an open transaction.
+        match before.map(|before| before.min(committed.stable_end())) {
+            Some(before) if before > kept_from.max(self.log_start_offset()) => self.trim(before).await.map(Some),
+            Some(_) => Ok(None),
+            // This trim deletes nothing. It adds an entry with the right time, and all entries before it are older.
+            None => self.trim(self.log_start_offset()).await.map(|_| None),
+        }
+    }
+
+    /// Makes a replica of a tiered topic seal its segments in time, and returns the first offset that must stay on the disks.
+    pub async fn retain_locally(&self, retention: &Retention, interval: Duration) -> Option<u64> {
+        self.limit_spans(|spans| spans.of_local_retention = retention.stretch(interval));
+        self.check_leader().ok()?;
+        self.first_kept(retention, &self.raft.store().log().segments(), self.high_watermark()).await
+    }
+
+    /// Returns the first offset in these segments that a retention keeps, or `None` if their age is unknown.
+    async fn first_kept(&self, retention: &Retention, segments: &[SegmentInfo], high_watermark: u64) -> Option<u64> {
+        let (log, time) = (self.raft.store().log(), self.clock.agreed());
+        let view = LogView { segments, high_watermark, end_offset: log.end_offset(), newest_ms: log.newest_time_ms() };
         let mut known: BTreeMap<usize, Option<i64>> = BTreeMap::new();
         loop {
             match retention.decide(&view, time, |at| known.get(&at).copied()) {
-                // Retention stops at an open transaction.
-                Decision::KeepFrom(before)
-                    if before.min(committed.stable_end()) > kept_from.max(self.log_start_offset()) =>
-                {
-                    return self.trim(before.min(committed.stable_end())).await.map(Some);
-                }
-                Decision::KeepFrom(_) => return Ok(None),
-                Decision::LookAt(at) => _ = known.insert(at, self.own_time(&segments, at).await),
-                // This trim deletes nothing. It adds an entry with the right time, and all entries before it are older.
-                Decision::Unknown => return self.trim(self.log_start_offset()).await.map(|_| None),
+                Decision::KeepFrom(before) => return Some(before),
+                Decision::LookAt(at) => _ = known.insert(at, self.own_time(segments, at).await),
+                Decision::Unknown => return None,
             }
         }
     }

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use quorate_archive::Chain;
 use quorate_cluster_config::limits::OPEN_TRANSACTIONS_MAX;
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
@@ -101,7 +102,7 @@ pub enum Outcome {
         /// The end offset at this point of the log.
         end_offset: u64,
     },
-    /// A step of compaction does not fit the state, and has no effect.
+    /// A step of compaction or a change of the archived chunks does not fit the state, and has no effect.
     StaleStep,
     /// The batch's transaction already has its marker.
     TransactionClosed,
@@ -109,7 +110,8 @@ pub enum Outcome {
     OtherTransaction,
     /// The partition has its maximum of open transactions.
     TooManyTransactions,
-    /// A marker that found its transaction not open, or a page of aborted transactions. It takes no offset.
+    /// A marker that found its transaction not open, a page of aborted transactions, or a change of the archived
+    /// chunks. It takes no offset.
     Noted,
 }
 
@@ -133,9 +135,11 @@ enum UndoTables {
     Replaced(i64, Box<(i64, ProducerEntry)>),
     Expired(Vec<(i64, ProducerEntry)>),
     Compacted(Arc<Compaction>),
+    Archived(Arc<Chain>),
 }
 
-/// End offset, log start offset, producers, idempotency keys, compacted runs and transactions after some prefix of the log.
+/// End offset, log start offset, producers, idempotency keys, compacted runs, transactions and archived chunks after
+/// some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     end_offset: u64,
@@ -144,11 +148,12 @@ pub struct PartitionState {
     keys: KeyTable,
     compaction: Arc<Compaction>,
     transactions: Arc<Transactions>,
+    chain: Arc<Chain>,
 }
 
 impl PartitionState {
     pub(super) fn new(end_offset: u64, log_start_offset: u64, producers: ProducerTable, keys: KeyTable) -> Self {
-        Self { end_offset, log_start_offset, producers, keys, compaction: Arc::default(), transactions: Arc::default() }
+        Self { end_offset, log_start_offset, producers, keys, ..Self::default() }
     }
 
     pub(super) fn with_compaction(self, compaction: Compaction) -> Self {
@@ -341,7 +346,8 @@ impl PartitionState {
     /// Decides a step of compaction.
     pub(super) fn compact(&mut self, index: u64, step: &Step) -> (Outcome, Undo) {
         let at = Position { index, log_start_offset: self.log_start_offset, end_offset: self.end_offset };
-        match self.compaction.after(step, at) {
+        // A pass may have begun before its topic became tiered.
+        match self.compaction.after(step, at).filter(|_| self.chain.released.is_none()) {
             Some(next) => self.set_compaction(index, next),
             None => (Outcome::StaleStep, self.undo_nothing()),
         }
@@ -363,6 +369,7 @@ impl PartitionState {
         match undo.tables {
             UndoTables::Untouched => {}
             UndoTables::Compacted(before) => self.compaction = before,
+            UndoTables::Archived(before) => self.chain = before,
             UndoTables::Keyed(forgotten) => self.keys.undo(forgotten),
             UndoTables::Written(producer_id, before) => _ = self.producers.set(producer_id, before),
             UndoTables::Replaced(producer_id, evicted) => {
@@ -460,5 +467,6 @@ impl PartitionState {
     }
 }
 
+mod archived;
 #[cfg(test)]
 mod tests;

@@ -50,7 +50,8 @@ impl PartitionState {
                 buffer.put_u64_le(written.index);
             }
         }
-        let (is_compacted, has_transactions) = (self.compaction().is_used(), self.has_transactions());
+        let (is_compacted, has_transactions) =
+            (self.compaction().is_used(), self.has_transactions() || self.has_chain());
         if !self.keys().is_empty() || is_compacted || has_transactions {
             encode_keys(self.keys(), buffer);
         }
@@ -63,11 +64,14 @@ impl PartitionState {
             let transactions = transactions.into_planted();
             put_part(entries::encode(&*transactions), buffer);
         }
+        if self.has_chain() {
+            put_part(entries::encode(self.chain()), buffer);
+        }
     }
 
     /// Decodes a state from the front of `bytes`, given the state kind of its checkpoint.
     pub(crate) fn decode(bytes: &mut Bytes, kind: u8) -> Result<Self, DecodeError> {
-        let (has_keys, is_compacted, has_transactions) = (kind == 3, kind == 4, kind == 5);
+        let (has_keys, is_compacted, has_transactions) = (kind == 3, kind == 4, kind >= 5);
         need(bytes, 20)?;
         let (end_offset, log_start_offset) = (bytes.get_u64_le(), bytes.get_u64_le());
         let count = bytes.get_u32_le() as usize;
@@ -117,6 +121,9 @@ impl PartitionState {
         }
         if has_transactions {
             state = state.with_transactions(entries::decode(&get_part(bytes)?, "transactions")?);
+        }
+        if kind == 6 {
+            state = state.with_chain(entries::decode(&get_part(bytes)?, "archived chunks")?);
         }
         Ok(state)
     }

@@ -3,12 +3,13 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
+use quorate_archive::Chain;
 use quorate_log_engine::{Frame, FrameKind, RecoveredEntry, Stamp};
 use quorate_record::BatchHeader;
 
 use super::{
     compaction::{Compaction, Step},
-    entries::{decode_expiry, decode_trim},
+    entries::{decode_change, decode_expiry, decode_trim},
     state::{Append, Outcome, PartitionState, Undo},
     transactions::{Transactions, decode_aborts},
 };
@@ -25,6 +26,8 @@ struct Unapplied {
     compaction: Option<Arc<Compaction>>,
     /// The same for the transactions.
     transactions: Option<Arc<Transactions>>,
+    /// The same for the archived chunks.
+    chain: Option<Arc<Chain>>,
 }
 
 /// Decides the outcome of each entry at its append, and keeps outcome and undo record until the entry is applied or truncated.
@@ -91,6 +94,9 @@ impl Tracker {
             }
             (FrameKind::Aborts, None) => {
                 Some(self.state.add_page(index, &decode_aborts(payload).map_err(|error| error.to_string())?))
+            }
+            (FrameKind::Archived, None) => {
+                Some(self.state.change_chain(index, &decode_change(payload).map_err(|error| error.to_string())?))
             }
             (FrameKind::Survivors, None) => Some(self.state.add_survivors(index, payload_bytes)),
             (FrameKind::Compaction, None) => {
@@ -173,6 +179,11 @@ impl Tracker {
         self.unapplied.front()?.transactions.clone()
     }
 
+    /// The archived chunks after the next entry to be applied, if that entry changes them.
+    pub(crate) fn next_chain(&self) -> Option<Arc<Chain>> {
+        self.unapplied.front()?.chain.clone()
+    }
+
     /// The outcome of the next entry to be applied; `None` if that is one of Raft's own.
     pub(crate) fn apply(&mut self, index: u64) -> Option<Outcome> {
         let next = self.unapplied.pop_front();
@@ -192,7 +203,8 @@ impl Tracker {
             matches!(decided, Some((Outcome::Compacted { .. }, _))).then(|| self.state.compaction().clone());
         let is_changed = decided.as_ref().is_some_and(|(_, undo)| undo.transactions.is_some());
         let transactions = is_changed.then(|| self.state.transactions().clone());
-        self.unapplied.push_back(Unapplied { index, decided, compaction, transactions });
+        let chain = decided.as_ref().filter(|(_, undo)| undo.changes_chain()).map(|_| self.state.chain().clone());
+        self.unapplied.push_back(Unapplied { index, decided, compaction, transactions, chain });
     }
 }
 

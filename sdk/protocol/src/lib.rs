@@ -5,6 +5,7 @@
 
 pub mod admission;
 mod anonymous;
+mod archive;
 mod authority;
 mod codec;
 mod compaction;
@@ -36,6 +37,10 @@ mod transport;
 mod trim;
 
 pub use anonymous::{AnonymousClient, AnonymousClients, ClientProtocol};
+pub use archive::{
+    ARCHIVE_SINCE, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, RestoreTopicRequest,
+    RestoredOffsets, RestoredTopic,
+};
 pub use authority::{AuthorityChange, AuthorityInfo, CertificateInfo};
 pub use codec::{CodecError, decode, encode, encoded_size};
 pub use compaction::{

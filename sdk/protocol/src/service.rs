@@ -9,15 +9,16 @@ use quorate_cluster_config::{NodeId, PartitionId, ProducerId, TopicId, TopicOpti
 use tarpc::context::Context;
 
 use crate::{
-    AddNodeRequest, AlterTopicRequest, ApiError, ArrivalRequest, AuthorityChange, AuthorityInfo, CertificateInfo,
-    ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition, ConditionalProduce,
-    CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo, ErasureRequest, ErrorCode,
-    FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse, InTransaction, KeyIndexInfo,
-    KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest,
-    PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest,
-    TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
-    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, AuthorityChange,
+    AuthorityInfo, CertificateInfo, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition,
+    ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
+    ErasureRequest, ErrorCode, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
+    InTransaction, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
+    PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
+    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
+    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -81,6 +82,10 @@ fn no_compaction() -> ApiError {
 
 fn no_transactions() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support transactions")
+}
+
+fn no_archive() -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, "the node does not support archives")
 }
 
 fn no_key_streams() -> ApiError {
@@ -284,6 +289,16 @@ service! {
         fn key_index(_api, _context, partition: PartitionId) -> KeyIndexInfo {
             let PartitionId { .. } = partition;
             Err(no_key_streams())
+        }
+        /// Since version 16: changes the archive, and returns its status.
+        fn archive(_api, _context, request: ArchiveRequest) -> ArchiveStatus {
+            drop(request);
+            Err(no_archive())
+        }
+        /// Since version 16: creates a topic from the archive. Its partitions become available in the background.
+        fn restore_topic(_api, _context, request: RestoreTopicRequest) -> RestoredTopic {
+            drop(request);
+            Err(no_archive())
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::{Disk, PowerCut};
-use quorate_node::{Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenStore, Seams};
+use quorate_node::{Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams};
 use quorate_scheduler::Process;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -41,6 +41,8 @@ pub struct TestNode {
     pub store: Arc<MemoryStore>,
     /// Its wall clock.
     pub clock: Arc<TestClock>,
+    /// The stores of its archive.
+    pub archive: OpenArchive,
     /// The versions that it reports as supported.
     pub build: Build,
     /// The size of a region of its journal.
@@ -83,8 +85,18 @@ impl TestNode {
     /// Creates a node with an empty disk.
     #[must_use]
     pub fn new(number: u64, links: Arc<Links>) -> Self {
-        let (disk, store, clock, build) = Default::default();
-        Self { number, links, disk, store, clock, build, journal_region_bytes: JOURNAL_REGION_BYTES, running: None }
+        let (disk, store, clock, archive, build) = Default::default();
+        Self {
+            number,
+            links,
+            disk,
+            store,
+            clock,
+            archive,
+            build,
+            journal_region_bytes: JOURNAL_REGION_BYTES,
+            running: None,
+        }
     }
 
     /// Starts the node, whose threads will belong to `process`. Returns immediately. The data directory of `config` is
@@ -102,6 +114,7 @@ impl TestNode {
             store: OpenStore::new(move |_| Ok(Arc::clone(&store))),
             net: Arc::new(interface.clone()),
             clock: self.clock.clone(),
+            archive: self.archive.clone(),
             build: self.build,
             journal_region_bytes: self.journal_region_bytes,
         };

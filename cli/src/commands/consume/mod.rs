@@ -274,6 +274,12 @@ async fn read_until_end(
             idle = Duration::ZERO;
         }
         if !patient && idle >= context.timeout() {
+            // The fetch times out a moment later, and its error names the file or the object that cannot be read.
+            if let Err(error) = consumer.poll(4 * POLL_WAIT).await
+                && error.code() == Some(quorate::ErrorCode::Storage)
+            {
+                return Err(error.into());
+            }
             return Err(Failure::message(format!(
                 "no records received from partition {} for {} although it has records up to offset {}, check `quorate \
                  cluster health`",

@@ -1,6 +1,7 @@
 //! `quorate local start`
 
 use std::num::NonZeroU16;
+
 use std::time::Duration;
 
 use clap::Args;
@@ -8,8 +9,9 @@ use quorate_cluster_config::Name;
 use serde::Serialize;
 
 use super::DirArg;
+use crate::commands::archive;
 use crate::context::Context;
-use crate::error::{Failure, note};
+use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
 use crate::local::spawn::{self, Started};
 use crate::local::state::{LocalCluster, LocalDir};
@@ -20,6 +22,9 @@ const NODES_DEFAULT: u16 = 3;
 const BASE_PORT_DEFAULT: u16 = 7101;
 /// The interval at which a foreground start checks its nodes.
 const WATCH_POLL: Duration = Duration::from_millis(200);
+
+/// The time for which the command waits for a restore, which continues afterward.
+const RESTORE_WAIT: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -54,6 +59,18 @@ pub(crate) struct StartArgs {
     /// Enable TLS and require authentication, to keep out other users of this machine
     #[arg(long)]
     secure: bool,
+    /// Back up the cluster continuously to this directory or s3:// URL
+    #[arg(long, value_name = "URL", value_parser = location)]
+    archive: Option<String>,
+    /// Restore a new cluster from this archive, by default from its newest point
+    #[arg(long, value_name = "URL", conflicts_with = "secure", value_parser = location)]
+    restore_from: Option<String>,
+    /// The time up to which it is restored, such as 2027-01-31T12:00 or @-2h
+    #[arg(long, value_name = "TIME", requires = "restore_from")]
+    restore_to: Option<String>,
+    /// The hash of the point to restore, instead of a time
+    #[arg(long, value_name = "HASH", requires = "restore_from", conflicts_with = "restore_to")]
+    restore_point: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -84,6 +101,17 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     let lock = dir.lock(context.deadline()).await?;
     let is_new = dir.load()?.is_none();
     let mut cluster = cluster(&dir, &args)?;
+    if args.restore_from.is_some() && cluster.nodes.iter().any(|node| node.standing.id.is_some()) {
+        return Err(Failure::message(format!(
+            "{} already contains a cluster, restore into another --dir",
+            dir.path().display()
+        )));
+    }
+    cluster.archive = args.archive.clone().or(cluster.archive);
+    if args.restore_from.is_some() {
+        (cluster.restore_from, cluster.restore_to, cluster.restore_point) =
+            (args.restore_from.clone(), args.restore_to.clone(), args.restore_point.clone());
+    }
     let all_ports: Vec<_> = cluster.members().map(|node| node.ports()).collect();
     ports::ensure_free(&all_ports)?;
     let name = if args.secure { Some(secure::prepare(&dir, &cluster)?) } else { cluster.context.clone() };
@@ -96,18 +124,23 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
 
     let mut started = Vec::new();
     let formed = tokio::select! {
-        formed = async {
-            form(&context, &program, &dir, &mut cluster, &mut started).await?;
-            match &name {
-                Some(name) => close(&context, &dir, &mut cluster, name, args.secure).await.map(Some),
-                None => Ok(None),
-            }
-        } => formed,
-        interrupted = interrupted() => {
-            interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes were \
-                stopped")))
+            formed = async {
+        form(&context, &program, &dir, &mut cluster, &mut started).await?;
+        let owner = match &name {
+            Some(name) => Some(close(&context, &dir, &mut cluster, name, args.secure).await?),
+            None => None,
+        };
+        if args.archive.is_some() {
+            let client = secure::administrator(&cluster, context.timeout()).await?;
+            archive::enable(&context, &client, None, None).await?;
         }
-    };
+        Ok(owner)
+    } => formed,
+            interrupted = interrupted() => {
+                interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes were \
+                    stopped")))
+            }
+        };
     let owner = match formed {
         Ok(owner) => owner,
         Err(failure) => {
@@ -118,6 +151,14 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
         }
     };
     drop(lock);
+    if args.restore_from.is_some()
+        && let Err(failure) = wait_for_restore(&context, &cluster).await
+    {
+        if args.detach {
+            return Err(Failure::message(format!("{failure}; the nodes keep running")));
+        }
+        warn(&failure.to_string());
+    }
     match &cluster.context {
         Some(name) if args.secure => secure::warn_of_variables(name),
         None if is_new => secure::warn_of_former(&cluster),
@@ -134,6 +175,19 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
         detached: args.detach,
     })?;
     if args.detach { Ok(()) } else { stay(&dir, started).await }
+}
+
+async fn wait_for_restore(context: &Context, cluster: &LocalCluster) -> Result<(), Failure> {
+    let client = secure::administrator(cluster, context.timeout()).await?;
+    tokio::select! {
+        restored = archive::wait_for_restores(context, &client, None, RESTORE_WAIT) => restored,
+        _ = interrupted() => Err(Failure::message("stopped waiting for the restore, see `quorate archive status`")),
+    }
+}
+
+/// The nodes run in other directories.
+fn location(url: &str) -> std::io::Result<String> {
+    Ok(if url.contains("://") { url.to_owned() } else { std::path::absolute(url)?.display().to_string() })
 }
 
 /// The stopped cluster in this directory if it fits the arguments, or a new one if there is none.

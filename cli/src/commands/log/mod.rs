@@ -42,6 +42,7 @@ fn kind_name(kind: quorate_log_engine::FrameKind) -> &'static str {
         FrameKind::KafkaTransactionalBatch => "kafka_transactional_batch",
         FrameKind::Marker => "marker",
         FrameKind::Aborts => "aborts",
+        FrameKind::Archived => "archived",
     }
 }
 

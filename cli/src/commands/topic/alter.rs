@@ -11,7 +11,7 @@ use quorate::{
 };
 use quorate_views::AlteredView;
 
-use super::{key_index, options};
+use super::{archive_options::ArchiveOptions, key_index, options};
 use crate::args::{self, Limit, TopicArg};
 use crate::confirm;
 use crate::context::Context;
@@ -78,6 +78,8 @@ pub(crate) struct AlterArgs {
     /// The size at which a new segment file is started
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
     segment_size: Option<ByteSize>,
+    #[command(flatten)]
+    archive: ArchiveOptions,
     /// Set a topic option, named like the topic config in Kafka; repeatable
     #[arg(long = "config", value_name = "NAME=VALUE", value_parser = options::assignment)]
     options: Vec<(String, String)>,
@@ -210,7 +212,7 @@ impl AlterArgs {
             (INDEX_KEYS, "--index-keys", self.index_keys || self.no_index_keys),
             (PROTECTED, "--protected", self.protected || self.no_protected),
         ];
-        let mut changes = options::changes(&self.options, &self.reset_options, flags)?;
+        let mut changes = self.archive.add_to(options::changes(&self.options, &self.reset_options, flags)?)?;
         for (name, is_on, is_off) in
             [(INDEX_KEYS, self.index_keys, self.no_index_keys), (PROTECTED, self.protected, self.no_protected)]
         {

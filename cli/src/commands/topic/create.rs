@@ -8,7 +8,7 @@ use quorate::topic_options::{CLEANUP_POLICY, INDEX_KEYS, PROTECTED, RETENTION_BY
 use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits};
 use quorate_views::CreatedView;
 
-use super::options;
+use super::{archive_options::ArchiveOptions, options};
 use crate::args::{self, Limit, TopicArg};
 use crate::context::Context;
 use crate::error::{Failure, warn};
@@ -34,6 +34,7 @@ protection.
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
   quorate topic create events --partitions 8 --index-keys --protected
+  quorate topic create history --retention-time unlimited --retention-size unlimited --local-time 1d
   quorate topic create users --compact
   quorate topic create sessions --compact --retention-time 30d
   quorate topic create audit --retention-time unlimited --retention-size 500GiB
@@ -66,6 +67,8 @@ pub(crate) struct CreateArgs {
     /// How much data each replica of a partition retains [default: 10GiB; with --compact or --protected: unlimited]
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
+    #[command(flatten)]
+    archive: ArchiveOptions,
     /// Set a topic option, named like the topic config in Kafka; repeatable
     #[arg(long = "config", value_name = "NAME=VALUE", value_parser = options::assignment)]
     options: Vec<(String, String)>,
@@ -134,7 +137,7 @@ impl CreateArgs {
             (INDEX_KEYS, "--index-keys", self.index_keys),
             (PROTECTED, "--protected", self.protected),
         ];
-        let mut changes = options::changes(&self.options, &[], flags)?;
+        let mut changes = self.archive.add_to(options::changes(&self.options, &[], flags)?)?;
         if self.index_keys {
             changes = changes.index_keys();
         }

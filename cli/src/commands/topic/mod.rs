@@ -1,6 +1,7 @@
 //! `quorate topic …`
 
 mod alter;
+mod archive_options;
 mod compact;
 mod create;
 mod delete;
@@ -9,6 +10,7 @@ mod key_index;
 mod list;
 mod options;
 mod recover;
+mod restore;
 mod trim;
 
 use clap::Subcommand;
@@ -32,6 +34,8 @@ pub(crate) enum TopicCommand {
     Trim(trim::TrimArgs),
     /// Recover partitions that have permanently lost their quorum; causes data loss
     Recover(recover::RecoverArgs),
+    /// Create a topic from the archive: a deleted one, or one as it was at a time
+    Restore(restore::RestoreArgs),
     /// Delete a topic and all of its records
     Delete(delete::DeleteArgs),
 }
@@ -45,6 +49,7 @@ pub(crate) async fn run(context: &Context, command: TopicCommand) -> Result<(), 
         TopicCommand::Compact(args) => compact::run(context, args).await,
         TopicCommand::Trim(args) => trim::run(context, args).await,
         TopicCommand::Recover(args) => recover::run(context, args).await,
+        TopicCommand::Restore(args) => restore::run(context, args).await,
         TopicCommand::Delete(args) => delete::run(context, args).await,
     }
 }

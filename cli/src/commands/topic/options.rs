@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate::topic_options::{
-    CLEANUP_POLICY, DELETE_RETENTION_MS, INDEX_KEYS, MAX_COMPACTION_LAG_MS, MIN_CLEANABLE_DIRTY_RATIO,
-    MIN_COMPACTION_LAG_MS, PROTECTED, RETENTION_BYTES, RETENTION_MS,
+    CLEANUP_POLICY, DELETE_RETENTION_MS, INDEX_KEYS, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS,
+    MIN_CLEANABLE_DIRTY_RATIO, MIN_COMPACTION_LAG_MS, PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
 };
 use quorate::{TopicConfig, TopicName, TopicOptionChanges, TopicOptions};
 
@@ -45,7 +45,10 @@ pub(super) fn policy_text(policy: &str) -> String {
 pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
     let policy = options.get(CLEANUP_POLICY).map(|policy| format!(", cleanup policy {}", policy_text(policy)));
     let flag = |name, text| if options.get(name).is_some_and(|value| value == "true") { text } else { "" };
-    policy.unwrap_or_default() + flag(INDEX_KEYS, ", indexed by key") + flag(PROTECTED, ", protected")
+    policy.unwrap_or_default()
+        + flag(INDEX_KEYS, ", indexed by key")
+        + flag(PROTECTED, ", protected")
+        + flag(REMOTE_STORAGE_ENABLE, ", tiered")
 }
 
 /// Returns true if a command has set a retention limit other than unlimited, with an option or with the flag for the time
@@ -78,6 +81,11 @@ pub(super) fn warn_of_unused(
     for (name, value) in changes.iter() {
         if value.is_some() && of_compaction.contains(&name) && !options.is_compacted() {
             warn_of(name, "compact");
+        }
+        if value.is_some() && [LOCAL_RETENTION_MS, LOCAL_RETENTION_BYTES].contains(&name) && !options.is_tiered() {
+            warn(&format!(
+                "{name} has no effect, because topic {topic} is not tiered; use --local-time or --local-size"
+            ));
         }
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_cluster_config::{NodeId, ProducerId, limits};
 use quorate_metadata::{Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep};
-use quorate_node_cluster::{ExecuteError, Member, invite, metadata::audited_command::with_audit_record, set_leaving};
+use quorate_node_cluster::{Member, invite, metadata::audited_command::with_audit_record, set_leaving};
 use quorate_protocol::{
     AddNodeRequest, ApiError, DeleteTopicRequest, Departure, DrainRequest, ErrorCode, RemoveNodeRequest,
 };
@@ -19,35 +19,11 @@ use tokio::time::Instant;
 
 use crate::{
     access::{self, Access, PendingAudit},
+    commands::{execute, into_response},
     errors,
 };
 
 pub use topics::{alter_topic, create_topic, topic_alteration, wait_for_options};
-
-/// Executes a metadata command on behalf of a client, together with its audit record.
-pub(super) async fn execute(
-    member: &Arc<Member>,
-    access: &Access,
-    command: MetadataCommand,
-    deadline: Instant,
-) -> Result<(MetadataReply, u64), ApiError> {
-    let command = with_audit_record(member, access.audit_identity(), command);
-    into_response(member, member.execute(&command, deadline).await).await
-}
-
-/// Converts the result of a command into the response to the client.
-async fn into_response(
-    member: &Arc<Member>,
-    executed: Result<(MetadataReply, u64), ExecuteError>,
-) -> Result<(MetadataReply, u64), ApiError> {
-    let (reply, index) = executed.map_err(|error| errors::of_execution(&error))?;
-    // The client's next request may come to this node, and must see the change.
-    member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
-    match reply {
-        MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
-        reply => Ok((reply, index)),
-    }
-}
 
 /// Deletes a topic. Returns the metadata index of the change.
 pub async fn delete_topic(

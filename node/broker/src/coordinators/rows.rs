@@ -147,13 +147,7 @@ impl<S: Stored> Rows<S> {
             .end
             .take()
             .ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the coordinator's state is not loaded"))?;
-        let mut rows = rows.iter().peekable();
-        while rows.peek().is_some() {
-            let mut builder = BatchBuilder::new(Compression::None);
-            while builder.is_empty() || builder.estimated_size() < BATCH_BYTES {
-                let Some(row) = rows.next() else { break };
-                builder.push(&record::<S>(row, now_ms)?);
-            }
+        for builder in batches::<S>(rows, now_ms)? {
             let count = builder.len() as u64;
             let appended = system_topic::append(group, id, builder, Some(end)).await;
             self.written += appended.map_err(|error| superseded(id, error))? as u64;
@@ -162,6 +156,20 @@ impl<S: Stored> Rows<S> {
         self.end = Some(end);
         Ok(())
     }
+}
+
+/// Puts rows into batches.
+pub(crate) fn batches<S: Stored>(rows: &[S::Row], now_ms: i64) -> Result<Vec<BatchBuilder>, ApiError> {
+    let (mut rows, mut batches) = (rows.iter().peekable(), Vec::new());
+    while rows.peek().is_some() {
+        let mut builder = BatchBuilder::new(Compression::None);
+        while builder.is_empty() || builder.estimated_size() < BATCH_BYTES {
+            let Some(row) = rows.next() else { break };
+            builder.push(&record::<S>(row, now_ms)?);
+        }
+        batches.push(builder);
+    }
+    Ok(batches)
 }
 
 fn record<S: Stored>(row: &S::Row, now_ms: i64) -> Result<Record, ApiError> {

@@ -50,6 +50,10 @@ impl Topics for KnownTopics {
         new.map(recovered).collect()
     }
 
+    fn generation(&self) -> u32 {
+        self.state.archive().generation
+    }
+
     fn now_ms(&self) -> i64 {
         self.now_ms
     }

@@ -6,6 +6,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, Shared},
+};
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{Frame, FrameKind};
 use quorate_node_cluster::{
@@ -28,6 +32,9 @@ use crate::{
 const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
 /// Batches below this size are copied into one buffer, which is cheaper than a separate part of the response.
 const JOINED_BELOW: usize = 16 << 10;
+
+/// The download of records from the archive.
+pub type Download = Shared<BoxFuture<'static, Result<(), ApiError>>>;
 
 /// A reader of one partition, from a fixed offset.
 ///
@@ -189,6 +196,14 @@ impl PartitionReader {
         Ok(())
     }
 
+    /// Returns the download that a read would wait for, if the records are only in the archive. A fetch waits for it before
+    /// it claims memory. It is ready at once if the records are cached, and dropping it loses no progress.
+    #[must_use]
+    pub fn download(&self) -> Option<Download> {
+        let (download, id, offset) = (self.replica.download(self.offset)?, self.id, self.offset);
+        Some(download.map(move |result| result.map_err(|error| unreadable(id, offset, &error))).boxed().shared())
+    }
+
     /// Reads visible batches of at most `bytes_max` bytes. The first batch is returned regardless of its size.
     ///
     /// # Errors
@@ -202,7 +217,7 @@ impl PartitionReader {
         };
         let Fetched { mut frames, mut compacted } = match fetched {
             Ok(fetched) => fetched,
-            Err(error) => return Err(self.check().err().unwrap_or_else(|| self.unreadable(&error))),
+            Err(error) => return Err(self.check().err().unwrap_or_else(|| unreadable(self.id, offset, &error))),
         };
         if self.cut_at_transaction(&mut frames) {
             let end = frames.last().ok_or_else(|| self.needs_upgrade())?.next_offset;
@@ -246,15 +261,6 @@ impl PartitionReader {
             self.id.index, self.offset
         );
         ApiError::new(ErrorCode::InvalidRequest, message)
-    }
-
-    fn unreadable(&self, error: &FetchError) -> ApiError {
-        match error {
-            FetchError::Missing(_) => errors::catching_up(self.id),
-            _ => {
-                ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {}: {error}", self.offset))
-            }
-        }
     }
 
     /// Keeps the batches before the first gap, and fails if there are none.
@@ -318,6 +324,13 @@ impl PartitionReader {
             frames.iter_mut().for_each(|frame| frame.payload = without_log_append_time(&frame.payload));
         }
         frames.iter().filter_map(Frame::stamped_batch).collect()
+    }
+}
+
+fn unreadable(id: PartitionId, offset: u64, error: &FetchError) -> ApiError {
+    match error {
+        FetchError::Missing(_) => errors::catching_up(id),
+        _ => ApiError::new(ErrorCode::Storage, format!("the log cannot be read at offset {offset}: {error}")),
     }
 }
 

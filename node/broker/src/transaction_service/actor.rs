@@ -100,15 +100,7 @@ pub(super) async fn run(
             }
         }
         let turn = async {
-            let decisions = actor
-                .decide(
-                    #[cfg(feature = "planted-bugs")]
-                    &service,
-                    &member,
-                    &requests,
-                    is_tick,
-                )
-                .await?;
+            let decisions = actor.decide(&service, &member, &requests, is_tick).await?;
             actor.send_markers(&service, &member);
             for ((request, decision), responder) in requests.iter().zip(decisions).zip(responders.drain(..)) {
                 actor.respond(&request.id, decision, responder);
@@ -138,7 +130,7 @@ impl Actor {
     /// Returns the decisions once they are durable, and known to be based on all rows.
     async fn decide(
         &mut self,
-        #[cfg(feature = "planted-bugs")] service: &Arc<TransactionService>,
+        service: &Arc<TransactionService>,
         member: &Arc<Member>,
         requests: &[Request],
         is_tick: bool,
@@ -147,6 +139,7 @@ impl Actor {
         let must_read = self.term != replica.term() || !self.rows.seem_current(&replica);
         if must_read {
             self.term = replica.term();
+            service.gate.note_load();
             self.rows.catch_up(&replica, coordinator).await?;
             self.rows.state.connections.restart(next_event());
         }

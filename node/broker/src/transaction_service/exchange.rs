@@ -88,6 +88,8 @@ impl TransactionService {
 
     /// Sends the markers of a transaction, with one request to each node, until all are committed. Returns its number.
     pub(super) async fn deliver(self: Arc<Self>, member: Arc<Member>, decided: Decided) -> u64 {
+        let _delivery = self.gate.enter().await;
+
         let Decided { number, producer, commit, mut participants } = decided;
         let marker = Marker { number, producer_id: producer.id, epoch: producer.epoch, commit };
         for pause in pauses() {

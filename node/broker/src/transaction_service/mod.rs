@@ -6,6 +6,7 @@
 
 mod actor;
 mod exchange;
+mod hold;
 mod resolver;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -50,6 +51,7 @@ pub struct TransactionService {
     running: Mutex<HashMap<PartitionIndex, (mpsc::Sender<Job>, AbortHandle)>>,
     /// The nodes that led coordinators and participants when they were last asked.
     leaders: Mutex<HashMap<PartitionId, NodeId>>,
+    gate: hold::Gate,
 }
 
 /// Returns a partition of the transactions topic.
@@ -65,7 +67,7 @@ pub(crate) fn coordinator(member: &Member, index: PartitionIndex) -> Result<Part
 
 impl TransactionService {
     pub(crate) fn new(groups: Arc<Coordinators>) -> Arc<Self> {
-        Arc::new(Self { groups, running: Mutex::default(), leaders: Mutex::default() })
+        Arc::new(Self { groups, running: Mutex::default(), leaders: Mutex::default(), gate: hold::Gate::default() })
     }
 
     /// Decides a request on the coordinator of its id, which this node must lead. Waits for the markers of a decided

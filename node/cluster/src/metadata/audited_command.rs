@@ -74,6 +74,17 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         MetadataCommand::Reassign { name, targets, .. } => {
             Some(("topic.reassign", format!("topic:{name}"), reassigned(targets)))
         }
+        MetadataCommand::RepairArchive => plain("archive.repair", "cluster".to_owned()),
+MetadataCommand::SetArchive { schedule: None, .. } => plain("archive.disable", "cluster".to_owned()),
+        MetadataCommand::SetArchive { schedule: Some(schedule), .. } => {
+            Some(("archive.enable", "cluster".to_owned(), format!("interval={:?} keep={:?}", schedule.interval, schedule.keep)))
+        }
+        MetadataCommand::RestoreCluster { source, .. } => {
+            Some(("cluster.restore", "cluster".to_owned(), format!("cluster={} round={:x}", source.cluster, source.round)))
+        }
+        MetadataCommand::RestoreTopic { source, topic, .. } => {
+            Some(("topic.restore", format!("topic:{}", topic.name), format!("topic_id={} round={:x}", topic.id, source.round)))
+        }
         MetadataCommand::ReleasePins => plain("cluster.unpin", "cluster".to_owned()),
         MetadataCommand::DeleteTopic { name, .. } => plain("topic.delete", format!("topic:{name}")),
         MetadataCommand::RecoverPartition(recovery) => {
@@ -112,6 +123,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         | MetadataCommand::ReserveProducerIds { .. }
         | MetadataCommand::ForgetTombstones { .. }
         | MetadataCommand::RaiseLevel { .. }
+        | MetadataCommand::EndRestores { .. }
         // Audited without a client: it is issued on a stopped node.
         | MetadataCommand::RecoverMetadata(_)
         | MetadataCommand::As { .. }

@@ -1,8 +1,10 @@
 //! The server of the peer port: handshakes, tarpc requests and incoming lanes.
 
 mod accept;
+mod client_services;
 mod incarnations;
 
+pub use client_services::ClientServices;
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
     fmt::Debug,
@@ -12,7 +14,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{StreamExt, future::BoxFuture};
+use futures::StreamExt;
 use quorate_cluster_config::{Address, NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{AuditRecord, Join, MetadataCommand, MetadataReply, PeersRow};
 use quorate_protocol::{AnonymousClient, MessageTransport, admission::Proof};
@@ -65,29 +67,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The request queue of a session. Each request holds its claim on the node's byte budget.
 type Requests = Sender<(Bytes, Option<OwnedSemaphorePermit>)>;
-
-/// The requests on the peer port that concern clients. The layers above implement them.
-pub trait ClientServices: Debug + Send + Sync {
-    /// Serves a client that another node has authenticated and forwards.
-    fn serve_forwarded(&self, stream: Stream) -> BoxFuture<'static, ()>;
-
-    /// Returns the unauthenticated clients that this node has seen.
-    fn anonymous_clients(&self, member: &Member) -> Vec<AnonymousClient>;
-
-    /// Appends the audit records of another node to the audit topic, which this node must lead.
-    fn append_audit<'a>(
-        &self,
-        member: &'a Member,
-        records: &'a [AuditRecord],
-    ) -> BoxFuture<'a, Result<(), PeerFailure>>;
-
-    /// Serves a request between the coordinator and a participant of a transaction.
-    fn transaction_call<'a>(
-        &'a self,
-        member: &'a Arc<Member>,
-        request: Bytes,
-    ) -> BoxFuture<'a, Result<Bytes, PeerFailure>>;
-}
 
 /// Serves the peer port.
 #[derive(Clone, Debug)]
@@ -443,6 +422,10 @@ impl PeerApi for PeerServer {
 
     async fn transaction_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
         self.clients.transaction_call(self.member()?, request).await
+    }
+
+    async fn archive_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
+        self.clients.archive_call(self.member()?, request).await
     }
 
     async fn stable_ends(self, _: Context) -> Vec<(PartitionId, u64)> {

@@ -309,6 +309,8 @@ pub(crate) trait PeerApi {
     async fn transaction_call(request: Bytes) -> Result<Bytes, PeerFailure>;
     /// Since version 15: returns the last stable offsets of the partitions with open transactions that the node leads.
     async fn stable_ends() -> Vec<(PartitionId, u64)>;
+    /// Since version 16: delivers a request about the archive. The broker layer defines its encoding.
+    async fn archive_call(request: Bytes) -> Result<Bytes, PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {

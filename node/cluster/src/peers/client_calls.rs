@@ -56,6 +56,21 @@ impl RpcPool {
         }
     }
 
+    /// Sends a request about the archive. The metadata level guarantees that the node supports it.
+    ///
+    /// # Errors
+    /// Fails if the node cannot be reached, or is not ready.
+    pub async fn archive_call(&self, node: NodeId, request: Bytes, timeout: Duration) -> Result<Bytes, PeerFailure> {
+        let client = self.get(node).await.map_err(PeerFailure::Unknown)?;
+        match client.archive_call(within(timeout), request).await {
+            Ok(response) => response,
+            Err(error) => {
+                self.forget_after(&error, node).await;
+                Err(PeerFailure::Unknown(error.to_string()))
+            }
+        }
+    }
+
     /// Returns the unauthenticated clients that a node has seen, or `None` if it does not respond or runs an older build.
     pub async fn anonymous_clients(&self, node: NodeId, timeout: Duration) -> Option<Vec<AnonymousClient>> {
         let peer = self.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;

@@ -86,7 +86,8 @@ fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<Replica
         .into_iter()
         .chain(forgotten)
         .chain(level)
-        .chain(system_topics::due(state, &member.responsive_nodes()))
+        // A cluster that is to be restored gets its topics from the archive.
+        .chain(system_topics::due(state, &member.responsive_nodes()).into_iter().filter(|_| !member.awaits_restore()))
         .collect()
 }
 

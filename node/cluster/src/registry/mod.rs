@@ -1,6 +1,7 @@
 //! The registry of the partition replicas on this node. The tasks in `replicas/` decide when to change it.
 
 mod cleaner;
+mod restoring;
 pub(crate) mod schedule;
 mod statuses;
 #[cfg(test)]
@@ -94,6 +95,8 @@ pub struct Replicas {
     /// All logs that have a creation record, also those that are not open: by partition, the replica of each log.
     logs: Mutex<BTreeMap<(PartitionId, ReplicaId), ReplicaId>>,
     started: AtomicBool,
+    /// The replicas whose logs must be built from an archive before they start.
+    restoring: Mutex<BTreeMap<ReplicaId, ReplicaRecord>>,
     obsolete_tombstones: Mutex<Vec<ReplicaId>>,
     statuses: Mutex<Statuses>,
     ticks: Ticks,
@@ -109,6 +112,7 @@ impl Replicas {
             running: Mutex::default(),
             logs: Mutex::default(),
             started: AtomicBool::new(false),
+            restoring: Mutex::default(),
             obsolete_tombstones: Mutex::default(),
             statuses: Mutex::default(),
             ticks: Ticks::default(),
@@ -173,7 +177,8 @@ impl Replicas {
 
     /// Returns the number of replicas that are still being opened.
     pub fn starting(&self) -> usize {
-        self.read().values().filter(|(_, slot)| matches!(slot, Slot::Starting)).count()
+        let starting = self.read().values().filter(|(_, slot)| matches!(slot, Slot::Starting)).count();
+        starting.saturating_sub(self.restoring.lock().len())
     }
 
     /// Returns the replicas whose logs are suspect.

@@ -43,6 +43,7 @@ fn environment() -> Environment {
         vfs: Disk::default().vfs(),
         store: Arc::new(MemoryStore::default()).mount(),
         engine: LogEngine::start(EngineOptions::default()).unwrap(),
+        archives: Arc::default(),
         cold_reads: ColdReads::default(),
         key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
         catch_up: CatchUp::new(0),

@@ -204,7 +204,13 @@ fn joining<'a>(member: &'a Member, state: &'a MetadataState) -> impl Iterator<It
 }
 
 async fn start(member: &Arc<Member>, record: ReplicaRecord) {
-    if let Slot::Running(replica) = member.replicas.start(&record).await {
+    if let GroupId::Partition(partition) = record.group
+        && member.metadata.state().restore_of(record.replica, partition).is_some()
+    {
+        while !member.replicas.begin_restore(&record, partition).await {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    } else if let Slot::Running(replica) = member.replicas.start(&record).await {
         tokio::spawn(initialize_group(member.clone(), replica, record));
     }
 }

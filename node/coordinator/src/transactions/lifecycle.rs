@@ -21,6 +21,9 @@ const INDEX_BITS: u32 = 8;
 /// The numbers that a recovered coordinator skips: far more than its lost rows can have used.
 const NUMBERS_SKIPPED: u64 = 1 << 32;
 
+/// The numbers of each generation of restored clusters. Their partitions remember those of the earlier generations.
+const NUMBERS_PER_GENERATION: u64 = 1 << 44;
+
 /// Returns the partition that coordinates the transaction with this number.
 #[must_use]
 pub fn coordinator_of_number(number: u64) -> PartitionIndex {
@@ -132,6 +135,8 @@ impl TransactionCoordinator {
     /// Fences all producers if the coordinator's own partition was recovered: its lost rows may have given out any
     /// number and any epoch. Call this before any request. Returns true if there was such a recovery.
     pub fn follow_recoveries(&mut self, coordinator: PartitionId, topics: &impl Topics) -> bool {
+        self.counters.transactions =
+            self.counters.transactions.max(u64::from(topics.generation()) * NUMBERS_PER_GENERATION);
         let recovered = topics.recovered_since(self.counters.recoveries_as_of);
         let count = recovered.iter().filter(|recovered| recovered.partition == coordinator).count() as u64;
         if count == 0 {
@@ -176,6 +181,12 @@ impl TransactionCoordinator {
     pub fn decided_number(&self, id: &TransactionalId) -> Option<u64> {
         let unfinished = self.ids.get(id)?.unfinished?;
         unfinished.decision.map(|_| unfinished.number)
+    }
+
+    /// The numbers of the transactions that are decided and not finished.
+    #[must_use]
+    pub fn decided_numbers(&self) -> Vec<u64> {
+        self.unfinished.values().filter_map(|(id, _)| self.decided_number(id)).collect()
     }
 
     /// Returns true if the participants of this transaction will still get a marker. Otherwise, one that has it open

@@ -8,7 +8,7 @@
 use std::{cmp::Ordering, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, future::Either, stream::FuturesUnordered};
 use quorate_cluster_config::{NodeId, PartitionId, TopicId, limits};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode, Records,
@@ -17,7 +17,7 @@ use quorate_kafka_protocol::{
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
     racks::{LocalFollower, RackView},
-    read::{Batches, PartitionReader},
+    read::{Batches, Download, PartitionReader},
     read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
@@ -60,6 +60,8 @@ struct PartitionFetch {
     /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
     visible_end: u64,
     records: Vec<Bytes>,
+    /// Set while its records are on their way from the archive. The other partitions do not wait for that.
+    download: Option<Download>,
     /// Set if a follower serves the partition.
     follower: Option<LocalFollower>,
     /// The follower to which the leader sends the client instead of serving it.
@@ -188,9 +190,11 @@ async fn wait(found: ReadTotals, changed: impl Future<Output = ()>, until: Insta
 /// Returns once any of the partitions has changed.
 async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
     let Some(_claim) = budget.try_claim(fetches.len()) else { return sleep(FALLBACK_POLL_INTERVAL).await };
-    let changes =
-        fetches.iter().filter_map(|partition| Some(partition.reader.as_ref().ok()?.changed(partition.visible_end)));
-    let mut changes: FuturesUnordered<_> = changes.collect();
+    let change = |partition: &PartitionFetch| match partition.download.clone() {
+        Some(download) => Some(Either::Left(download.map(drop))),
+        None => Some(Either::Right(partition.reader.as_ref().ok()?.changed(partition.visible_end))),
+    };
+    let mut changes: FuturesUnordered<_> = fetches.iter().filter_map(change).collect();
     if changes.next().await.is_none() {
         // The request has no partitions. It still waits for `max_wait_ms`.
         std::future::pending().await
@@ -222,6 +226,7 @@ impl PartitionFetch {
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
             reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation)),
             visible_end: 0,
+            download: None,
             records: Vec::new(),
             follower,
             preferred: rack.and_then(|rack| rack.preferred_follower(id.ok()?, offset.ok()?)),
@@ -229,7 +234,7 @@ impl PartitionFetch {
     }
 
     fn has_records(&self) -> bool {
-        self.reader.is_ok() && self.preferred.is_none() && self.offset < self.visible_end
+        self.reader.is_ok() && self.preferred.is_none() && self.download.is_none() && self.offset < self.visible_end
     }
 
     /// Refreshes the visible end after confirming that this node may serve the partition.
@@ -245,7 +250,15 @@ impl PartitionFetch {
             let is_in_range = self.offset <= reader.confirmed_end(confirmed_until).await?;
             if is_in_range { Ok(reader.visible_end()) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
-        match refreshed.await {
+        let refreshed = refreshed.await.and_then(|visible_end| {
+            self.download = self.download.take().or_else(|| reader.download()).filter(|_| self.preferred.is_none());
+            if let Some(downloaded) = self.download.clone().and_then(FutureExt::now_or_never) {
+                self.download = None;
+                reader.check().and(downloaded)?;
+            }
+            Ok(visible_end)
+        });
+        match refreshed {
             Ok(visible_end) => self.visible_end = visible_end,
             Err(error) => self.reader = Err(error),
         }

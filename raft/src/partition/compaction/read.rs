@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
 
 use super::{
@@ -124,7 +125,7 @@ impl PartitionReplica {
             true => self.raft.store().log().next_index(),
             false => end_index,
         };
-        let mut frames = self.frames(ReadStart::Offset(offset), end_index, bytes_max).await?;
+        let mut frames = self.tiered_frames(Seek::Offset(offset), end_index, bytes_max).await?;
         let read_bytes = frames.iter().map(|frame| frame.payload.len()).sum();
         frames.retain(|frame| frame.stamp.is_some());
         if !begins_at(&frames, offset) && (!frames.is_empty() || offset < committed.high_watermark) {

@@ -224,13 +224,18 @@ impl Compaction {
     }
 
     /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from an
-    /// entry before it. This is the only rule for what may be purged.
+    /// entry before it.
     pub(crate) fn may_start_at(&self, log_start_offset: u64) -> impl Fn(u64, u64) -> bool + use<> {
+        let (index_max, offset_max) = self.start_max(log_start_offset);
+        move |index, offset| offset <= offset_max && index <= index_max
+    }
+
+    /// The greatest log index and offset that [`may_start_at`](Self::may_start_at) accepts.
+    pub(crate) fn start_max(&self, log_start_offset: u64) -> (u64, u64) {
         let first_index = self.runs_with_records(log_start_offset).map(|run| run.first_index).min();
         #[cfg(feature = "planted-bugs")]
         let first_index = first_index.filter(|_| !quorate_planted_bugs::PlantedBug::PurgePassesRun.is_planted());
-        let first_offset = log_start_offset.max(self.copied_to());
-        move |index, offset| offset <= first_offset && first_index.is_none_or(|first| index <= first)
+        (first_index.unwrap_or(u64::MAX), log_start_offset.max(self.copied_to()))
     }
 
     /// The offsets whose records would be read from entries before `start`. A replica lacks them from the installation

@@ -120,7 +120,8 @@ impl PartitionReplica {
     pub fn missing_offsets(&self) -> Vec<Range<u64>> {
         let tracker = self.machine.tracker();
         let state = tracker.state();
-        state.compaction().missing(state.log_start_offset(), self.raft.store().log().start())
+        let first_on_disk = state.log_start_offset().max(state.chain().released_end().offset);
+        state.compaction().missing(first_on_disk, self.raft.store().log().start())
     }
 
     /// Returns the leader time of the first committed record at or after `offset`.

@@ -30,6 +30,19 @@ pub struct Marker {
     pub commit: bool,
 }
 
+impl Marker {
+    /// The payload of its entry.
+    pub(in crate::partition) fn batch(self) -> Result<bytes::Bytes, quorate_record::BuildError> {
+        let Self { producer_id, epoch, commit, .. } = self;
+        let stamp =
+            ProducerStamp { producer_id, producer_epoch: epoch, base_sequence: if commit { COMMIT } else { ABORT } };
+        let mut batch = BatchBuilder::new(Compression::None);
+        // Without a timestamp, so that no lookup by time finds it.
+        batch.push(&Record::new(if commit { "commit" } else { "abort" }, -1));
+        batch.build(stamp)
+    }
+}
+
 /// Proof that the coordinator has saved this partition as a participant of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Enlisted {
@@ -121,13 +134,8 @@ impl PartitionReplica {
     /// # Errors
     /// When this replica does not lead, or the outcome is unknown.
     pub async fn mark(&self, marker: Marker, page_length: usize) -> Result<bool, AppendError> {
-        let Marker { number, producer_id, epoch, commit } = marker;
-        let stamp =
-            ProducerStamp { producer_id, producer_epoch: epoch, base_sequence: if commit { COMMIT } else { ABORT } };
-        let mut batch = BatchBuilder::new(Compression::None);
-        // Without a timestamp, so that no lookup by time finds it.
-        batch.push(&Record::new(if commit { "commit" } else { "abort" }, -1));
-        let batch = batch.build(stamp).map_err(|error| ProposeError::Unknown(error.to_string()))?;
+        let Marker { number, producer_id, .. } = marker;
+        let batch = marker.batch().map_err(|error| ProposeError::Unknown(error.to_string()))?;
 
         #[cfg(feature = "planted-bugs")]
         let former = self.enlistments.lock().slots.get(&producer_id).and_then(|slot| slot.lock().clone());

@@ -2,7 +2,8 @@
 
 use std::{collections::HashMap, ops::Range};
 
-use quorate_log_engine::{Frame, FrameKind, ReadStart};
+use quorate_archive::Seek;
+use quorate_log_engine::{Frame, FrameKind};
 
 use super::state::{Aborted, decode_aborts};
 use crate::{
@@ -136,7 +137,7 @@ impl PartitionReplica {
             let later =
                 &transactions.pages[transactions.pages.partition_point(|page| page.offsets.end <= read.start)..];
             for page in later.iter().filter(|page| page.offsets.start < read.end) {
-                let read_page = self.frames(ReadStart::Index(page.index), page.index + 1, 1).await?;
+                let read_page = self.tiered_frames(Seek::Index(page.index), page.index + 1, 1).await?;
                 let frame =
                     read_page.first().filter(|frame| frame.index == page.index).ok_or(FetchError::Missing(offset))?;
                 let listed = decode_aborts(&frame.payload).map_err(|error| FetchError::BrokenOff(error.to_string()))?;

@@ -266,6 +266,7 @@ impl TestCluster {
             vfs: node.disk.vfs(),
             store: node.store.mount(),
             engine: LogEngine::start(engine).unwrap(),
+            archives: Arc::default(),
             cold_reads: ColdReads::default(),
             key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
             catch_up: CatchUp::new(0),

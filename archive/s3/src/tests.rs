@@ -1,0 +1,86 @@
+//! Tests with a connector that opens no socket. `make s3` tests a real server.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use object_store::{
+    ClientOptions,
+    client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService},
+};
+use parking_lot::Mutex;
+
+use super::*;
+
+/// Records the host and the authorization of each request, and denies it.
+#[derive(Clone, Debug, Default)]
+struct Denying(Arc<Mutex<Vec<(String, String)>>>);
+
+impl HttpConnector for Denying {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl HttpService for Denying {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let authorization = request.headers().get("authorization").map_or("", |value| value.to_str().unwrap());
+        self.0.lock().push((request.uri().host().unwrap().to_owned(), authorization.to_owned()));
+        let body = "<Error>\n<Code>InvalidAccessKeyId</Code><Message>No such key.</Message></Error>".to_owned();
+        Ok(hyper::Response::builder().status(403).body(body.into()).unwrap())
+    }
+}
+
+async fn attempt(credentials: Option<&str>, variables: &[(&str, &str)]) -> (io::Error, Vec<(String, String)>) {
+    let (connector, endpoint) = (Denying::default(), Some("https://store.example".to_owned()));
+    let config = ArchiveConfig { endpoint, credentials: credentials.map(str::to_owned), ..ArchiveConfig::default() };
+    let variable =
+        |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+    let bucket = Bucket::with(&config, "s3://logs/prod", connector.clone(), variable);
+    let error = bucket.list("points".to_owned(), String::new()).await.unwrap_err();
+    (error, connector.0.lock().clone())
+}
+
+#[tokio::test]
+async fn only_the_instance_source_asks_for_credentials_that_were_not_given() {
+    let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")];
+    for (source, variables, reason) in [
+        (None, &keys[..], "archive.credentials is not set"),
+        (Some("env"), &keys[..1], "AWS_SECRET_ACCESS_KEY is not set"),
+        (Some("env"), &[("AWS_ACCESS_KEY_ID", "a\nb"), keys[1]], "contains a space"),
+        (Some("web-identity"), &[("AWS_ROLE_ARN", "role")], "AWS_WEB_IDENTITY_TOKEN_FILE is not set"),
+        (Some("file:/nonexistent/credentials"), &keys, "/nonexistent/credentials"),
+    ] {
+        let (error, requests) = attempt(source, variables).await;
+        assert!(error.to_string().contains(reason) && error.kind() == io::ErrorKind::PermissionDenied, "{error:?}");
+        assert_eq!(requests, [], "{source:?}");
+    }
+    let (error, requests) = attempt(Some("env"), &keys).await;
+    assert_eq!(
+        (error.kind(), error.to_string().as_str()),
+        (io::ErrorKind::PermissionDenied, "InvalidAccessKeyId: No such key.")
+    );
+    assert!(requests.len() == 1 && requests[0].0 == "store.example" && requests[0].1.contains("Credential=id/"));
+    let container = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://agent.example/"), keys[0], keys[1]];
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let token = ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token.path().to_str().unwrap());
+    assert_eq!(attempt(Some("instance"), &[&container[..], &[token]].concat()).await.1[0].0, "agent.example");
+}
+
+#[test]
+fn credentials_files_are_read_as_people_write_them() {
+    for text in [
+        "\u{feff}[default]\r\naws_access_key_id = id\r\naws_secret_access_key = a/b=\r\n",
+        "[other]\naws_access_key_id=no\naws_session_token=no\n[default]\naws_secret_access_key=a/b=\naws_access_key_id=id",
+        "# backups\n[backup]\naws_access_key_id=id\naws_secret_access_key=a/b=",
+        "export AWS_ACCESS_KEY_ID='id'\nAWS_SECRET_ACCESS_KEY=\"a/b=\"\nAWS_SESSION_TOKEN=\n",
+    ] {
+        let found = credentials::parse(text).unwrap();
+        assert_eq!((found.key_id.as_str(), found.secret_key.as_str(), found.token), ("id", "a/b=", None), "{text}");
+    }
+    let ambiguous =
+        "[a]\naws_access_key_id=1\naws_secret_access_key=1\n[b]\naws_access_key_id=2\naws_secret_access_key=2";
+    assert!(credentials::parse(ambiguous).unwrap_err().contains("default profile"));
+}

@@ -1,0 +1,276 @@
+//! Chunks: consecutive entries of one partition.
+//!
+//! ```text
+//! chunk   the sealed header   a checkpoint, if any   blocks of entries
+//! ```
+//!
+//! The header has the hashes of the other parts and of the previous header, so its own hash vouches for all earlier entries.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_cluster_config::PartitionId;
+use quorate_log_engine::Frame;
+use quorate_record::BatchHeader;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Archive, ArchiveError, Hash, Position,
+    format::{Part, entries, name_of, numbers_of, put_entries, seal, unseal},
+};
+
+pub(crate) const CHUNKS: &str = "chunks";
+/// The size at which a block ends. Readers download and cache single blocks.
+pub(crate) const BLOCK_BYTES: usize = 1 << 20;
+
+/// The greatest times in some entries, in milliseconds since 1970, or -1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Times {
+    /// The leader time.
+    pub leader_ms: i64,
+    /// The timestamp of a record.
+    pub timestamp_ms: i64,
+}
+
+impl Times {
+    fn max(all: impl Iterator<Item = Self>) -> Self {
+        all.fold(Self { leader_ms: -1, timestamp_ms: -1 }, |a, b| Self {
+            leader_ms: a.leader_ms.max(b.leader_ms),
+            timestamp_ms: a.timestamp_ms.max(b.timestamp_ms),
+        })
+    }
+
+    /// The times of one entry.
+    #[must_use]
+    pub fn of(entry: &Frame) -> Self {
+        let batch = entry.stamp.and_then(|_| BatchHeader::parse(&entry.payload).ok());
+        let timestamp_ms = batch.map_or(-1, |batch| batch.max_timestamp.max(batch.base_timestamp));
+        Self { leader_ms: entry.leader_time_ms, timestamp_ms }
+    }
+}
+
+/// The contents of a chunk.
+#[derive(Clone, Debug)]
+pub struct Chunk {
+    /// The chunk that ends where this one begins.
+    pub previous: Option<ChunkRef>,
+    /// Its beginning.
+    pub start: Position,
+    /// The state of the partition there, if the uploader's log has a checkpoint.
+    pub checkpoint: Option<Bytes>,
+    /// The entries.
+    pub entries: Vec<Frame>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Header {
+    serial: u64,
+    pub(crate) previous: Option<ChunkRef>,
+    start: Position,
+    checkpoint: Option<Part>,
+    pub(crate) blocks: Vec<Block>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Block {
+    pub(crate) start: Position,
+    pub(crate) end: Position,
+    pub(crate) times: Times,
+    pub(crate) part: Part,
+}
+
+/// The name of a chunk. Names sort by offset and link the chain, so lookups and retention need only a listing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChunkName {
+    /// The end offset before its first entry.
+    pub offset: u64,
+    /// The log index of that entry.
+    pub index: u64,
+    pub(crate) serial: u64,
+    pub(crate) has_checkpoint: bool,
+    pub(crate) header_bytes: u64,
+    /// The size of its entries.
+    pub bytes: u64,
+    /// Their times.
+    pub times: Times,
+    /// The first digits of its hash, and of that of the previous chunk or 0.
+    pub(crate) id: u64,
+    pub(crate) previous: u64,
+}
+
+/// A chunk, with the hash that vouches for it and for all earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChunkRef {
+    /// Its name.
+    pub name: ChunkName,
+    /// The hash of its header.
+    pub hash: Hash,
+}
+
+impl ChunkName {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let [offset, index, serial, has_checkpoint, header_bytes, bytes, leader, timestamp, id, previous] =
+            numbers_of(name)?;
+        let times = Times { leader_ms: leader.cast_signed(), timestamp_ms: timestamp.cast_signed() };
+        Some(Self {
+            offset,
+            index,
+            serial,
+            has_checkpoint: has_checkpoint != 0,
+            header_bytes,
+            bytes,
+            times,
+            id,
+            previous,
+        })
+    }
+
+    pub(crate) fn text(self) -> String {
+        let Self { offset, index, serial, has_checkpoint, header_bytes, bytes, times, id, previous } = self;
+        let [leader, timestamp] = [times.leader_ms, times.timestamp_ms].map(i64::cast_unsigned);
+        name_of(&[offset, index, serial, has_checkpoint.into(), header_bytes, bytes, leader, timestamp, id, previous])
+    }
+}
+
+impl Header {
+    fn name(&self, header_bytes: usize, hash: Hash) -> ChunkName {
+        ChunkName {
+            offset: self.start.offset,
+            index: self.start.index,
+            serial: self.serial,
+            has_checkpoint: self.checkpoint.is_some(),
+            header_bytes: header_bytes as u64,
+            bytes: self.blocks.iter().fold(0, |sum: u64, block| sum.saturating_add(block.part.length)),
+            times: Times::max(self.blocks.iter().map(|block| block.times)),
+            id: hash.id(),
+            previous: self.previous.map_or(0, |previous| previous.name.id),
+        }
+    }
+
+    fn decode(bytes: &[u8], name: ChunkName, expected: Option<Hash>) -> Result<(Self, Hash), &'static str> {
+        let (header, hash): (Self, Hash) = unseal(bytes, expected)?;
+        if header.name(bytes.len(), hash) == name {
+            Ok((header, hash))
+        } else {
+            Err("its contents do not match its name")
+        }
+    }
+}
+
+impl Chunk {
+    fn encode(self, serial: u64) -> Result<(Bytes, ChunkRef), &'static str> {
+        let size = self.entries.iter().map(|entry| 1 + entry.wire_size()).sum::<usize>();
+        let mut body = Vec::with_capacity(size + self.checkpoint.as_ref().map_or(0, Bytes::len) + size / 4_096 + 1_024);
+        let checkpoint = self.checkpoint.map(|state| {
+            body.extend_from_slice(&state);
+            Part::of(&body, 0)
+        });
+        let (mut blocks, mut start, mut rest) = (Vec::new(), self.start, &self.entries[..]);
+        while !rest.is_empty() {
+            let (position, mut count, mut size) = (body.len(), 0, 0);
+            while count < rest.len() && size < BLOCK_BYTES {
+                (count, size) = (count + 1, size + rest[count].wire_size());
+            }
+            let (of_block, later) = rest.split_at(count);
+            put_entries(of_block, &mut body);
+            let (end, times) = (start.after(of_block), Times::max(of_block.iter().map(Times::of)));
+            blocks.push(Block { start, end, times, part: Part::of(&body, position) });
+            (start, rest) = (end, later);
+        }
+        let header = Header { serial, previous: self.previous, start: self.start, checkpoint, blocks };
+        let (sealed, hash) = seal(&header)?;
+        let name = header.name(sealed.len(), hash);
+        body.splice(..0, sealed);
+        Ok((body.into(), ChunkRef { name, hash }))
+    }
+
+    fn decode(mut body: Bytes, name: ChunkName, expected: Option<Hash>) -> Result<(Self, Hash), &'static str> {
+        let sealed = body.split_to(body.len().min(name.header_bytes as usize));
+        let (Header { previous, start, checkpoint, blocks, .. }, hash) = Header::decode(&sealed, name, expected)?;
+        let (checkpoint, mut all) = (checkpoint.map(|part| part.cut(&body)).transpose()?, Vec::new());
+        for block in blocks {
+            all.extend(entries(block.part.cut(&body)?, block.start.offset)?);
+        }
+        Ok((Self { previous, start, checkpoint, entries: all }, hash))
+    }
+}
+
+/// The directory of a partition's chunks.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub(crate) archive: Archive,
+    pub(crate) partition: PartitionId,
+}
+
+pub(crate) fn directory_of(partition: PartitionId) -> String {
+    format!("{CHUNKS}/{}", name_of(&[partition.topic.0, partition.index.into()]))
+}
+
+/// A chunk in an archive.
+#[derive(Clone, Debug)]
+pub struct StoredChunk {
+    /// Its name.
+    pub name: ChunkName,
+    pub(crate) place: Arc<Place>,
+}
+
+impl Archive {
+    /// Uploads a chunk with the next serial number of its chain.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn put_chunk(&self, partition: PartitionId, serial: u64, chunk: Chunk) -> Result<ChunkRef, ArchiveError> {
+        let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial)).await?;
+        self.put(&self.stored(partition, chunk.name).path(), bytes).await?;
+        Ok(chunk)
+    }
+
+    pub(crate) fn stored(&self, partition: PartitionId, name: ChunkName) -> StoredChunk {
+        StoredChunk { name, place: Arc::new(Place { archive: self.clone(), partition }) }
+    }
+}
+
+impl StoredChunk {
+    pub(crate) fn path(&self) -> String {
+        format!("{}/{}", directory_of(self.place.partition), self.name.text())
+    }
+
+    /// Downloads the whole chunk. It must have the `expected` hash and follow the chunk with the hash `after`, if given.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is not that chunk.
+    pub async fn read(&self, expected: Option<Hash>, after: Option<Hash>) -> Result<(Chunk, Hash), ArchiveError> {
+        let (archive, path, name) = (&self.place.archive, self.path(), self.name);
+        let bytes = archive.get(&path, None).await?;
+        let (chunk, hash) = archive.compute(&path, move || Chunk::decode(bytes, name, expected)).await?;
+        if after.is_some() && after != chunk.previous.map(|previous| previous.hash) {
+            return Err(archive.damaged(&path, "it does not continue the hash chain"));
+        }
+        Ok((chunk, hash))
+    }
+
+    /// Copies the chunk to the directory of another partition, and reads it back.
+    ///
+    /// # Errors
+    /// If a store fails, or the chunk is damaged.
+    pub async fn copy_to(&self, archive: &Archive, partition: PartitionId) -> Result<(), ArchiveError> {
+        let (source, path, name) = (&self.place.archive, self.path(), self.name);
+        let bytes = source.get(&path, None).await?;
+        let bytes = source.compute(&path, move || Chunk::decode(bytes.clone(), name, None).map(|_| bytes)).await?;
+        let copy = archive.stored(partition, name);
+        archive.put(&copy.path(), bytes).await?;
+        copy.read(None, None).await.map(drop)
+    }
+
+    pub(crate) async fn header(&self) -> Result<Header, ArchiveError> {
+        let (archive, path) = (&self.place.archive, self.path());
+        let bytes = archive.get(&path, Some(0..self.name.header_bytes)).await?;
+        Header::decode(&bytes, self.name, None).map(|(header, _)| header).map_err(|why| archive.damaged(&path, why))
+    }
+
+    pub(crate) async fn block(&self, block: Block) -> Result<Vec<Frame>, ArchiveError> {
+        let (archive, path) = (&self.place.archive, self.path());
+        let bytes = archive.get(&path, Some(block.part.range(self.name.header_bytes))).await?;
+        archive.compute(&path, move || entries(block.part.check(bytes)?, block.start.offset)).await
+    }
+}

@@ -1,0 +1,133 @@
+//! The encodings that objects share.
+//!
+//! ```text
+//! sealed    "QRTARCH"  format version u8 = 1   bincode with variable-length integers   SHA-256 of all earlier bytes
+//! entries   each: u8 1 if it takes offsets, otherwise 0   the frame, as it is sent between nodes
+//! name      hexadecimal numbers of 16 digits, separated by dashes
+//! ```
+
+use std::fmt;
+
+use bincode::Options;
+use bytes::{Buf, Bytes, BytesMut};
+use quorate_log_engine::{Frame, Stamp};
+use quorate_record::BatchHeader;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::OBJECT_BYTES_MAX;
+
+const MAGIC: &[u8] = b"QRTARCH\x01";
+pub(crate) const MISMATCH: &str = "its checksum does not match";
+const UNSUPPORTED: &str = "this build does not support its format";
+
+/// A SHA-256 hash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Hash([u8; 32]);
+
+impl Hash {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        Self(digest(&SHA256, bytes).as_ref().try_into().unwrap_or_default())
+    }
+
+    /// Its first digits, for a name. Never 0.
+    pub(crate) fn id(self) -> u64 {
+        self.0.first_chunk().copied().map_or(0, u64::from_be_bytes).max(1)
+    }
+}
+
+impl fmt::Display for Hash {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(formatter, "{byte:02x}"))
+    }
+}
+
+/// Consecutive bytes of an object, with their hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Part {
+    pub(crate) position: u64,
+    pub(crate) length: u64,
+    hash: Hash,
+}
+
+impl Part {
+    /// The bytes of `object` from `position` to its end.
+    pub(crate) fn of(object: &[u8], position: usize) -> Self {
+        Self {
+            position: position as u64,
+            length: (object.len() - position) as u64,
+            hash: Hash::of(&object[position..]),
+        }
+    }
+
+    /// Its range in an object in which the positions count from `base`.
+    pub(crate) fn range(self, base: u64) -> std::ops::Range<u64> {
+        let start = base.saturating_add(self.position);
+        start..start.saturating_add(self.length)
+    }
+
+    pub(crate) fn check(self, bytes: Bytes) -> Result<Bytes, &'static str> {
+        if Hash::of(&bytes) == self.hash { Ok(bytes) } else { Err(MISMATCH) }
+    }
+
+    pub(crate) fn cut(self, object: &Bytes) -> Result<Bytes, &'static str> {
+        let range = Some(self.range(0)).filter(|range| range.end <= object.len() as u64).ok_or("it is truncated")?;
+        self.check(object.slice(range.start as usize..range.end as usize))
+    }
+}
+
+pub(crate) fn name_of(numbers: &[u64]) -> String {
+    numbers.iter().map(|number| format!("{number:016x}")).collect::<Vec<_>>().join("-")
+}
+
+pub(crate) fn numbers_of<const N: usize>(name: &str) -> Option<[u64; N]> {
+    let numbers = name.split('-').map(|digits| u64::from_str_radix(digits, 16).ok());
+    numbers.collect::<Option<Vec<_>>>()?.try_into().ok()
+}
+
+pub(crate) fn seal(contents: &impl Serialize) -> Result<(Vec<u8>, Hash), &'static str> {
+    let mut bytes = MAGIC.to_vec();
+    bincode::options().serialize_into(&mut bytes, contents).map_err(|_| "it cannot be encoded")?;
+    let hash = Hash::of(&bytes);
+    bytes.extend(hash.0);
+    Ok((bytes, hash))
+}
+
+/// Decodes sealed contents, which must have the `expected` hash if one is given.
+pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) -> Result<(T, Hash), &'static str> {
+    let (body, hash) = bytes.split_last_chunk().map(|(body, hash)| (body, Hash(*hash))).ok_or("it is truncated")?;
+    if Hash::of(body) != hash {
+        return Err(MISMATCH);
+    }
+    if expected.is_some_and(|expected| expected != hash) {
+        return Err("it is not the object to which the hash chain refers");
+    }
+    let contents = body.strip_prefix(MAGIC).and_then(|contents| bincode::options().deserialize(contents).ok());
+    Ok((contents.ok_or(UNSUPPORTED)?, hash))
+}
+
+pub(crate) fn put_entries(entries: &[Frame], object: &mut Vec<u8>) {
+    let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+    object.reserve(entries.iter().map(|entry| 1 + entry.wire_size()).sum());
+    for entry in entries {
+        object.push(entry.stamp.is_some().into());
+        entry.encode_for_wire(&mut heads, &mut parts);
+        parts.drain(..).for_each(|part| object.extend_from_slice(&part));
+    }
+}
+
+/// Decodes entries that begin at `offset`.
+pub(crate) fn entries(mut bytes: Bytes, mut offset: u64) -> Result<Vec<Frame>, &'static str> {
+    let mut entries = Vec::new();
+    while let Ok(takes_offsets) = bytes.try_get_u8() {
+        let mut entry = Frame::decode_from_wire(&mut bytes, OBJECT_BYTES_MAX).map_err(|_| UNSUPPORTED)?;
+        if takes_offsets != 0 {
+            entry.stamp =
+                Some(Stamp { base_offset: offset, leader_epoch: i32::try_from(entry.term).unwrap_or(i32::MAX) });
+            let count = BatchHeader::parse(&entry.payload).map_err(|_| UNSUPPORTED)?.record_count;
+            offset = offset.saturating_add(count.unsigned_abs().into());
+        }
+        entries.push(Frame { next_offset: offset, ..entry });
+    }
+    Ok(entries)
+}

@@ -1,0 +1,34 @@
+//! The archive of a cluster: immutable objects from which the cluster or one topic is restored, and from which tiered topics
+//! read their old records.
+//!
+//! This crate defines the objects, and how they are found, read, verified and deleted. Checkpoints, the catalog and the
+//! offsets of groups are opaque bytes here. `docs/internals/archive.md` explains the design; the node's part is in
+//! `node/broker/src/archive/`.
+
+mod cache;
+mod chain;
+mod chunk;
+mod directory;
+mod format;
+mod history;
+mod listing;
+mod locations;
+mod pack;
+mod point;
+mod reader;
+mod store;
+mod sweep;
+mod verify;
+
+pub use chain::{Chain, Change, Owner, Position};
+pub use chunk::{Chunk, ChunkName, ChunkRef, StoredChunk, Times};
+pub use directory::Directory;
+pub use format::Hash;
+pub use history::{History, Target};
+pub use listing::Chunks;
+pub use locations::Archives;
+pub use pack::{Piece, Tail, Track};
+pub use point::{Contents, PointName, Snapshot};
+pub use reader::{Reader, Seek, StoredBlock};
+pub use store::{Archive, ArchiveError, MARKER, OBJECT_BYTES_MAX, Operation, Store, Traffic};
+pub use verify::Report;

@@ -1,0 +1,237 @@
+//! Reads of the entries that have left the disks.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use parking_lot::Mutex;
+use quorate_log_engine::Frame;
+use tokio::time::Instant;
+
+use crate::{
+    ArchiveError, Archives, Chain, ChunkName, Chunks, Owner, StoredChunk, Times,
+    cache::{Cache, Fetch, Key},
+    chunk::{BLOCK_BYTES, Block, Header},
+    listing::follow,
+};
+
+/// The number of blocks that are downloaded ahead of a reader.
+const BLOCKS_AHEAD: usize = 24;
+/// The time that a reader has to use a block.
+const BLOCK_NEEDED_FOR: Duration = Duration::from_secs(2);
+/// The least that an entry of a cache counts, which bounds their number.
+const CACHED_BYTES_MIN: u64 = 32 << 10;
+/// The time after which the chunks are listed again if one was missing.
+const DAMAGE_TIME: Duration = Duration::from_secs(5);
+const DAMAGE_REPORTED_FOR: Duration = Duration::from_secs(600);
+
+/// The caches that the partitions of a node share.
+#[derive(Debug)]
+pub(crate) struct Caches {
+    headers: Cache<Arc<Header>>,
+    blocks: Cache<Arc<[Frame]>>,
+    /// The last missing or damaged object that a reader has met.
+    damage: Mutex<Option<(ArchiveError, Instant)>>,
+}
+
+impl Archives {
+    /// Returns a missing or damaged object that a reader has met in the last minutes.
+    #[must_use]
+    pub fn recent_damage(&self) -> Option<ArchiveError> {
+        self.caches.damage.lock().clone().filter(|(_, at)| at.elapsed() < DAMAGE_REPORTED_FOR).map(|(error, _)| error)
+    }
+}
+
+impl Caches {
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self {
+            damage: Mutex::default(),
+            headers: Cache::new(bytes / 8, Duration::ZERO),
+            blocks: Cache::new(bytes - bytes / 8, BLOCK_NEEDED_FOR),
+        }
+    }
+}
+
+/// The entry at which a read begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Seek {
+    /// The one with this log index.
+    Index(u64),
+    /// The batch that holds this offset.
+    Offset(u64),
+}
+
+impl Seek {
+    /// Returns true if the entry lies before the place with this log index and offset.
+    #[must_use]
+    pub fn is_before(self, index: u64, offset: u64) -> bool {
+        match self {
+            Self::Index(wanted) => wanted < index,
+            Self::Offset(wanted) => wanted < offset,
+        }
+    }
+}
+
+/// A block of a chunk.
+#[derive(Clone, Debug)]
+pub struct StoredBlock(StoredChunk, Block);
+
+impl StoredBlock {
+    /// The times of its entries.
+    #[must_use]
+    pub fn times(&self) -> Times {
+        self.1.times
+    }
+
+    fn key(&self) -> Key {
+        (self.0.name.id, self.1.start.index)
+    }
+
+    fn bytes(&self) -> u64 {
+        let count = self.1.end.index.saturating_sub(self.1.start.index);
+        self.1.part.length.saturating_add(count.saturating_mul(size_of::<Frame>() as u64)).max(CACHED_BYTES_MIN)
+    }
+
+    fn fetch(&self) -> Fetch<Arc<[Frame]>> {
+        let Self(chunk, block) = self.clone();
+        async move { chunk.block(block).await.map(Arc::from) }.boxed()
+    }
+}
+
+fn fetch_header(chunk: &StoredChunk) -> Fetch<Arc<Header>> {
+    let chunk = chunk.clone();
+    async move { chunk.header().await.map(Arc::new) }.boxed()
+}
+
+fn blocks_of<'a>(chunk: &'a StoredChunk, header: &'a Header) -> impl Iterator<Item = StoredBlock> {
+    header.blocks.iter().map(|block| StoredBlock(chunk.clone(), *block))
+}
+
+/// Reads the released chunks of one partition, and remembers their names.
+#[derive(Debug)]
+pub struct Reader {
+    archives: Arc<Archives>,
+    owner: Owner,
+    /// Has space for one listing, with its time.
+    listing: Cache<(Arc<Chunks>, Instant)>,
+    /// The last complete listing, with the number of origins.
+    known: Arc<Mutex<(Arc<Chunks>, usize)>>,
+}
+
+impl Reader {
+    /// Does not access the archive yet.
+    #[must_use]
+    pub fn new(archives: Arc<Archives>, owner: Owner) -> Self {
+        Self { archives, owner, listing: Cache::new(1, Duration::ZERO), known: Arc::default() }
+    }
+
+    /// Returns the released chunks from the one that holds `log_start_offset` on, and possibly earlier ones.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn chunks(&self, chain: &Chain, log_start_offset: u64) -> Result<Arc<Chunks>, ArchiveError> {
+        let Some((last, _)) = chain.released else { return Ok(Arc::default()) };
+        let (key, origins) = ((last.name.id, chain.origins.len() as u64), chain.origins.len());
+        let fetch = || {
+            let (places, known) = (self.archives.places(self.owner, &chain.origins), self.known.clone());
+            let list = async move {
+                let is_first = |name: ChunkName| name.offset <= log_start_offset;
+                let earlier = Some(known.lock().clone()).filter(|known| known.1 == origins).unwrap_or_default().0;
+                let newest = earlier.list.last().map(|chunk| chunk.name).filter(|name| name.index < last.name.index);
+                let mut chunks = follow(&places, last.name, newest, is_first).await?;
+                if chunks.list.first().zip(newest).is_some_and(|(first, newest)| first.name.previous == newest.id) {
+                    let trimmed = earlier.list.partition_point(|chunk| is_first(chunk.name)).saturating_sub(1);
+                    chunks.list.splice(..0, earlier.list[trimmed..].iter().cloned());
+                }
+                let chunks = Arc::new(chunks);
+                if chunks.damage.is_none() {
+                    *known.lock() = (chunks.clone(), origins);
+                }
+                Ok((chunks, Instant::now()))
+            };
+            list.boxed()
+        };
+        let (chunks, listed_at) = self.listing.get(key, 1, fetch).await?;
+        if chunks.damage.is_some() && listed_at.elapsed() >= DAMAGE_TIME {
+            self.listing.forget(key);
+        }
+        Ok(chunks)
+    }
+
+    /// Returns the blocks of a chunk.
+    ///
+    /// # Errors
+    /// If its header cannot be read.
+    pub async fn blocks(&self, chunk: &StoredChunk) -> Result<Vec<StoredBlock>, ArchiveError> {
+        let headers = &self.archives.caches.headers;
+        let header = headers.get((chunk.name.id, 0), CACHED_BYTES_MIN, || fetch_header(chunk)).await?;
+        Ok(blocks_of(chunk, &header).collect())
+    }
+
+    /// Returns the entries of a block.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub async fn entries(&self, block: &StoredBlock) -> Result<Arc<[Frame]>, ArchiveError> {
+        self.archives.caches.blocks.get(block.key(), block.bytes(), || block.fetch()).await
+    }
+
+    /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block.
+    ///
+    /// # Errors
+    /// If that block cannot be read.
+    pub async fn read(&self, chunks: &Chunks, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, ArchiveError> {
+        let read = self.read_blocks(chunks, start, bytes_max).await;
+        if let Some(damage) = read.as_ref().err().filter(|error| error.is_damage()) {
+            *self.archives.caches.damage.lock() = Some((damage.clone(), Instant::now()));
+        }
+        read
+    }
+
+    async fn read_blocks(&self, chunks: &Chunks, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, ArchiveError> {
+        let absent = || chunks.damage.clone().unwrap_or_else(|| ArchiveError::NotFound("no chunk has it".to_owned()));
+        let next = chunks.list.partition_point(|chunk| !start.is_before(chunk.name.index, chunk.name.offset));
+        let mut blocks = self.blocks(chunks.list[..next].last().ok_or_else(absent)?).await?;
+        blocks.retain(|block| start.is_before(block.1.end.index, block.1.end.offset));
+        let first = self.entries(blocks.first().ok_or_else(absent)?).await?;
+        let skipped = first.partition_point(|entry| !start.is_before(entry.index + 1, entry.next_offset));
+        let (mut read, mut bytes) = (Vec::new(), 0);
+        // Copied, because a response that shared a block would keep all of it in memory.
+        let mut add = |entry: &Frame| {
+            bytes += entry.payload.len();
+            let fits = read.is_empty() || bytes <= bytes_max;
+            read.extend(fits.then(|| Frame { payload: Bytes::copy_from_slice(&entry.payload), ..entry.clone() }));
+            fits
+        };
+        let cache = &self.archives.caches.blocks;
+        if first[skipped..].iter().all(&mut add) {
+            cache.release(blocks.remove(0).key());
+            let mut is_reading = true;
+            for block in self.ahead(blocks, &chunks.list[next..]) {
+                let entries = cache.get_ahead(block.key(), block.bytes(), || block.fetch());
+                is_reading = is_reading && entries.is_some_and(|entries| entries.iter().all(&mut add));
+                if is_reading {
+                    cache.release(block.key());
+                }
+            }
+        }
+        Ok(read)
+    }
+
+    /// Adds the blocks of later chunks as far as their headers are cached, and begins to download the next headers.
+    fn ahead(&self, mut blocks: Vec<StoredBlock>, later: &[StoredChunk]) -> Vec<StoredBlock> {
+        let (headers, mut is_consecutive) = (&self.archives.caches.headers, true);
+        let mut expected = blocks.len();
+        for chunk in later {
+            if expected >= 2 * BLOCKS_AHEAD {
+                break;
+            }
+            expected += 1 + chunk.name.bytes as usize / BLOCK_BYTES;
+            let header = headers.get_ahead((chunk.name.id, 0), CACHED_BYTES_MIN, || fetch_header(chunk));
+            is_consecutive &= header.is_some();
+            blocks.extend(header.iter().filter(|_| is_consecutive).flat_map(|header| blocks_of(chunk, header)));
+        }
+        blocks.truncate(BLOCKS_AHEAD);
+        blocks
+    }
+}

@@ -1,0 +1,199 @@
+//! Topics that keep only their tail on disk.
+
+use quorate::ServeFrom;
+
+use super::*;
+
+const TOPIC: &str = "events";
+const SEGMENT: u64 = 1 << 20;
+
+impl Source {
+    /// Creates a tiered topic, and returns a client.
+    async fn tiered(&self) -> Client {
+        let config =
+            TopicConfig { partitions: 1, replication_factor: 3, segment_bytes: SEGMENT, ..TopicConfig::default() };
+        let options = TopicOptionChanges::new().tiered(None, Some(1));
+        self.client.create_topic_with_options(&name(TOPIC), config, options).await.unwrap();
+        self.client.clone()
+    }
+}
+
+/// Writes about a segment for each 10 records. The timestamp of a record is 1,000 plus its number.
+async fn fill(client: &Client, numbers: std::ops::Range<u64>) -> Vec<Read> {
+    let mut written = Vec::new();
+    for number in numbers {
+        let record = Record::new(format!("{number:010}").repeat(10_000), 1_000 + number as i64);
+        written.push((client.append(&name(TOPIC)).records([record.clone()]).await.unwrap().first_offset, record));
+    }
+    written
+}
+
+async fn largest_log(client: &Client) -> u64 {
+    let topic = client.topic(&name(TOPIC)).await.unwrap();
+    topic.partitions[0].replicas.iter().map(|replica| replica.log_bytes).max().unwrap()
+}
+
+async fn wait_for_tail(client: &Client) {
+    let is_short = async || {
+        quorate_chaos_tests::harness::replicas_agree(client, &name(TOPIC)).await?;
+        Some(largest_log(client).await)
+            .filter(|bytes| *bytes < 5 * SEGMENT / 2)
+            .ok_or(format!("{:?}", client.conditions().await))
+    };
+    until("only the tail is on disk", WITHIN, is_short).await;
+}
+
+async fn first_from(client: &Client, position: Position) -> Result<u64, String> {
+    let consumer = client.consumer(&name(TOPIC)).from(position).serve_from(ServeFrom::AnyReplica).build().await;
+    let records = consumer.map_err(|error| error.to_string())?.poll(WITHIN).await.map_err(|error| error.to_string())?;
+    records.first().map(|record| record.offset).ok_or(String::new())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_do_not_notice_that_records_have_left_the_disks() {
+    let mut source = Source::of_size(4, &[], 3_600 * SECOND).await;
+    let client = source.tiered().await;
+    let mut expected = fill(&client, 0..15).await;
+    // Enough aborted transactions for a page of their index, which leaves the disks too.
+    let mut producer = client.transactional("writer").build().await.unwrap();
+    for number in 0..40 {
+        let mut transaction = producer.begin();
+        transaction.send(&name(TOPIC), Record::new("aborted", 1)).await.unwrap();
+        let id = PartitionId { topic: client.topic(&name(TOPIC)).await.unwrap().id, index: 0 };
+        let is_sent = async || {
+            (client.end_offset(id, Isolation::Uncommitted).await.unwrap() > 15 + 2 * number)
+                .then_some(())
+                .ok_or(String::new())
+        };
+        until("the record is sent", WITHIN, is_sent).await;
+        transaction.abort().await.unwrap();
+    }
+    let between = source.point(ArchiveRequest::Now).await.time_ms + 1;
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    expected.extend(fill(&client, 15..60).await);
+    wait_for_tail(&client).await;
+    assert!(read(&client, TOPIC).await == expected);
+    assert_eq!(first_from(&client, Position::Offset(3)).await, Ok(3));
+    assert_eq!(first_from(&client, Position::AtTime { ms: between }).await, Ok(95));
+
+    client.alter_topic(&name(TOPIC), &TopicAlteration::default().replication_factor(4)).await.unwrap();
+    let has_four = async || {
+        (client.topic(&name(TOPIC)).await.unwrap().partitions[0].replicas.len() == 4).then_some(()).ok_or(String::new())
+    };
+    until("the fourth replica exists", WITHIN, has_four).await;
+    wait_for_tail(&client).await;
+    for node in 0..4 {
+        source.cluster.nodes[node].kill_9();
+        assert!(read(&client, TOPIC).await == expected, "without node {node}");
+        source.cluster.nodes[node].start();
+        source.cluster.wait_until_up().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_counts_archived_records_and_the_sweep_deletes_them() {
+    let source = Source::start(&[], 10 * SECOND).await;
+    let client = source.tiered().await;
+    let expected = fill(&client, 0..80).await;
+    wait_for_tail(&client).await;
+    client.alter_topic(&name(TOPIC), &TopicAlteration::default().retention_bytes(Some(4 * SEGMENT))).await.unwrap();
+    let bytes = || {
+        source.objects("chunks").iter().filter_map(|path| fs::metadata(path).ok()).map(|file| file.len()).sum::<u64>()
+    };
+    until("the old chunks are gone", WITHIN, async || (bytes() < 6 * SEGMENT).then_some(()).ok_or(String::new())).await;
+    let kept = read(&client, TOPIC).await;
+    assert!((42..=45).contains(&kept.len()) && expected.ends_with(&kept), "{}", kept.len());
+    assert_eq!(source.problems(None).await, [""; 0]);
+    assert!(source.restore_topic(TOPIC, "copy", None).await == kept);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_leaves_the_disks_before_it_was_read_back_and_damage_is_never_a_gap() {
+    let source = Source::start(&[], 3_600 * SECOND).await;
+    let client = source.tiered().await;
+    let limit = async |bytes: i64| {
+        client
+            .alter_topic(&name(TOPIC), &TopicAlteration::default().option("local.retention.bytes", bytes))
+            .await
+            .unwrap();
+    };
+    let flip = |path: &Path| {
+        let mut bytes = fs::read(path).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        fs::write(path, bytes).unwrap();
+        path.file_name().unwrap().to_str().unwrap().to_owned()
+    };
+    limit(-1).await;
+    let expected = fill(&client, 0..50).await;
+    source.point(ArchiveRequest::Now).await;
+    let damaged = flip(&source.objects("chunks")[3]);
+    limit(1).await;
+    assert!(wait_for_condition(&client, "tiering_stalled").await.contains(&format!("{damaged} is damaged")));
+    assert!(largest_log(&client).await > 4 * SEGMENT);
+    source.point(ArchiveRequest::Repair).await;
+    wait_for_tail(&client).await;
+
+    let oldest = source.objects("chunks").remove(0);
+    let damaged = flip(&oldest);
+    let error = first_from(&client, Position::First).await.unwrap_err();
+    assert!(error.contains(&format!("{damaged} is damaged")), "{error}");
+    assert_eq!(first_from(&client, Position::Offset(20)).await, Ok(20));
+    assert!(wait_for_condition(&client, "archive_damaged").await.contains(&damaged));
+    flip(&oldest);
+    until("the repaired chunk is read", WITHIN, async || first_from(&client, Position::First).await).await;
+    assert!(read(&client, TOPIC).await == expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_topic_downloads_only_its_tail_and_then_takes_over_its_history() {
+    let mut source = Source::start(&[], 3_600 * SECOND).await;
+    source.tiered().await;
+    let mut expected = fill(&source.client, 0..50).await;
+    wait_for_tail(&source.client).await;
+    let point = source.point(ArchiveRequest::Now).await;
+    source.cluster.nodes.iter_mut().for_each(|node| node.kill_9());
+    let (cluster, client) = source.restore(3, &point).await;
+    wait_for_tail(&client).await;
+    assert!(read(&client, TOPIC).await == expected);
+
+    let status = client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 3_600 * SECOND }).await.unwrap();
+    let old = std::mem::replace(&mut source.directory, status.location.unwrap().into());
+    (source.cluster, source.client) = (cluster, client.clone());
+    expected.extend(fill(&client, 50..75).await);
+    source.point(ArchiveRequest::Now).await;
+    let is_copied = async || {
+        (client.archive(ArchiveRequest::Status).await.unwrap().inheriting_partitions == 0)
+            .then_some(())
+            .ok_or(String::new())
+    };
+    until("the source is no longer needed", WITHIN, is_copied).await;
+    fs::remove_dir_all(old).unwrap();
+    assert_eq!(source.problems(None).await, [""; 0]);
+    let (_cluster, again) = source.restore(1, &source.point(ArchiveRequest::Now).await).await;
+    assert!(read(&again, TOPIC).await == expected);
+    fs::remove_file(source.objects("chunks").remove(0)).unwrap();
+    assert!(source.problems(None).await[0].contains("is missing"), "a copied chunk is checked like any other");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_that_would_lose_archived_records_are_rejected() {
+    let source = Source::start(&["indexed"], 3_600 * SECOND).await;
+    let client = source.tiered().await;
+    for (topic, option, value, reason) in [
+        (TOPIC, "remote.storage.enable", "false", "stays tiered"),
+        (TOPIC, "archive", "false", "needs the archive"),
+        (TOPIC, "cleanup.policy", "compact", "neither compacted nor indexed"),
+        ("indexed", "remote.storage.enable", "true", "neither compacted nor indexed"),
+    ] {
+        let error =
+            client.alter_topic(&name(topic), &TopicAlteration::default().option(option, value)).await.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+    let error = client.archive(ArchiveRequest::Disable).await.unwrap_err();
+    assert!(error.to_string().contains("topic events is tiered"), "{error}");
+    client.delete_topic(&name(TOPIC)).await.unwrap();
+    client.archive(ArchiveRequest::Disable).await.unwrap();
+    let options = TopicOptionChanges::new().tiered(Some(SECOND), None);
+    let error = client.create_topic_with_options(&name(TOPIC), TopicConfig::default(), options).await.unwrap_err();
+    assert!(error.to_string().contains("quorate archive enable"), "{error}");
+}

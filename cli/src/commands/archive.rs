@@ -1,0 +1,298 @@
+//! `quorate archive …`
+
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::{Args, Subcommand};
+use quorate::{ArchiveRequest, ArchiveStatus, Client, TopicName};
+use quorate_cluster_config::visible;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::args;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::output::{View, count, fields, milliseconds, or_dash, time};
+use crate::progress::Display;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between checks whether a restore fails.
+const FAILURE_TIME: Duration = Duration::from_secs(5);
+const INTERVAL_DEFAULT: Duration = Duration::from_secs(10);
+const DAY_MS: u64 = 86_400_000;
+const KEEP_DEFAULT: Duration = Duration::from_millis(7 * DAY_MS);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ArchiveCommand {
+    /// Start the continuous backup to the nodes' archive.url, or change its schedule
+    #[command(after_help = "Examples:\n  quorate archive enable\n  quorate archive enable --interval 1min --keep 30d")]
+    Enable {
+        /// The time between two points [default: 10s, or the current interval]
+        #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+        interval: Option<Duration>,
+        /// How far back a restore can go [default: 7d, or the current keep time]
+        #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+        keep: Option<Duration>,
+    },
+    /// Stop the backup; the archive keeps its objects
+    #[command(after_help = "Example:\n  quorate archive disable")]
+    Disable,
+    /// Show the age of the newest point, errors, and restores in progress
+    #[command(after_help = "Example:\n  quorate archive status --output json | jq .point.age_ms")]
+    Status,
+    /// Wait until a whole point has all records that are acknowledged now
+    #[command(after_help = "Example:\n  quorate archive now --output json | jq -r .point.hash")]
+    Now(WaitArg),
+    /// Check all objects and the hash chain; the exit code is 1 if there is a problem
+    #[command(after_help = "Example:\n  quorate archive verify")]
+    Verify {
+        /// Also require a point with this hash, which proves that it is unchanged
+        #[arg(long, value_name = "HASH")]
+        expect: Option<String>,
+        #[command(flatten)]
+        wait: WaitArg,
+    },
+    /// Upload all partitions again, so that new points need no damaged object
+    #[command(after_help = "Example:\n  quorate archive repair")]
+    Repair(WaitArg),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct WaitArg {
+    /// How long to wait; the cluster continues afterward
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = args::duration)]
+    pub(crate) wait: Duration,
+}
+
+#[derive(Serialize)]
+struct StatusView {
+    enabled: bool,
+    location: Option<String>,
+    interval_ms: Option<u64>,
+    keep_ms: Option<u64>,
+    point: Option<PointView>,
+    backlog_entries: u64,
+    error: Option<String>,
+    damage: Option<String>,
+    restores: Vec<RestoreView>,
+    partitions_reading_source: u32,
+}
+
+#[derive(Serialize)]
+struct PointView {
+    hash: String,
+    time_ms: i64,
+    age_ms: u64,
+}
+
+#[derive(Serialize)]
+struct RestoreView {
+    topic: String,
+    partitions_available: u32,
+    partitions: u32,
+}
+
+#[derive(Serialize)]
+struct VerifiedView {
+    points: u64,
+    bytes: u64,
+    hash: Option<String>,
+    problems: Vec<String>,
+}
+
+async fn ask(context: &Context, client: &Client, request: ArchiveRequest) -> Result<ArchiveStatus, Failure> {
+    context.renewed().within("managing the archive", client.archive(request)).await
+}
+
+/// Polls the status until `left` no longer describes work that is left.
+async fn follow(
+    context: &Context,
+    client: &Client,
+    wait: Duration,
+    left: impl Fn(&ArchiveStatus) -> Result<Option<String>, Failure>,
+) -> Result<ArchiveStatus, Failure> {
+    let (began, mut display) = (tokio::time::Instant::now(), Display::lines(context.format));
+    loop {
+        let status = ask(context, client, ArchiveRequest::Status).await?;
+        let Some(left) = left(&status)? else { return Ok(status) };
+        if began.elapsed() >= wait {
+            return Err(Failure::message(format!("stopped waiting: {left}, see `quorate archive status`")));
+        }
+        if began.elapsed() >= Duration::from_secs(2) {
+            display.update("", (0, 0), Some((left.clone(), json!({ "waiting": left }))));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub(crate) async fn run(context: &Context, command: ArchiveCommand) -> Result<(), Failure> {
+    let client = context.connect().await?;
+    let status = match command {
+        ArchiveCommand::Enable { interval, keep } => enable(context, &client, interval, keep).await?,
+        ArchiveCommand::Disable => ask(context, &client, ArchiveRequest::Disable).await?,
+        ArchiveCommand::Status => ask(context, &client, ArchiveRequest::Status).await?,
+        ArchiveCommand::Now(wait) => next_point(context, &client, ArchiveRequest::Now, wait).await?,
+        ArchiveCommand::Repair(wait) => {
+            let status = next_point(context, &client, ArchiveRequest::Repair, wait).await?;
+            if let Some(damage) = &status.damage {
+                return Err(Failure::message(format!(
+                    "{damage}, and the disks no longer have its records, put it back or trim the topic"
+                )));
+            }
+            status
+        }
+        ArchiveCommand::Verify { expect, wait } => return verify(context, &client, expect, wait).await,
+    };
+    context.show(&StatusView::from(status))
+}
+
+pub(crate) async fn enable(
+    context: &Context,
+    client: &Client,
+    interval: Option<Duration>,
+    keep: Option<Duration>,
+) -> Result<ArchiveStatus, Failure> {
+    let status = ask(context, client, ArchiveRequest::Status).await?;
+    let current = status.schedule.or(status.former_schedule).unwrap_or((INTERVAL_DEFAULT, KEEP_DEFAULT));
+    ask(
+        context,
+        client,
+        ArchiveRequest::Enable { interval: interval.unwrap_or(current.0), keep: keep.unwrap_or(current.1) },
+    )
+    .await
+}
+
+/// Waits until one topic is restored, or all. Fails if a node keeps reporting that it cannot restore a replica.
+pub(crate) async fn wait_for_restores(
+    context: &Context,
+    client: &Client,
+    topic: Option<&TopicName>,
+    wait: Duration,
+) -> Result<(), Failure> {
+    let left = |status: &ArchiveStatus| {
+        let restores = status.restores.iter().filter(|(name, ..)| topic.is_none_or(|topic| name == topic));
+        let counts = restores.map(|(_, available, all)| (*available, *all)).reduce(|a, b| (a.0 + b.0, a.1 + b.1));
+        Ok(counts.map(|(available, all)| format!("{available} of {all} partitions are restored")))
+    };
+    let failure = async {
+        let mut was_failing = false;
+        loop {
+            tokio::time::sleep(FAILURE_TIME).await;
+            let found =
+                client.conditions().await.unwrap_or_default().into_iter().find(|found| found.kind == "restore_failed");
+            match found {
+                Some(found) if was_failing => {
+                    return Failure::message(format!("the restore is not complete: {}", found.message));
+                }
+                found => was_failing = found.is_some(),
+            }
+        }
+    };
+    tokio::select! { done = follow(context, client, wait, left) => done.map(drop), failure = failure => Err(failure), }
+}
+
+async fn next_point(
+    context: &Context,
+    client: &Client,
+    request: ArchiveRequest,
+    wait: WaitArg,
+) -> Result<ArchiveStatus, Failure> {
+    let round = ask(context, client, request).await?.next_round;
+    let left = |status: &ArchiveStatus| {
+        status.schedule.ok_or_else(|| Failure::message("the archive was disabled, run `quorate archive enable`"))?;
+        let why = status.error.as_deref().unwrap_or("a round is in progress");
+        let left = format!("no whole point yet, {} log entries left: {why}", status.backlog_entries);
+        Ok(status.point.as_ref().is_none_or(|point| point.round < round).then_some(left))
+    };
+    follow(context, client, wait.wait, left).await
+}
+
+async fn verify(context: &Context, client: &Client, expected: Option<String>, wait: WaitArg) -> Result<(), Failure> {
+    ask(context, client, ArchiveRequest::Verify { expected }).await?;
+    let lost = || Failure::message("the metadata leader has changed during the verification, run it again");
+    let left = |status: &ArchiveStatus| {
+        let found = status.verification.as_ref().ok_or_else(lost)?;
+        let left = format!("checked {} of {} points and {}", found.points, found.points_total, ByteSize(found.bytes));
+        Ok((!found.is_done).then_some(left))
+    };
+    let status = follow(context, client, wait.wait, left).await?;
+    let found = status.verification.ok_or_else(lost)?;
+    let view = VerifiedView { points: found.points, bytes: found.bytes, hash: found.hash, problems: found.problems };
+    context.show(&view)?;
+    if view.problems.is_empty() {
+        return Ok(());
+    }
+    let advice =
+        if status.damage.is_some() { ", put damaged objects back or run `quorate archive repair`" } else { "" };
+    Err(Failure::message(format!("the archive has failed the verification{advice}")))
+}
+
+impl From<ArchiveStatus> for StatusView {
+    fn from(status: ArchiveStatus) -> Self {
+        let restore = |(topic, partitions_available, partitions): (TopicName, _, _)| RestoreView {
+            topic: topic.to_string(),
+            partitions_available,
+            partitions,
+        };
+        Self {
+            enabled: status.schedule.is_some(),
+            location: status.location,
+            interval_ms: status.schedule.map(|(interval, _)| milliseconds(interval)),
+            keep_ms: status.schedule.map(|(_, keep)| milliseconds(keep)),
+            point: status.point.map(|point| PointView {
+                hash: point.hash,
+                time_ms: point.time_ms,
+                age_ms: milliseconds(point.age),
+            }),
+            backlog_entries: status.backlog_entries,
+            error: status.error,
+            damage: status.damage,
+            restores: status.restores.into_iter().map(restore).collect(),
+            partitions_reading_source: status.inheriting_partitions,
+        }
+    }
+}
+
+impl View for StatusView {
+    fn text(&self) -> String {
+        // Otherwise a month would have 30.44 days.
+        let lasting = |ms: u64| match ms / DAY_MS {
+            days @ 28.. if ms.is_multiple_of(DAY_MS) => format!("{days}days"),
+            _ => humantime::format_duration(Duration::from_millis(ms)).to_string(),
+        };
+        let schedule = self.interval_ms.zip(self.keep_ms);
+        let schedule =
+            schedule.map(|(interval, keep)| format!("a point every {}, kept for {}", lasting(interval), lasting(keep)));
+        let restores =
+            self.restores.iter().map(|of| format!("{} ({} of {})", of.topic, of.partitions_available, of.partitions));
+        let inheriting = Some(u64::from(self.partitions_reading_source)).filter(|partitions| *partitions > 0);
+        let inheriting = inheriting
+            .map(|partitions| format!("keep the source, which has old records of {}", count(partitions, "partition")));
+        let restores: Vec<_> = restores.chain(inheriting).collect();
+        let shown = |text: &Option<String>| or_dash(text.as_ref().map(|text| visible(text, "")));
+        let point = self.point.as_ref();
+        fields([
+            ("archive", schedule.unwrap_or_else(|| "disabled".to_owned())),
+            ("location", shown(&self.location)),
+            ("newest point", or_dash(point.map(|point| time(point.time_ms)))),
+            ("hash", shown(&point.map(|point| point.hash.clone()))),
+            ("behind by", or_dash(point.map(|point| lasting(point.age_ms)))),
+            ("entries left", self.backlog_entries.to_string()),
+            ("error", shown(&self.error)),
+            ("damage", shown(&self.damage)),
+            ("restoring", or_dash((!restores.is_empty()).then(|| restores.join(", ")))),
+        ])
+    }
+}
+
+impl View for VerifiedView {
+    fn text(&self) -> String {
+        let summary = format!(
+            "checked {} and {}; the newest hash is {}",
+            count(self.points, "point"),
+            ByteSize(self.bytes),
+            or_dash(self.hash.as_ref())
+        );
+        [&summary].into_iter().chain(&self.problems).map(|line| visible(line, "")).collect::<Vec<_>>().join("\n")
+    }
+}

@@ -1,0 +1,243 @@
+//! A node's part of a round: it uploads the new entries of the partitions that it has cut.
+//!
+//! The node keeps no state between rounds. A chunk counts once its partition has appended it to its chain, and a piece once
+//! a point names it.
+
+use std::{
+    collections::VecDeque,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use quorate_archive::{Archive, Chain, Change, Chunk, Position, Tail, Track};
+use quorate_cluster_config::PartitionId;
+use quorate_log_engine::Frame;
+use quorate_node_cluster::Member;
+use quorate_raft::{Cut, PartitionReplica};
+use rand::seq::SliceRandom;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::{ArchiveService, calls::Response, own_archive, text};
+use crate::{locate::find, system_topic::MAJORITY_TIMEOUT};
+
+/// The time after which a node leaves further entries to the next round.
+pub(super) const UPLOAD_TIME_MAX: Duration = Duration::from_secs(30);
+/// The number of partitions that upload concurrently. Each holds a chunk in memory twice.
+const UPLOADED_AT_ONCE: usize = 4;
+/// Pieces are replaced by a chunk when they are this many or this old, so that their packs can be deleted.
+const PIECES_MAX: u32 = 8_192;
+const PIECE_AGE_MAX_MS: i64 = 86_400_000;
+
+/// A round.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Round {
+    pub(super) number: u64,
+    pub(super) time_ms: i64,
+    /// The number of repairs of the archive so far.
+    pub(super) repairs: u64,
+}
+
+/// The work for one partition in a round.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Job {
+    pub(super) partition: PartitionId,
+    /// Its track in the previous point.
+    pub(super) track: Option<Track>,
+    /// Ends at log index 0 if the topic is not archived.
+    pub(super) cut: Cut,
+}
+
+impl Job {
+    /// Returns true if the track is all that the next point needs.
+    pub(super) fn is_done(&self, time_ms: i64) -> bool {
+        let is_current =
+            |track: &Track| track.end == self.cut.end && track.chain.changed_at.end == self.cut.chain_changed_at;
+        self.track.as_ref().is_some_and(|track| is_current(track) && !is_tail_due(track, time_ms))
+    }
+}
+
+/// Returns true if the pieces of a track must become a chunk.
+fn is_tail_due(track: &Track, time_ms: i64) -> bool {
+    track.tail.as_ref().is_some_and(|tail| tail.count >= PIECES_MAX || time_ms - tail.first_time_ms >= PIECE_AGE_MAX_MS)
+}
+
+fn size(entries: &[Frame]) -> u64 {
+    entries.iter().map(|entry| entry.wire_size() as u64).sum()
+}
+
+/// Changes the chain of a partition that this node leads, and returns the chain afterward.
+pub(super) async fn change_chain(replica: &PartitionReplica, change: Change) -> Result<Chain, String> {
+    match tokio::time::timeout(MAJORITY_TIMEOUT, replica.change_chain(&change)).await {
+        Ok(Ok(true)) => Ok(Chain::clone(&replica.chain().0)),
+        Ok(Ok(false)) => Err("another node has changed its chunks meanwhile".to_owned()),
+        Ok(Err(error)) => Err(text(error)),
+        Err(_) => Err("no majority of its replicas responds".to_owned()),
+    }
+}
+
+/// The entries that wait for their pack.
+#[derive(Default)]
+struct Unpacked {
+    /// The tracks with these entries, but without their pieces.
+    tracks: Vec<(PartitionId, Track)>,
+    runs: Vec<Vec<Frame>>,
+    bytes: u64,
+}
+
+struct Uploader<'a> {
+    service: &'a ArchiveService,
+    member: &'a Member,
+    archive: Archive,
+    round: Round,
+    jobs: Mutex<VecDeque<Job>>,
+    unpacked: Mutex<Unpacked>,
+    packs: AtomicU64,
+    /// A later track of a partition replaces an earlier one.
+    tracks: Mutex<Vec<(PartitionId, Track)>>,
+}
+
+impl ArchiveService {
+    pub(super) async fn upload(&self, member: &Member, round: Round, mut jobs: Vec<Job>) -> Result<Response, String> {
+        let (archive, node) = (own_archive(member)?, member.identity.node);
+        let _turn =
+            self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
+        archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
+        // Partitions take turns, so that a large backlog starves none.
+        jobs.shuffle(&mut rand::rng());
+        let (jobs, (unpacked, packs, tracks)) = (Mutex::new(jobs.into()), Default::default());
+        let uploader = Uploader { service: self, member, archive, round, jobs, unpacked, packs, tracks };
+        let until = Instant::now() + UPLOAD_TIME_MAX;
+        let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
+        let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
+        Ok(Response::Uploaded(uploader.tracks.into_inner(), error.map(|why| format!("node {node}: {why}"))))
+    }
+}
+
+impl Uploader<'_> {
+    /// Returns the first error.
+    async fn work(&self, until: Instant) -> Option<String> {
+        let (mut error, next) = (None, || self.jobs.lock().pop_front().filter(|_| Instant::now() < until));
+        while let Some(Job { partition, track, cut }) = next() {
+            match self.step(partition, track, cut).await {
+                Ok(Some(track)) => self.jobs.lock().push_back(Job { partition, track: Some(track), cut }),
+                Ok(None) => {}
+                Err(why) => error = error.or(Some(format!("partition {partition}: {why}"))),
+            }
+        }
+        error
+    }
+
+    /// Returns a chain that the replica's log continues, and that has no chunk from before a repair.
+    async fn current_chain(&self, replica: &PartitionReplica, is_archived: bool) -> Result<Chain, String> {
+        // In this order, because the log is purged after the entry that allows it is applied.
+        let (start, (chain, log_start_offset)) = (replica.log_start(), replica.chain());
+        let has_released = chain.released_end().offset > log_start_offset;
+        if has_released && start.index > chain.end.index {
+            let (from, to) = (chain.end.offset, start.offset);
+            return Err(format!("an unsafe recovery has lost offsets {from} to {to}; restore the topic, or trim it"));
+        }
+        let has_copies = chain.last.is_some() && !(has_released && chain.end == chain.released_end());
+        let is_outdated = has_copies && (chain.repairs < self.round.repairs || !is_archived);
+        // If the log has none of the chunked entries left, a new chain costs nothing, and lets the old one expire.
+        let has_none_left = chain.last.is_none() || start.index >= chain.end.index;
+        let is_passed = is_archived && !has_released && has_none_left && start.index != chain.first_index;
+        if !is_outdated && !is_passed {
+            return Ok(Chain::clone(&chain));
+        }
+        let (serial, start) =
+            (chain.next_serial(replica.term()), if is_archived { start } else { Position::default() });
+        change_chain(replica, Change::Restart { after: chain.serial, serial, start }).await
+    }
+
+    /// Uploads one chunk, or adds the remaining entries to a pack. Returns the track if entries may be left.
+    async fn step(&self, partition: PartitionId, earlier: Option<Track>, cut: Cut) -> Result<Option<Track>, String> {
+        let replica = find(self.member, partition).map_err(|error| error.message)?;
+        let chain = self.current_chain(&replica, cut.end.index > 0).await?;
+        if cut.end.index == 0 {
+            self.tracks.lock().push((partition, Track { chain, ..Track::default() }));
+            return Ok(None);
+        }
+        // An entry after the cut may have allowed a purge. A chain that begins there would lack records of this point.
+        let begins_too_late =
+            chain.last.is_none() && (chain.end.index > cut.start_max.0 || chain.end.offset > cut.start_max.1);
+        if begins_too_late || !replica.continues(cut.end) || chain.end.index > cut.end.index {
+            return Err("its log has changed during the round".to_owned());
+        }
+        let start_max = earlier.as_ref().map_or(cut.start_max, |earlier| earlier.start_max);
+        let has_pieces = |track: &Track| {
+            let follows_chain = (track.chain.last, track.chain.end) == (chain.last, chain.end);
+            follows_chain && track.tail.is_some() && track.end.index <= cut.end.index && replica.continues(track.end)
+        };
+        let (tail, end) = earlier.filter(has_pieces).map_or((None, chain.end), |track| (track.tail, track.end));
+        let mut track = Track { chain, tail, end, start_max };
+
+        // A restore can begin only with a chunk that begins with a segment.
+        let boundary = replica.segment_from(end.index.max(track.chain.end.index + 1)).filter(|at| *at <= cut.end.index);
+        let chunk_bytes = self.member.config.archive.chunk_bytes;
+        let space = chunk_bytes.saturating_sub(track.tail.as_ref().map_or(0, |tail| tail.bytes));
+        let entries = replica.export(end, boundary.unwrap_or(cut.end.index), space as usize).await.map_err(text)?;
+        let (bytes, needs_state) = (size(&entries), track.chain.last.is_none() && track.chain.end.index > 0);
+        if boundary.is_some() || bytes >= space || needs_state || is_tail_due(&track, self.round.time_ms) {
+            let chain = self.put_chunk(&replica, partition, &track, entries).await?;
+            let track = Track { end: chain.end, chain, tail: None, start_max };
+            self.tracks.lock().push((partition, track.clone()));
+            return Ok(Some(track));
+        }
+        (track.end, track.start_max) = (end.after(&entries), cut.start_max);
+        if entries.is_empty() {
+            self.tracks.lock().push((partition, track));
+            return Ok(None);
+        }
+        let is_full = {
+            let mut unpacked = self.unpacked.lock();
+            unpacked.tracks.push((partition, track));
+            unpacked.runs.push(entries);
+            unpacked.bytes += bytes;
+            unpacked.bytes >= chunk_bytes
+        };
+        if is_full { self.pack().await.map(|()| None) } else { Ok(None) }
+    }
+
+    /// Uploads the entries of the track's pieces again, together with the new ones, and returns the longer chain.
+    async fn put_chunk(
+        &self,
+        replica: &PartitionReplica,
+        partition: PartitionId,
+        Track { chain, end, .. }: &Track,
+        new: Vec<Frame>,
+    ) -> Result<Chain, String> {
+        let mut entries = replica.export(chain.end, end.index, usize::MAX).await.map_err(text)?;
+        entries.extend(new);
+        let (start, end, checkpoint) =
+            (chain.end, chain.end.after(&entries), replica.checkpoint_at(chain.end.index).await);
+        if checkpoint.is_none() && chain.last.is_none() && start.index > 0 {
+            return Err("the checkpoint at the start of its log cannot be read".to_owned());
+        }
+        self.service.pace(self.member, size(&entries)).await;
+        let (serial, chunk) =
+            (chain.next_serial(replica.term()), Chunk { previous: chain.last, start, checkpoint, entries });
+        let chunk = self.archive.put_chunk(partition, serial, chunk).await.map_err(text)?;
+        change_chain(replica, Change::Append { after: chain.serial, chunk, end, repairs: self.round.repairs }).await
+    }
+
+    async fn pack(&self) -> Result<(), String> {
+        let Unpacked { tracks, runs, bytes } = std::mem::take(&mut *self.unpacked.lock());
+        if runs.is_empty() {
+            return Ok(());
+        }
+        self.service.pace(self.member, bytes).await;
+        let (Round { number, time_ms, .. }, node) = (self.round, self.member.identity.node);
+        let pieces =
+            self.archive.put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs).await.map_err(text)?;
+        for ((partition, mut track), last) in tracks.into_iter().zip(pieces) {
+            let first = Tail { first_round: number, first_time_ms: time_ms, count: 0, bytes: 0, last };
+            let tail = track.tail.unwrap_or(first);
+            track.tail = Some(Tail { count: tail.count + 1, bytes: tail.bytes + last.bytes(), last, ..tail });
+            self.tracks.lock().push((partition, track));
+        }
+        Ok(())
+    }
+}

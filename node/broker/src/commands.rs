@@ -1,0 +1,36 @@
+//! Metadata commands that clients have requested.
+
+use std::sync::Arc;
+
+use quorate_cluster_config::limits;
+use quorate_metadata::{MetadataCommand, MetadataReply};
+use quorate_node_cluster::{ExecuteError, Member, metadata::audited_command::with_audit_record};
+use quorate_protocol::ApiError;
+use tokio::time::Instant;
+
+use crate::{access::Access, errors};
+
+/// Executes a metadata command on behalf of a client, together with its audit record.
+pub(crate) async fn execute(
+    member: &Arc<Member>,
+    access: &Access,
+    command: MetadataCommand,
+    deadline: Instant,
+) -> Result<(MetadataReply, u64), ApiError> {
+    let command = with_audit_record(member, access.audit_identity(), command);
+    into_response(member, member.execute(&command, deadline).await).await
+}
+
+/// Converts the result of a command into the response to the client.
+pub(crate) async fn into_response(
+    member: &Arc<Member>,
+    executed: Result<(MetadataReply, u64), ExecuteError>,
+) -> Result<(MetadataReply, u64), ApiError> {
+    let (reply, index) = executed.map_err(|error| errors::of_execution(&error))?;
+    // The client's next request may come to this node, and must see the change.
+    member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
+    match reply {
+        MetadataReply::Refused(rejection) => Err(errors::of_refusal(&rejection)),
+        reply => Ok((reply, index)),
+    }
+}

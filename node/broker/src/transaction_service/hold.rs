@@ -1,0 +1,108 @@
+//! A short pause of all markers, during which each transaction has either all of its markers or none. The archive cuts the
+//! partitions meanwhile. Decisions continue; only their responses wait.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
+    time::Duration,
+};
+
+use futures::future::{join_all, try_join_all};
+use parking_lot::Mutex;
+use quorate_cluster_config::{PartitionIndex, limits::COORDINATOR_GROUPS};
+use quorate_node_cluster::Member;
+use tokio::{
+    sync::{OwnedRwLockWriteGuard, RwLock, RwLockReadGuard},
+    time::{Instant, sleep, timeout_at},
+};
+
+use super::TransactionService;
+
+/// The time for which a hold waits for markers that are on their way.
+const BEGIN_TIMEOUT: Duration = Duration::from_millis(250);
+/// The time after which a hold ends without a request.
+const HOLD_MAX: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The lock that the deliveries of all coordinators of a node share.
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    lock: Arc<RwLock<()>>,
+    /// Counts the times that a coordinator has read its rows. It may then find a transaction with only some of its markers.
+    loads: AtomicU64,
+    hold: Mutex<Option<Hold>>,
+}
+
+#[derive(Debug)]
+struct Hold {
+    id: u64,
+    loads: u64,
+    coordinators: Vec<PartitionIndex>,
+    _guard: OwnedRwLockWriteGuard<()>,
+}
+
+impl Gate {
+    pub(super) async fn enter(&self) -> RwLockReadGuard<'_, ()> {
+        self.lock.read().await
+    }
+
+    pub(super) fn note_load(&self) {
+        self.loads.fetch_add(1, SeqCst);
+    }
+
+    fn take(&self, id: u64) -> Option<Hold> {
+        self.hold.lock().take_if(|hold| hold.id == id)
+    }
+}
+
+impl TransactionService {
+    /// Holds the markers of the coordinators that this node leads. Returns false if some are on their way for too long.
+    pub(crate) async fn hold(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> bool {
+        let deadline = Instant::now() + BEGIN_TIMEOUT;
+        let decided = |index| self.query(member, index, deadline, |state| state.decided_numbers());
+        let loaded = join_all((0..COORDINATOR_GROUPS).map(decided)).await;
+        let coordinators: Vec<_> = (0..).zip(loaded).filter_map(|(index, loaded)| loaded.ok().map(|_| index)).collect();
+        let loads = self.gate.loads.load(SeqCst);
+        // A new coordinator completes the deliveries of its predecessor, but may not have entered the gate yet.
+        let drain = async |index| {
+            let mut left = decided(index).await.ok()?;
+
+            while !left.is_empty() {
+                sleep(POLL_INTERVAL).await;
+                let now = decided(index).await.ok()?;
+                left.retain(|number| now.contains(number));
+            }
+            Some(())
+        };
+        let mut drains = Vec::new();
+        for index in &coordinators {
+            drains.push(drain(*index));
+        }
+        if join_all(drains).await.contains(&None) {
+            return false;
+        }
+        let lock = self.gate.lock.clone();
+        #[cfg(feature = "planted-bugs")]
+        let lock =
+            if quorate_planted_bugs::PlantedBug::PointIgnoresMarkers.is_planted() { Arc::default() } else { lock };
+        let Ok(guard) = timeout_at(deadline, lock.write_owned()).await else { return false };
+        *self.gate.hold.lock() = Some(Hold { id, loads, coordinators, _guard: guard });
+        let service = self.clone();
+        tokio::spawn(async move {
+            sleep(HOLD_MAX).await;
+            service.gate.take(id);
+        });
+        true
+    }
+
+    /// Ends a hold. Returns the coordinators that have sent no marker since it began, on any node.
+    pub(crate) async fn release(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> Vec<PartitionIndex> {
+        let Some(Hold { loads, coordinators, .. }) = self.gate.take(id) else { return Vec::new() };
+        let deadline = Instant::now() + HOLD_MAX;
+        let confirmations = coordinators.clone().into_iter().map(|index| self.query(member, index, deadline, |_| ()));
+        let is_confirmed = try_join_all(confirmations).await.is_ok() && self.gate.loads.load(SeqCst) == loads;
+        if is_confirmed { coordinators } else { Vec::new() }
+    }
+}

@@ -1,0 +1,211 @@
+//! Reads, lookups and retention of the entries of a tiered topic that have left this replica's disk.
+
+use std::{
+    cmp::Reverse,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use quorate_archive::{ArchiveError, Archives, Chunks, Owner, Reader, Seek, StoredChunk, Times};
+use quorate_cluster_config::{ClusterId, GroupId};
+use quorate_log_engine::{Frame, ReadStart, RecordTime, SegmentInfo, TimedRecord, record_timestamps};
+use tokio::time::timeout;
+
+use crate::{
+    clock::AgreedTime,
+    cold_reads::FetchError,
+    environment::Environment,
+    partition::{PartitionReplica, compaction::select, machine::Committed},
+    retention::{Retention, is_due},
+};
+
+/// The time for which a read or a retention check waits for the store. The download continues.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A replica's access to the archive.
+#[derive(Debug)]
+pub(in crate::partition) struct Archived {
+    archives: Arc<Archives>,
+    cluster: ClusterId,
+    reader: OnceLock<Box<Reader>>,
+}
+
+impl Archived {
+    pub(in crate::partition) fn new(environment: &Environment) -> Self {
+        Self { archives: environment.archives.clone(), cluster: environment.cluster, reader: OnceLock::new() }
+    }
+}
+
+fn not_found(why: &str) -> FetchError {
+    ArchiveError::NotFound(why.to_owned()).into()
+}
+
+impl PartitionReplica {
+    /// Returns the reader, and the released chunks in the current state.
+    async fn released(&self) -> Result<(&Reader, Arc<Chunks>), FetchError> {
+        let GroupId::Partition(partition) = self.raft.group_id() else { return Err(not_found("not a partition")) };
+        let (Archived { archives, cluster, reader }, (chain, log_start_offset)) = (&self.archived, self.chain());
+        let reader =
+            reader.get_or_init(|| Reader::new(archives.clone(), Owner { cluster: *cluster, partition }).into());
+        Ok((reader, reader.chunks(&chain, log_start_offset).await?))
+    }
+
+    /// Returns true if an entry has left this replica's disk, and is read from the archive.
+    fn is_released(&self, entry: Seek) -> bool {
+        let is_released = self.machine.inspect(|committed| {
+            let (end, is_trimmed) = (committed.chain.released_end(), entry.is_before(0, committed.log_start_offset));
+            entry.is_before(end.index, end.offset) && !is_trimmed
+        });
+        is_released && {
+            let start = self.raft.store().log().start();
+            entry.is_before(start.index, start.offset)
+        }
+    }
+
+    async fn read_released(&self, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
+        let (reader, chunks) = self.released().await?;
+        Ok(reader.read(&chunks, start, bytes_max).await?)
+    }
+
+    /// Returns the download that a read at `offset` would wait for, if the records have left the disk. It completes in its
+    /// first poll if they are cached, and may be dropped without losing its progress.
+    pub fn download(self: &Arc<Self>, offset: u64) -> Option<BoxFuture<'static, Result<(), FetchError>>> {
+        let replica = self.is_released(Seek::Offset(offset)).then(|| self.clone())?;
+        Some(Box::pin(async move { replica.read_released(Seek::Offset(offset), 1).await.map(drop) }))
+    }
+
+    /// As [`frames`](Self::frames), but also from the archive.
+    pub(in crate::partition) async fn tiered_frames(
+        &self,
+        start: Seek,
+        end_index: u64,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, FetchError> {
+        if !self.is_released(start) {
+            let local = match start {
+                Seek::Index(index) => ReadStart::Index(index),
+                Seek::Offset(offset) => ReadStart::Offset(offset),
+            };
+            let frames = self.frames(local, end_index, bytes_max).await;
+            // They may have been purged during the read.
+            if !self.is_released(start) {
+                return frames;
+            }
+        }
+        let read = Box::pin(timeout(WAIT_MAX, self.read_released(start, bytes_max))).await;
+        let mut frames = read.unwrap_or_else(|_| Err(not_found("the archive did not respond in time")))?;
+        frames.retain(|frame| frame.index < end_index);
+        Ok(frames)
+    }
+
+    /// Searches the blocks before `end_index` whose `time` is at least `least_ms`, in order. `search` returns a match with its
+    /// time. With `is_greatest`, the result is the first match with the greatest time.
+    async fn search_released<T: Send + 'static>(
+        &self,
+        end_index: u64,
+        (time, mut least_ms, is_greatest): (fn(Times) -> i64, i64, bool),
+        search: impl Fn(&[Frame], i64) -> Option<(i64, T)> + Clone + Send + 'static,
+    ) -> Result<Option<T>, FetchError> {
+        let (reader, chunks) = self.released().await?;
+        // The answer may be in a chunk that is not known.
+        if let Some(damage) = &chunks.damage {
+            return Err(damage.clone().into());
+        }
+        let priority = |times: Times| Reverse(if is_greatest { time(times) } else { 0 });
+        let is_candidate = |chunk: &&StoredChunk| chunk.name.index < end_index && time(chunk.name.times) >= least_ms;
+        let (mut candidates, mut best): (Vec<_>, _) = (chunks.list.iter().filter(is_candidate).collect(), None);
+        candidates.sort_by_key(|chunk| priority(chunk.name.times));
+        for chunk in candidates {
+            let mut blocks = if time(chunk.name.times) >= least_ms { reader.blocks(chunk).await? } else { break };
+            blocks.sort_by_key(|block| priority(block.times()));
+            for block in blocks {
+                if time(block.times()) < least_ms {
+                    continue;
+                }
+                let (entries, search) = (reader.entries(&block).await?, search.clone());
+                match self.cold_reads.decode(move || search(&entries, least_ms)).await? {
+                    Some((_, found)) if !is_greatest => return Ok(Some(found)),
+                    Some((time_ms, found)) => (best, least_ms) = (Some(found), time_ms.saturating_add(1)),
+                    None => {}
+                }
+            }
+        }
+        Ok(best)
+    }
+
+    /// Returns the first segment of this replica's log if earlier retained records are in the archive.
+    pub(in crate::partition) fn first_after_released(&self, log_start_offset: u64) -> Option<SegmentInfo> {
+        let first = self.raft.store().log().segments().first().copied()?;
+        let released = self.machine.inspect(|committed| committed.chain.released_end());
+        (first.base_offset.min(released.offset) > log_start_offset).then_some(first)
+    }
+
+    /// Finds a retained record by its timestamp among those before a segment.
+    pub(in crate::partition) async fn record_in_archive(
+        &self,
+        (start, before): (u64, SegmentInfo),
+        wanted: RecordTime,
+    ) -> Result<Option<TimedRecord>, FetchError> {
+        let search = move |entries: &[Frame], least_ms: i64| {
+            let in_batch = |frame: &Frame| {
+                let records =
+                    record_timestamps(frame).filter(|(offset, time_ms)| *offset >= start && *time_ms >= least_ms);
+                select(
+                    records.map(|(offset, timestamp_ms)| TimedRecord { offset, timestamp_ms, term: frame.term }),
+                    wanted,
+                )
+            };
+            let batches = entries.iter().filter(|frame| Times::of(frame).timestamp_ms >= least_ms);
+            select(batches.filter_map(in_batch), wanted).map(|found| (found.timestamp_ms, found))
+        };
+        let least_ms = if let RecordTime::From(time_ms) = wanted { time_ms.max(0) } else { 0 };
+        let by = (|times: Times| times.timestamp_ms) as fn(Times) -> i64;
+        self.search_released(before.base_index, (by, least_ms, wanted == RecordTime::Greatest), search).await
+    }
+
+    /// Finds the first retained batch before a segment whose leader time is at least `time_ms`.
+    pub(in crate::partition) async fn offset_in_archive(
+        &self,
+        (start, before): (u64, SegmentInfo),
+        time_ms: i64,
+    ) -> Result<Option<u64>, FetchError> {
+        if before.base_time_ms != 0 && before.base_time_ms < time_ms {
+            return Ok(None);
+        }
+        let search = move |entries: &[Frame], _| {
+            let mut late_enough =
+                entries.iter().filter(|frame| frame.leader_time_ms >= time_ms && frame.next_offset > start);
+            late_enough.find_map(|frame| frame.stamp).map(|stamp| (0, stamp.base_offset))
+        };
+        self.search_released(before.base_index, (|times| times.leader_ms, time_ms, false), search).await
+    }
+
+    /// Returns the first offset that `retention` keeps, as far as the chunks before the first of these segments decide it.
+    pub(in crate::partition) async fn retained_in_archive(
+        &self,
+        committed: &Committed,
+        segments: &[SegmentInfo],
+        (retention, time): (&Retention, Option<AgreedTime>),
+    ) -> u64 {
+        let mut keep_from = committed.log_start_offset;
+        let Some(first) = segments.first().filter(|_| *retention != Retention::default()) else { return keep_from };
+        let Ok(Ok((_, chunks))) = timeout(WAIT_MAX, self.released()).await else { return keep_from };
+        let chunks = &chunks.list[..chunks.list.partition_point(|chunk| chunk.name.offset < first.base_offset)];
+        // The last chunk may overlap the segments, and counts only with them.
+        let mut bytes: u64 = chunks.iter().rev().skip(1).map(|chunk| chunk.name.bytes).sum();
+        let local: u64 = segments.iter().map(|segment| segment.bytes).sum();
+        let last_end = first.base_offset.min(committed.chain.released_end().offset);
+        for (chunk, end) in chunks.iter().zip(chunks.iter().skip(1).map(|next| next.name.offset).chain([last_end])) {
+            bytes = bytes.saturating_sub(chunk.name.bytes);
+            let is_too_much = retention.bytes.is_some_and(|kept| bytes + local >= kept);
+            let is_too_old =
+                retention.time.zip(time).is_some_and(|(kept, time)| is_due(chunk.name.times.leader_ms, kept, time));
+            if !is_too_much && !is_too_old && end > keep_from {
+                break;
+            }
+            keep_from = keep_from.max(end);
+        }
+        keep_from
+    }
+}
