@@ -6,6 +6,7 @@
 //!
 //! Out of scope: anything that needs more than one machine.
 
+pub mod archive;
 mod cluster;
 mod control_plane;
 pub mod crowd;

@@ -68,6 +68,8 @@ pub struct RunOptions {
     pub transactions: Vec<ClientKind>,
     /// True if the run has a topic with a key index.
     pub has_key_streams: bool,
+    /// True if the run has an archive, from which the cluster is restored at the end.
+    pub has_archive: bool,
     /// The kind of process that runs the nodes.
     pub nodes: NodeKind,
     /// The directory in which a directory for the results is created.
@@ -150,6 +152,8 @@ struct Asked {
     transactions: Vec<ClientKind>,
     #[serde(default)]
     key_streams: bool,
+    #[serde(default)]
+    archive: Option<serde_json::Value>,
     faults: Vec<(String, u64)>,
     #[serde(default)]
     command: String,
@@ -184,6 +188,7 @@ impl RunOptions {
             compaction: has_compaction,
             transactions,
             key_streams: has_key_streams,
+            archive,
             faults,
             command,
         } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
@@ -217,6 +222,7 @@ impl RunOptions {
             secure,
             has_compaction,
             transactions,
+            has_archive: archive.is_some(),
             has_key_streams,
             nodes,
             results,
@@ -269,10 +275,11 @@ impl RunOptions {
         let compaction = if self.has_compaction { "" } else { " --no-compaction" };
         let transactions = if self.transactions.is_empty() { "" } else { " --transactions" };
         let key_streams = if self.has_key_streams { " --key-streams" } else { "" };
+        let archive = if self.has_archive { " --archive" } else { "" };
         // The rate of the clients depends on the build.
         let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}",
             self.seed,
             self.faults_for.as_secs()
         )

@@ -7,6 +7,7 @@ use quorate_cluster_config::topic_options::{SEGMENT_MS, TopicOptionChanges};
 use tokio::time::timeout;
 
 use super::{
+    archive::{self, Backup},
     cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, topic_name},
     control_plane::ControlPlane,
     defects::Defects,
@@ -62,6 +63,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         has_compaction: options.has_compaction,
         transactions: options.transactions.clone(),
         has_key_streams: options.has_key_streams,
+        archive: options.has_archive.then(Default::default),
         nemeses: options.nemeses.clone(),
         is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
@@ -74,6 +76,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     settings.extend(options.simulated.iter().flat_map(|simulated| simulated.settings.clone()));
     settings.extend(Choices::of(options).into_iter().flat_map(Choices::settings));
     settings.extend(Streams::settings(options));
+    settings.extend(archive::settings(options, results.directory())?);
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
         Ok(mut cluster) => {
@@ -166,6 +169,7 @@ async fn phases(
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     let mut transactions = Transactions::start(options, cluster, recorder, defects).await?;
     let mut streams = Streams::start(options, cluster, recorder, defects).await?;
+    let mut backup = Backup::start(options, cluster, &facts.results, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
     let observer = Observer::start(&servers, options.topics(), recorder, defects).await?;
@@ -176,6 +180,9 @@ async fn phases(
     let injector = Injector::new(cluster, &observer, recorder, defects).await?;
     let injector = injector.aiming_at(transactions.as_ref().map(Transactions::commits).unwrap_or_default());
     let Injected { journal, damaged, failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
+    if let Some(backup) = &mut backup {
+        backup.pause().await;
+    }
     facts.undone.extend(undone);
     facts.journal = journal;
     facts.leaders = observer.changes();
@@ -228,6 +235,9 @@ async fn phases(
     }
     if let Some(streams) = streams {
         streams.finish().await;
+    }
+    if let Some(backup) = backup {
+        facts.archive = Some(backup.finish(cluster).await);
     }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);

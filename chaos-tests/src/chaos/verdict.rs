@@ -10,6 +10,7 @@ use std::{
 use serde::Serialize;
 
 use super::{
+    archive::ArchiveCounts,
     healed::Recovery,
     nemesis::{Entry, NemesisKind, Pace, Role, State},
     report::Led,
@@ -63,6 +64,8 @@ pub struct Verdict {
     pub transactions: Vec<ClientKind>,
     /// True if the run had a topic with a key index.
     pub key_streams: bool,
+    /// The activity of the archive, if the run had one.
+    pub archive: Option<ArchiveCounts>,
     /// Counts of what clients did.
     pub counts: Counts,
     /// The activity of each kind of client.
@@ -122,6 +125,7 @@ pub(super) struct Facts {
     pub(super) has_compaction: bool,
     pub(super) transactions: Vec<ClientKind>,
     pub(super) has_key_streams: bool,
+    pub(super) archive: Option<ArchiveCounts>,
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
@@ -171,6 +175,7 @@ impl Verdict {
             compaction: facts.has_compaction,
             transactions: facts.transactions,
             key_streams: facts.has_key_streams,
+            archive: facts.archive,
             counts: report.counts,
             by_clients: report.clients,
             faults,
@@ -271,6 +276,12 @@ impl Display for Verdict {
         if self.key_streams {
             let StreamCounts { appends, conflicts, reads } = self.counts.streams;
             writeln!(formatter, "  key streams   {appends} conditional appends, {conflicts} conflicts; {reads} reads")?;
+        }
+        if let Some(ArchiveCounts { store_faults, points, tiered_reads, restores, records_restored }) = self.archive {
+            writeln!(
+                formatter,
+                "  archive       {store_faults} store faults, {points} kept points, {tiered_reads} tiered reads; {restores} restores of {records_restored} records"
+            )?;
         }
         writeln!(formatter, "  faults        {faults}")?;
         for procedure in &self.procedures {

@@ -206,6 +206,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
                 has_compaction: false,
                 transactions: Vec::new(),
                 has_key_streams: false,
+                has_archive: false,
                 nodes: NodeKind::PowerLoss,
                 results: results.clone(),
                 simulated: None,

@@ -8,11 +8,13 @@
 use std::{io, process::ExitCode, sync::Arc, time::Duration};
 
 use clap::Args;
+use quorate_chaos_tests::chaos::archive::{FaultyStore, STORE_FAULTS};
 use quorate_chaos_tests::{
     node_faults::{FAULTS, FaultyClock, FaultyVfs, Watched},
     power_loss::{HOLD_SYNC, PowerLossVfs},
 };
 use quorate_cluster_config::{LogLines, NodeConfig, Sources};
+use quorate_node::OpenArchive;
 use quorate_node::{Build, Expulsion, Node, Seams, end_process_after};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -86,7 +88,11 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     build.peer_versions.max += args.later;
     let stop_within = Duration::from_secs(args.stop_within);
     let clock = Arc::new(FaultyClock(faults));
-    let seams = Seams { vfs, build, clock, journal_region_bytes: JOURNAL_REGION_BYTES, ..Seams::default() };
+    let archive = match std::env::var_os(STORE_FAULTS) {
+        Some(_) => OpenArchive::new(|_, url| FaultyStore::open(url, false)),
+        None => OpenArchive::default(),
+    };
+    let seams = Seams { vfs, build, clock, archive, journal_region_bytes: JOURNAL_REGION_BYTES, ..Seams::default() };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;

@@ -108,6 +108,11 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::ConditionIgnoresInFlight | PlantedBug::ConditionNotBoundToTerm => &["lost-update"],
         PlantedBug::RetryCheckedAfterCondition => &["false-conflict"],
         PlantedBug::IndexAheadOfLog | PlantedBug::ReadSkipsUnindexedTail => &["key-read-mismatch"],
+        PlantedBug::PurgeBeforeArchived => &["tiered topic", "has lost offsets"],
+        PlantedBug::RetentionIgnoresArchive => &["lacks the acknowledged record"],
+        PlantedBug::UploadsUncommitted => &["differs from the original at"],
+        PlantedBug::GroupsCutLast => &["is ahead of its records"],
+        PlantedBug::PointIgnoresMarkers => &["a transaction is torn"],
     }
 }
 
@@ -166,8 +171,9 @@ fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
     }
     for bug in bugs {
         let (clients, has_transactions) = (arguments.clients.clone(), Some(bug.needs_transactions()));
-        let has_key_streams = Some(bug.needs_key_streams());
-        let limits = Limits { seconds: SECONDS, clients, has_transactions, has_key_streams, ..Limits::default() };
+        let (has_key_streams, has_archive) = (Some(bug.needs_key_streams()), Some(bug.needs_archive()));
+        let limits =
+            Limits { seconds: SECONDS, clients, has_transactions, has_key_streams, has_archive, ..Limits::default() };
         let simulator = simulator(limits, arguments.results.clone())?;
         let row = search(&simulator, bug, arguments)?;
         let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;

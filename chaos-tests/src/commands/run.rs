@@ -78,6 +78,9 @@ pub(crate) struct Arguments {
     /// Add a topic with a key index, conditional writers and readers of keys
     #[arg(long)]
     key_streams: bool,
+    /// Add an archive with faults of its store, a tiered topic, and restores of the cluster
+    #[arg(long, conflicts_with_all = ["secure", "shipped"])]
+    archive: bool,
     /// Run the shipped binaries: kills do not simulate power cuts, and disks and clocks do not fail
     #[arg(long)]
     shipped: bool,
@@ -153,6 +156,7 @@ impl Arguments {
             has_compaction: !self.no_compaction,
             transactions: if has_transactions { clients.clone() } else { Vec::new() },
             has_key_streams: self.key_streams,
+            has_archive: self.archive,
             nodes,
             results: results.clone(),
             simulated: None,

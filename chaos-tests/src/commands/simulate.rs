@@ -83,6 +83,12 @@ pub(crate) struct Arguments {
     /// Give no seed a topic with a key index
     #[arg(long, conflicts_with = "key_streams")]
     no_key_streams: bool,
+    /// Give every seed an archive, a tiered topic and restores of the cluster [default: one in six seeds]
+    #[arg(long)]
+    archive: bool,
+    /// Give no seed an archive
+    #[arg(long, conflicts_with = "archive")]
+    no_archive: bool,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -125,6 +131,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
         has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),
         has_key_streams: (arguments.key_streams || arguments.no_key_streams).then_some(arguments.key_streams),
+        has_archive: (arguments.archive || arguments.no_archive).then_some(arguments.archive),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
     };
     let ran = match arguments.seed {
@@ -167,6 +174,9 @@ impl Totals {
         }
         if verdict["compaction"] == true {
             add("scans with gaps".to_owned(), &verdict["counts"]["compacted"]["scans_with_gaps"]);
+        }
+        for (field, count) in verdict["archive"].as_object().into_iter().flatten() {
+            add(format!("{} of archives", field.replace('_', " ")), count);
         }
         if verdict["key_streams"] == true {
             for field in ["appends", "conflicts", "reads"] {

@@ -22,6 +22,9 @@ const TRANSACTIONS_STREAM: u64 = u64::MAX - 22;
 /// The stream that decides whether a run has a topic with a key index.
 const KEY_STREAMS_STREAM: u64 = u64::MAX - 24;
 
+/// The stream that decides whether a run has an archive.
+const ARCHIVE_STREAM: u64 = u64::MAX - 25;
+
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
     [NemesisKind::Kill, NemesisKind::PowerCut, NemesisKind::Isolate, NemesisKind::VoteLoss];
@@ -46,6 +49,8 @@ pub struct Limits {
     pub has_transactions: Option<bool>,
     /// True if every run has a topic with a key index, and false if none has.
     pub has_key_streams: Option<bool>,
+    /// True if every run has an archive, and false if none has.
+    pub has_archive: Option<bool>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
 }
@@ -70,6 +75,7 @@ impl Limits {
             self.has_compaction.map(|is_on| if is_on { "--compaction" } else { "--no-compaction" }.to_owned()),
             self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
             self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
+            self.has_archive.map(|is_on| if is_on { "--archive" } else { "--no-archive" }.to_owned()),
             faults,
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
@@ -147,6 +153,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         procedures: limits.procedures.clone().unwrap_or_else(|| Procedure::of_seed(seed)),
         command: limits.command(seed),
     };
+    let has_archive = limits.has_archive.unwrap_or(SplitMix64::stream(seed, ARCHIVE_STREAM).chance(1, 6));
     RunOptions {
         seed,
         faults_for: Duration::from_secs(limits.seconds),
@@ -155,7 +162,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         nemeses,
         network: Network::Memory,
         clients: clients.to_vec(),
-        secure: random.chance(1, 8),
+        // A restored cluster has another CA, which the clients of a run do not know.
+        secure: random.chance(1, 8) && !has_archive,
+        has_archive,
         has_compaction: limits.has_compaction.unwrap_or(SplitMix64::stream(seed, COMPACTION_STREAM).chance(2, 3)),
         transactions,
         has_key_streams: limits.has_key_streams.unwrap_or(SplitMix64::stream(seed, KEY_STREAMS_STREAM).chance(1, 4)),
@@ -183,6 +192,7 @@ mod tests {
         assert!((31..60).contains(&all.iter().filter(|options| options.has_compaction).count()));
         assert!((8..=22).contains(&all.iter().filter(|options| !options.transactions.is_empty()).count()));
         assert!((8..=22).contains(&all.iter().filter(|options| options.has_key_streams).count()));
+        assert!((5..=16).contains(&all.iter().filter(|options| options.has_archive).count()));
         let transactional: BTreeSet<_> = all.iter().flat_map(|options| options.transactions.clone()).collect();
         assert_eq!(transactional, ClientKind::ALL.into());
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();

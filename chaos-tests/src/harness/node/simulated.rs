@@ -4,6 +4,7 @@
 //!
 //! | variable | meaning |
 //! |---|---|
+//! | `CHAOS_NODE_STORE_FAULTS` | 1 keeps the archive in memory, with the faults that a run injects |
 //! | `CHAOS_NODE_LATER` | the same as `quorate-chaos node --later` |
 //! | `CHAOS_NODE_JOURNAL_REGION_BYTES` | the size of a region of the journal |
 //! | `CHAOS_NODE_SYNC_MICROS` | the longest time that a sync takes without a fault |
@@ -21,7 +22,7 @@ use std::{
 use quorate_cluster_config::{NodeConfig, Sources};
 use quorate_faulty_vfs::{Disk, Fault, Filter, OperationKind, PowerCut};
 use quorate_log_engine::Vfs;
-use quorate_node::Build;
+use quorate_node::{Build, OpenArchive};
 use quorate_testing::{
     network::Links,
     node::{Phase, TestNode},
@@ -32,7 +33,10 @@ use super::{
     host::{Host, Launch, Signal},
     logs,
 };
-use crate::node_faults::NodeFaults;
+use crate::{
+    chaos::archive::{FaultyStore, STORE_FAULTS},
+    node_faults::NodeFaults,
+};
 
 /// The free space of a full disk. It is below the node's reserve, but leaves room for what the node must still write.
 const FULL_DISK_FREE_BYTES: u64 = 16 << 20;
@@ -69,6 +73,9 @@ impl Host for SimulatedHost {
             self.node.journal_region_bytes = bytes.into();
         }
         self.sync_time_max = Duration::from_micros(number("CHAOS_NODE_SYNC_MICROS")?.unwrap_or(0).into());
+        if number(STORE_FAULTS)?.is_some() {
+            self.node.archive = OpenArchive::new(|_, url| FaultyStore::open(url, true));
+        }
         let faults = *self.faults.lock().unwrap_or_else(PoisonError::into_inner);
         self.set_faults(faults)?;
         let sources = Sources {

@@ -1,0 +1,348 @@
+//! The archive in a run: faults of its store beside those of the cluster, a tiered topic, and restores at the end.
+//!
+//! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped (*lose-cluster*), and
+//! one earlier point.
+
+mod checks;
+mod clients;
+mod store;
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use quorate::{ArchiveRequest, Client, TopicConfig, TopicName, TopicOptionChanges};
+use quorate_archive::{Archive, Archives, Store};
+use quorate_cluster_config::ArchiveConfig;
+use quorate_faulty_vfs::SplitMix64;
+use serde::Serialize;
+use tokio::{task::JoinSet, time::sleep};
+
+pub use store::{FaultyStore, STORE_FAULTS};
+
+use super::{
+    cluster::{ChaosCluster, Network, REPLICAS, Shape, connect, topic_name},
+    defects::Defects,
+    options::{RunOptions, SEGMENT_BYTES},
+};
+use crate::{
+    harness::eventually,
+    proxy::{Link, Rule},
+};
+use checks::Contents;
+use clients::{Clients, MIRROR, PLAIN, TIERED, text, topic};
+use store::{CORRUPT, FAULT, FAULTS};
+
+const STREAM: u64 = u64::MAX - 26;
+const SECOND: Duration = Duration::from_secs(1);
+const WITHIN: Duration = Duration::from_secs(60);
+/// The number under which the slow links of a drill are installed.
+const SLOW_LINKS: u64 = u64::MAX - 1;
+
+/// The activity of the archive in a run.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct ArchiveCounts {
+    /// The faults of the store.
+    pub store_faults: u64,
+    /// The points that could be restored at the end.
+    pub points: u64,
+    /// The records that were read from random offsets of the tiered topic.
+    pub tiered_reads: u64,
+    /// The restored clusters.
+    pub restores: u64,
+    /// Their records.
+    pub records_restored: u64,
+}
+
+fn url(options: &RunOptions, results: &Path) -> io::Result<String> {
+    // Paths appear in messages, which must be the same wherever a simulated run takes place.
+    let path = if options.simulated.is_some() { PathBuf::from("/") } else { std::path::absolute(results)? };
+    Ok(path.join("archive").display().to_string())
+}
+
+fn pairs(settings: &[(&str, &str)]) -> Vec<(String, String)> {
+    settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+/// Returns the settings of the nodes.
+pub(super) fn settings(options: &RunOptions, results: &Path) -> io::Result<Vec<(String, String)>> {
+    if !options.has_archive {
+        return Ok(Vec::new());
+    }
+    let url = url(options, results)?;
+    if options.simulated.is_none() {
+        std::fs::create_dir_all(&url)?;
+    }
+    let small = [("QUORATE_ARCHIVE__CHUNK_BYTES", "64KiB"), ("QUORATE_ARCHIVE__CACHE_BYTES", "1MiB")];
+    Ok(pairs(&[("QUORATE_ARCHIVE__URL", &url), (STORE_FAULTS, "1"), small[0], small[1]]))
+}
+
+/// The archive of a run, with its clients.
+pub(super) struct Backup<'a> {
+    options: &'a RunOptions,
+    defects: &'a Defects,
+    results: PathBuf,
+    url: String,
+    /// Without faults.
+    store: Arc<dyn Store>,
+    clients: Clients,
+    tasks: JoinSet<()>,
+    random: SplitMix64,
+    counts: ArchiveCounts,
+    faults: Arc<AtomicU64>,
+    is_corrupt: Arc<AtomicBool>,
+}
+
+impl<'a> Backup<'a> {
+    /// Enables the archive, and starts its clients and the faults of its store.
+    pub(super) async fn start(
+        options: &'a RunOptions,
+        cluster: &ChaosCluster,
+        results: &Path,
+        defects: &'a Defects,
+    ) -> Result<Option<Self>, String> {
+        if !options.has_archive {
+            return Ok(None);
+        }
+        let (client, mut random) =
+            (connect(&cluster.servers(), 5 * SECOND).await?, SplitMix64::stream(options.seed, STREAM));
+        let keep = if random.chance(1, 2) { 10 * SECOND } else { 3_600 * SECOND };
+        client.archive(ArchiveRequest::Enable { interval: SECOND, keep }).await.map_err(text)?;
+        for name in [PLAIN, TIERED, MIRROR] {
+            let config = TopicConfig {
+                partitions: 1,
+                replication_factor: REPLICAS as u32,
+                segment_bytes: SEGMENT_BYTES,
+                ..TopicConfig::default()
+            };
+            let tiered = TopicOptionChanges::new().tiered(None, Some(1)).set("segment.ms", 1_500);
+            let options = if name == TIERED { tiered } else { TopicOptionChanges::new() };
+            client.create_topic_with_options(&topic(name)?, config, options).await.map_err(text)?;
+        }
+        let (url, clients) = (url(options, results).map_err(text)?, Clients { client, seen: Arc::default() });
+        clients.point(WITHIN).await?;
+        let (store, mut tasks) =
+            (store::intact(&url, options.simulated.is_some()), clients.start(SECOND / 5, options.seed));
+        let (faults, is_corrupt): (Arc<AtomicU64>, Arc<AtomicBool>) = Default::default();
+        let (faulty, count, corrupt, mut plan) =
+            (store.clone(), faults.clone(), is_corrupt.clone(), SplitMix64::new(random.below(u64::MAX)));
+        tasks.spawn(async move {
+            loop {
+                sleep(Duration::from_millis(plan.below(4_000))).await;
+                let fault = FAULTS[plan.below(FAULTS.len() as u64) as usize];
+                corrupt.fetch_or(fault == CORRUPT, Relaxed);
+                count.fetch_add(faulty.put(FAULT.to_owned(), fault.into()).await.is_ok().into(), Relaxed);
+                sleep(Duration::from_millis(500 + plan.below(3_000))).await;
+                drop(faulty.delete(FAULT.to_owned()).await);
+            }
+        });
+        let (results, counts) = (results.to_owned(), ArchiveCounts::default());
+        Ok(Some(Self { options, defects, results, url, store, clients, tasks, random, counts, faults, is_corrupt }))
+    }
+
+    /// Stops the clients, and the faults of the store.
+    pub(super) async fn pause(&mut self) {
+        self.tasks.shutdown().await;
+        if let Err(error) = self.store.delete(FAULT.to_owned()).await {
+            self.defects.add(format!("the fault of the store cannot be ended: {error}"));
+        }
+    }
+
+    /// Restores the cluster, which has no other clients any more, and compares the results with it.
+    pub(super) async fn finish(mut self, cluster: &mut ChaosCluster) -> ArchiveCounts {
+        if let Err(why) = self.drill(cluster).await {
+            self.defects.add(format!("archive: {why}"));
+        }
+        let tiered_reads = self.clients.seen().reads.len() as u64;
+        ArchiveCounts { store_faults: self.faults.load(Relaxed), tiered_reads, ..self.counts }
+    }
+
+    async fn drill(&mut self, cluster: &mut ChaosCluster) -> Result<(), String> {
+        let (client, is_corrupt) = (connect(&cluster.servers(), WITHIN).await?, self.is_corrupt.load(Relaxed));
+        self.clients.client = client.clone();
+        if is_corrupt {
+            client.archive(ArchiveRequest::Repair).await.map_err(text)?;
+        }
+        let (archive, repaired) = (self.archive().await?, self.clients.point(WITHIN).await?);
+        let aimed = match self.random.below(3) {
+            0 => self.point_with_a_slow_node(cluster).await?,
+            1 => self.point_before_a_power_cut(cluster, &archive).await?,
+            _ => None,
+        };
+        // It also aborts the transaction that a stopped client has left open.
+        client.transactional("backup").build().await.map_err(text)?;
+        self.clients.append_and_commit().await?;
+        let (newest, names) = (self.clients.point(WITHIN).await?, self.topics()?);
+        let original = Contents::of(&client, &names).await?;
+        {
+            let seen = self.clients.seen();
+            original.check().and_then(|()| original.check_whole(&seen, (seen.committed.len(), seen.plain_end)))?;
+            if let Some((offset, _)) =
+                seen.reads.iter().find(|(offset, record)| original.committed[0].get(&(0, *offset)) != Some(record))
+            {
+                return Err(format!("the tiered topic has returned different records for offset {offset}"));
+            }
+        }
+        let is_twin = self.random.chance(1, 2);
+        if is_twin {
+            self.restore(&archive, (&newest, true), &original, Restore::Twin).await?;
+        }
+        for node in cluster.nodes.iter_mut().filter(|node| node.is_running()) {
+            node.try_stop().await?;
+        }
+        if !is_twin {
+            self.restore(&archive, (&newest, true), &original, Restore::Interrupted).await?;
+        }
+        let problems =
+            if is_corrupt { Vec::new() } else { archive.verify(Some(&newest), |_| ()).await.map_err(text)?.problems };
+        if let Some(problem) = problems.first() {
+            return Err(format!("the verification has failed: {problem}"));
+        }
+        let mut points = Vec::new();
+        for name in archive.history().await.map_err(text)?.kept() {
+            points.push((archive.hash_of(*name).await.map_err(text)?.to_string(), name.is_whole));
+        }
+        self.counts.points = points.len() as u64;
+        points.drain(..points.iter().position(|(hash, _)| is_corrupt && *hash == repaired).unwrap_or(0));
+        let at = points.iter().position(|(hash, _)| Some(hash) == aimed.as_ref());
+        let (hash, is_whole) = &points[at.unwrap_or(self.random.below(points.len() as u64) as usize)];
+        self.restore(&archive, (hash, *is_whole), &original, Restore::Earlier).await
+    }
+
+    fn topics(&self) -> Result<Vec<TopicName>, String> {
+        self.options.topics().into_iter().map(topic_name).chain([PLAIN, TIERED, MIRROR].map(topic)).collect()
+    }
+
+    async fn archive(&self) -> Result<Archive, String> {
+        let config = ArchiveConfig { restore_from: Some(self.url.clone()), ..ArchiveConfig::default() };
+        Archives::new(&config, |_| self.store.clone()).sources().await.map_err(text)?.pop().ok_or_else(String::new)
+    }
+
+    /// Returns the numbers of the nodes with the replicas of a topic, the leader first.
+    async fn nodes_of(&self, cluster: &ChaosCluster, name: &str) -> Result<Vec<u64>, String> {
+        let info = self.clients.client.topic(&topic(name)?).await.map_err(text)?;
+        let (partition, running) = (info.partitions.first().ok_or("no partition")?, cluster.running());
+        let mut nodes: Vec<_> = partition.replicas.iter().map(|replica| replica.node).collect();
+        nodes.sort_by_key(|node| Some(*node) != partition.leader);
+        Ok(nodes.iter().map(|node| node.0).filter(|number| running.contains(number)).collect())
+    }
+
+    /// Delays the requests of a round to one node, so that whole transactions and commits fall between its steps.
+    async fn point_with_a_slow_node(&mut self, cluster: &mut ChaosCluster) -> Result<Option<String>, String> {
+        let from = self.clients.client.cluster_info().await.map_err(text)?.metadata_leader.map_or(0, |node| node.0);
+        let leaders = [self.nodes_of(cluster, TIERED).await?, self.nodes_of(cluster, MIRROR).await?];
+        let slow = leaders.iter().filter_map(|nodes| nodes.first().copied()).find(|to| *to != from);
+        if let Some(to) = slow.filter(|_| self.options.network != Network::Namespaces) {
+            cluster.break_links(SLOW_LINKS, vec![(Link { from, to }, Rule::Delay(SECOND / 12))])?;
+        }
+        self.tasks = self.clients.start(SECOND / 50, self.options.seed);
+        sleep(Duration::from_millis(500 + self.random.below(500))).await;
+        let point = self.clients.point(5 * SECOND).await.ok();
+        self.tasks.shutdown().await;
+        cluster.heal(SLOW_LINKS).map(|()| point)
+    }
+
+    /// Writes a point while a leader has an entry that only one follower has synced, and that is never committed.
+    async fn point_before_a_power_cut(
+        &mut self,
+        cluster: &mut ChaosCluster,
+        archive: &Archive,
+    ) -> Result<Option<String>, String> {
+        self.clients.append_and_commit().await?;
+        let [leader, follower, last] = self.nodes_of(cluster, PLAIN).await?[..] else { return Ok(None) };
+        let [leader, follower, last] = [leader, follower, last].map(|number| number as usize - 1);
+        for at in [leader, follower] {
+            cluster.nodes[at].hold_sync(true);
+        }
+        drop(tokio::time::timeout(5 * SECOND, self.clients.append_and_commit()).await);
+        for at in [leader, follower, last] {
+            cluster.nodes[at].kill_9();
+            cluster.nodes[at].hold_sync(false);
+        }
+        let newest = archive.history().await.map_err(text)?.kept().last().copied().ok_or("it has no point")?;
+        for at in [leader, follower] {
+            cluster.nodes[at].start();
+        }
+        drop(tokio::time::timeout(3 * SECOND, self.clients.append_and_commit()).await);
+        cluster.nodes[last].start();
+        Ok(Some(archive.hash_of(newest).await.map_err(text)?.to_string()))
+    }
+
+    async fn restore(
+        &mut self,
+        archive: &Archive,
+        (hash, is_whole): (&str, bool),
+        original: &Contents,
+        kind: Restore,
+    ) -> Result<(), String> {
+        let directory = self.results.join(format!("restored-{kind:?}").to_lowercase());
+        let mut settings = settings(self.options, &self.results).map_err(text)?;
+        settings.extend(pairs(&[
+            ("QUORATE_ARCHIVE__RESTORE_FROM", &archive.url()),
+            ("QUORATE_ARCHIVE__RESTORE_POINT", hash),
+        ]));
+        let network = if self.options.simulated.is_some() { Network::Memory } else { Network::PeerProxies };
+        let shape = Shape { kind: self.options.nodes, network, segment_bytes: SEGMENT_BYTES, settings };
+        let checked = async {
+            let mut cluster =
+                ChaosCluster::start(if kind == Restore::Interrupted { 3 } else { 1 }, shape, &directory).await?;
+            for node in cluster.nodes.iter_mut().filter(|_| kind == Restore::Interrupted) {
+                sleep(Duration::from_millis(self.random.below(300))).await;
+                node.kill_9();
+                node.start();
+            }
+            let client = connect(&cluster.servers(), WITHIN).await?;
+            wait_for_restores(&client, false).await?;
+            let restored = Contents::of(&client, &self.topics()?).await?;
+            self.counts.restores += 1;
+            self.counts.records_restored += restored.topics.values().map(|records| records.len() as u64).sum::<u64>();
+            restored.check_against(original, kind != Restore::Earlier)?;
+            restored.check()?;
+            if is_whole {
+                let seen = self.clients.seen();
+                restored.check_whole(&seen, seen.points.get(hash).copied().unwrap_or_default())?;
+            }
+            let clients = Clients { client: client.clone(), seen: Arc::default() };
+            clients.append_and_commit().await?;
+            if kind == Restore::Twin {
+                client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 10 * SECOND }).await.map_err(text)?;
+                clients.point(WITHIN).await?;
+                wait_for_restores(&client, true).await?;
+            }
+            let panic = cluster
+                .nodes
+                .iter()
+                .find_map(|node| node.log().lines().find(|line| line.contains("panicked at")).map(str::to_owned));
+            panic.map_or(Ok(()), Err)
+        };
+        checked.await.map_err(|why: String| format!("{why} (in {}, from point {hash})", directory.display()))?;
+        drop(std::fs::remove_dir_all(directory));
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Restore {
+    /// The newest point, beside the running cluster and with an archive in the same location.
+    Twin,
+    /// The newest point, onto three nodes that lose power meanwhile.
+    Interrupted,
+    Earlier,
+}
+
+async fn wait_for_restores(client: &Client, with_copies: bool) -> Result<(), String> {
+    let is_complete = async || {
+        let status = client.archive(ArchiveRequest::Status).await.map_err(text)?;
+        match status.restores.is_empty() && !(with_copies && status.inheriting_partitions > 0) {
+            true => Ok(()),
+            false => Err(format!("{status:?}, {:?}", client.conditions().await)),
+        }
+    };
+    eventually("the restore is complete", WITHIN, is_complete).await.map(drop)
+}
