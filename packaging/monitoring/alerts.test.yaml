@@ -28,6 +28,8 @@ tests:
       - { series: 'quorate_compaction_failed_partitions{job="quorate", instance="n1"}', values: "0x60 1x120" }
       - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x60 3x120" }
       - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "0x60 0+60x120" }
+      - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n1"}', values: "5x60 0+60x120" }
+      - { series: 'quorate_condition{job="quorate", instance="n1", kind="archive_refused", unhealthy="false"}', values: "_x60 1x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 59m
@@ -48,6 +50,8 @@ tests:
           - { labels: '{alertname="QuorateCompactionFails"}', value: 1 }
           - { labels: '{alertname="QuorateCompactionOverdue"}', value: 1 }
           - { labels: '{alertname="QuorateTransactionHoldsReaders"}', value: 1 }
+          - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
+          - { labels: '{alertname="QuorateArchiveFails"}', value: 1 }
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="QuorateMembersLost"}', value: 1 }
 
@@ -103,6 +107,8 @@ tests:
       - { series: 'quorate_compaction_overdue_partitions{job="quorate", instance="n1"}', values: "0x90 1x5 0x85" }
       # Short transactions, and one that stays open for five minutes.
       - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "1x60 0+60x5 1x115" }
+      # The store is down for five minutes.
+      - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n1"}', values: "5x60 0+60x5 5x115" }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h

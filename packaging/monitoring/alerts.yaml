@@ -112,6 +112,23 @@ groups:
           summary: "A transaction has been open for {{ $value | humanizeDuration }} in a partition that {{ $labels.instance }} leads, and holds back its readers"
           action: "`quorate transaction list` shows its transactional id. Restart its producer, or wait for its timeout. `quorate transaction abort ID` discards its records; a Flink job that has checkpointed it would lose them."
 
+      # Raise the limit if the interval of the archive is longer than a few minutes.
+      - alert: QuorateArchiveBehind
+        expr: max by (job) (quorate_archive_lag_seconds) > 600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup is {{ $value | humanizeDuration }} behind, and tiered topics grow on disk"
+          action: "`quorate archive status` shows the reason. Check that the store is reachable and has space, and that the credentials are valid."
+
+      - alert: QuorateArchiveFails
+        expr: max by (job, kind) (quorate_condition{kind=~"archive_damaged|archive_refused|tiering_stalled|restore_failed"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive has the condition {{ $labels.kind }}"
+          action: "`quorate cluster health` names the object or the reason. After damage, put the object back or run `quorate archive repair`."
+
       - alert: QuorateGroupFallsBehind
         expr: >-
           min_over_time((

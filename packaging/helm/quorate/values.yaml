@@ -37,6 +37,17 @@ resources:
   limits:
     memory: 2Gi
 
+# The bucket for backups and tiered topics; see docs/backup.md. `quorate archive enable` then starts the backup. For a
+# directory, give its path and mount a ReadWriteMany volume with extraVolumes. Further archive.* keys go into settings.
+archive:
+  url: "" # for example s3://logs/prod
+  # The name of a Secret whose key `credentials` holds a credentials file of the AWS CLI. Otherwise set
+  # archive.credentials in settings, for example to web-identity, together with serviceAccountName.
+  existingSecret: ""
+  # The archive from which a new installation is restored.
+  restoreFrom: ""
+serviceAccountName: ""
+
 # Node settings, as in docs/configuration.md: `log.writer_threads: 4`.
 settings: {}
 # Additional volumes of the pods, such as a Secret with the files for tls.cert, tls.key and tls.client_ca.

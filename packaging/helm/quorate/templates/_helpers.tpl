@@ -52,6 +52,10 @@ helm.sh/chart: {{ include "quorate.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 {{- $_ := set $all "invitation_file" "/etc/quorate/invitation/secret" -}}
 {{- end -}}
 {{- end -}}
+{{- $archive := .Values.archive | default dict -}}
+{{- with $archive.url }}{{ $_ := set $all "archive.url" . }}{{ end -}}
+{{- with $archive.restoreFrom }}{{ $_ := set $all "archive.restore_from" . }}{{ end -}}
+{{- if $archive.existingSecret }}{{ $_ := set $all "archive.credentials" "file:/etc/quorate/archive/credentials" }}{{ end -}}
 {{- with .Values.outside -}}
 {{- if .domain -}}
 {{- $_ := set $all "listeners" (printf "outside=%s:%d advertise=$(POD_NAME).%s:%d" $any (int .port) .domain (int .port)) -}}

@@ -1,4 +1,5 @@
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $archiveSecret := (.Values.archive).existingSecret }}
 {{- $pods := 0 }}
 {{- if $present }}
 {{- $pods = int $present.spec.replicas }}
@@ -55,6 +56,9 @@ spec:
       # A Service of that name would set variables that look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       # A node transfers its leaderships and stops within 25 seconds.
       terminationGracePeriodSeconds: 60
       securityContext:
@@ -158,11 +162,22 @@ spec:
               mountPath: /etc/quorate/invitation
               readOnly: true
             {{- end }}
+            {{- if $archiveSecret }}
+            - name: archive
+              mountPath: /etc/quorate/archive
+              readOnly: true
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- if or (eq .Values.access "closed") .Values.extraVolumes }}
+      {{- if or (eq .Values.access "closed") .Values.extraVolumes $archiveSecret }}
       volumes:
+        {{- with $archiveSecret }}
+        - name: archive
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0400
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
