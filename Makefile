@@ -12,9 +12,9 @@ export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
-.PHONY: demo test test-late kafka-clients http console install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
-	packaging installed from-git bench bench-kafka bench-compaction bench-transactions bench-keys bench-http bench-engine build build-times programs \
-	optimized simulator rocksdb rocksdb-release rocksdb-bindings help
+.PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
+	packaging installed from-git bench bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine build \
+	build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
 	@echo "make demo    replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -23,6 +23,7 @@ help:
 	@echo "make kafka-clients   run unmodified Kafka clients, and the test suites of some, against a cluster; CLIENTS selects clients"
 	@echo "make http    test the HTTP API with curl, an EventSource and schemathesis, including while nodes are killed"
 	@echo "make console test all console pages in a browser; PICTURES sets a directory for screenshots"
+	@echo "make s3      test backups, restores and tiered topics against SeaweedFS, which micromamba installs; WEED names another copy"
 	@echo "make install install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
 	@echo "make optimized   build the same binaries in target/release"
 	@echo "make build   build everything that make test runs"
@@ -45,6 +46,7 @@ help:
 	@echo "make bench-compaction   benchmark log compaction in Quorate and Apache Kafka: see docs/benchmarks.md"
 	@echo "make bench-transactions benchmark transactions in Quorate and Apache Kafka: see docs/benchmarks.md"
 	@echo "make bench-keys     benchmark conditional appends in Quorate, NATS JetStream and PostgreSQL: see docs/benchmarks.md"
+	@echo "make bench-archive  measure backups, restores and tiered topics: see docs/benchmarks.md"
 	@echo "make bench-http     measure the load that subscribers, NDJSON and consoles put on a node: see docs/benchmarks.md"
 	@echo "make bench-engine   benchmark the log engine alone, compared with a plain write+fdatasync loop"
 
@@ -105,6 +107,15 @@ console: programs
 	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
 	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
 
+WEED ?= $(TARGET)/seaweedfs/bin/weed
+$(TARGET)/seaweedfs/bin/weed:
+	@command -v micromamba >/dev/null || { echo "micromamba is not installed; install it, or set WEED to SeaweedFS's program" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix "$(abspath $(TARGET))/seaweedfs" --channel conda-forge seaweedfs=4.18
+
+s3: programs $(WEED)
+	@command -v kcat >/dev/null || { apt-get update -qq && apt-get install -y -qq kcat; }
+	@archive/s3/tests/server.py "$(BIN)" "$(WEED)"
+
 install: rocksdb-release
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path cli
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path node
@@ -140,7 +151,7 @@ chaos-tests:
 # Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
 SEED ?= 1
 chaos: chaos-tests
-	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --seed $(SEED)
+	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --archive --seed $(SEED)
 
 # The binary with deliberately planted bugs is kept separate from the others.
 planted: rocksdb
@@ -195,6 +206,9 @@ bench-transactions: optimized
 
 bench-keys: optimized
 	@scripts/bench-keys.py "$(OPTIMIZED)"
+
+bench-archive: optimized $(WEED)
+	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
 
 bench-http: optimized
 	@scripts/bench-http.py "$(OPTIMIZED)"
