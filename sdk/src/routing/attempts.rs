@@ -23,6 +23,8 @@ pub(crate) struct Attempts {
     timeout: Duration,
     backoff: Backoff,
     outcome_unknown: bool,
+    /// The reason why a node rejected the previous attempt. The deadline may cut the last one short.
+    rejection: Option<String>,
 }
 
 impl Attempts {
@@ -36,6 +38,7 @@ impl Attempts {
             timeout,
             backoff: Backoff::default(),
             outcome_unknown: false,
+            rejection: None,
         }
     }
 
@@ -88,11 +91,16 @@ impl Attempts {
             let pause = self.backoff.next();
             if Instant::now() + pause < self.deadline() {
                 tracing::debug!(action = self.action, ?failure, ?pause, "retrying");
+                self.rejection = failure.code().map(|_| failure.reason().to_owned());
                 tokio::time::sleep(pause).await;
                 return Ok(());
             }
             let (action, waited) = (self.action.clone(), self.timeout);
-            let (place, reason, code) = (self.place.clone(), failure.reason().to_owned(), failure.code());
+            let (place, code) = (self.place.clone(), failure.code());
+            let reason = match self.rejection.take().filter(|_| code.is_none()) {
+                Some(rejection) => format!("{}; the attempt before it failed: {rejection}", failure.reason()),
+                None => failure.reason().to_owned(),
+            };
             if matches!(failure, CallFailure::Unreachable(_)) && !self.outcome_unknown {
                 return Err(Error::Unreachable { action, place, waited, servers: servers(), reason });
             }
@@ -127,6 +135,17 @@ mod tests {
         let no = ApiError::new(ErrorCode::TopicExists, "it exists");
         let error = fail(1000, &[CallFailure::Unknown("silence".into()), CallFailure::Refused(no)]).await;
         assert!(matches!(&error, Err(error) if !error.has_no_side_effects()), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn an_attempt_that_the_deadline_cuts_short_does_not_hide_the_reason() {
+        let mut attempts = Attempts::new(Call::new("do it", Duration::from_secs(60)));
+        let rejected = CallFailure::Refused(ApiError::new(ErrorCode::Overloaded, "it is busy"));
+        assert_eq!(attempts.pause(&rejected, String::new).await, Ok(()));
+        attempts.timeout = Duration::ZERO;
+        let error = attempts.pause(&CallFailure::Unknown("silence".into()), String::new).await;
+        let expected = "silence; the attempt before it failed: it is busy";
+        assert!(matches!(&error, Err(Error::TimedOut { reason, .. }) if reason == expected), "{error:?}");
     }
 
     #[test]
