@@ -7,6 +7,7 @@ In the environment:
     ROWS           some of appends, quiet, replay and restore [all of them]
     RUNS=3         rounds of the latencies and rates; a figure is the median of that many runs
     RESTORE_GIB=10 the size of the large restore; five times as much disk space is needed
+    ARCHIVE_DIR    a directory for the archive of the row `appends`, with 3 GB free [on the disk of the nodes]
     BENCH_DIR      a directory on the disk to measure [the system's temporary directory]
 """
 
@@ -52,7 +53,8 @@ Figures = Iterator[tuple[str, float]]
 
 
 def appends(programs: Path, work: Path, stack: ExitStack) -> Figures:
-    cluster = Cluster(programs, work / "cluster", stack, url=work / "archive")
+    archive = stack.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir=os.environ.get("ARCHIVE_DIR", work)))
+    cluster = Cluster(programs, work / "cluster", stack, url=archive)
     rate = 0
     for _ in range(RUNS):
         plain = cluster.call("bench produce --seconds 4")
@@ -61,6 +63,7 @@ def appends(programs: Path, work: Path, stack: ExitStack) -> Figures:
         yield from (("MB/s without", plain["mb_per_s"]), ("p99 without, ms", cluster.call(latency)["ack_ms"]["p99"]))
         location = Path(cluster.call("archive enable")["location"])
         cluster.call(f"topic create busy --partitions 4 {UNLIMITED}")
+        cluster.call("archive now")
         before, ages = cluster.metric(UPLOADED), []
         command = [cluster.nodes.quorate, *f"{latency} --topic busy --output json".split()]
         with subprocess.Popen(command, env=cluster.nodes.environment, stdout=subprocess.PIPE) as bench:

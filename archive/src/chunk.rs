@@ -176,6 +176,8 @@ impl Chunk {
             let (end, times) = (start.after(of_block), Times::max(of_block.iter().map(Times::of)));
             blocks.push(Block { start, end, times, part: Part::of(&body, position) });
             (start, rest) = (end, later);
+            // A whole chunk takes several time slices, for which appends would wait if all CPUs are busy.
+            std::thread::yield_now();
         }
         let header = Header { serial, previous: self.previous, start: self.start, checkpoint, blocks };
         let (sealed, hash) = seal(&header)?;

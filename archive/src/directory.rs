@@ -20,7 +20,7 @@ const THREADS_MAX: usize = 32;
 /// The suffix of an object that is being written.
 pub(crate) const UNFINISHED: &str = ".tmp";
 /// The bytes per sync of an object. A large sync would delay those of the logs, if they share the disk.
-const SYNC_BYTES: usize = 2 << 20;
+const SYNC_BYTES: usize = 1 << 20;
 
 /// A directory. Only a marker creates the directory of a cluster, so a missing mount is never replaced by local files.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl Store for Directory {
             let unfinished = path.with_added_extension(&UNFINISHED[1..]);
             let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
             let written =
-                data.chunks(SYNC_BYTES).try_for_each(|part| file.write_all(part).and_then(|()| file.sync_data()));
+                data.chunks(SYNC_BYTES).try_for_each(|part| file.write_all(part).and_then(|()| sync_and_evict(&file)));
             written.and_then(|()| fs::rename(&unfinished, path)).inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
             sync_parent(path)
         })
@@ -105,6 +105,14 @@ impl Store for Directory {
             removed => removed,
         })
     }
+}
+
+/// Objects are rarely read, and writing to recently freed memory is cheaper than filling the page cache.
+fn sync_and_evict(file: &File) -> io::Result<()> {
+    file.sync_data()?;
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+    Ok(())
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The number of blocks that are downloaded ahead of a reader.
-const BLOCKS_AHEAD: usize = 24;
+const BLOCKS_AHEAD: usize = 40;
 /// The time that a reader has to use a block.
 const BLOCK_NEEDED_FOR: Duration = Duration::from_secs(2);
 /// The least that an entry of a cache counts, which bounds their number.

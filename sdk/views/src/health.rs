@@ -71,7 +71,16 @@ impl Health {
         let problems = info.problems();
         let summary = summary(info, &problems, &conditions);
         let harmful = conditions.iter().filter(|condition| condition.unhealthy).map(ConditionView::trouble);
-        let troubles = problems.iter().map(|problem| Trouble::new(info, problem)).chain(harmful).collect();
+        let is_restoring =
+            down(info).is_none() && conditions.iter().any(|condition| condition.kind == "restore_failed");
+        let trouble = |problem: &Problem| match Trouble::new(info, problem) {
+            // Partitions that wait for their restore have no leader either, and a recovery cannot help them.
+            trouble if is_restoring && matches!(problem, Problem::Leaderless { .. }) => {
+                Trouble { last_resort: None, ..trouble }
+            }
+            trouble => trouble,
+        };
+        let troubles = problems.iter().map(trouble).chain(harmful).collect();
         Self::of(summary, troubles, conditions)
     }
 

@@ -92,6 +92,8 @@ pub(super) struct Backup<'a> {
     /// Without faults.
     store: Arc<dyn Store>,
     clients: Clients,
+    /// The hash of the first point that is known to have all topics.
+    first_point: String,
     tasks: JoinSet<()>,
     random: SplitMix64,
     counts: ArchiveCounts,
@@ -126,7 +128,7 @@ impl<'a> Backup<'a> {
             client.create_topic_with_options(&topic(name)?, config, options).await.map_err(text)?;
         }
         let (url, clients) = (url(options, results).map_err(text)?, Clients { client, seen: Arc::default() });
-        clients.point(WITHIN).await?;
+        let first_point = clients.point(WITHIN).await?;
         let (store, mut tasks) =
             (store::intact(&url, options.simulated.is_some()), clients.start(SECOND / 5, options.seed));
         let (faults, is_corrupt): (Arc<AtomicU64>, Arc<AtomicBool>) = Default::default();
@@ -143,7 +145,20 @@ impl<'a> Backup<'a> {
             }
         });
         let (results, counts) = (results.to_owned(), ArchiveCounts::default());
-        Ok(Some(Self { options, defects, results, url, store, clients, tasks, random, counts, faults, is_corrupt }))
+        Ok(Some(Self {
+            options,
+            defects,
+            results,
+            url,
+            store,
+            clients,
+            first_point,
+            tasks,
+            random,
+            counts,
+            faults,
+            is_corrupt,
+        }))
     }
 
     /// Stops the clients, and the faults of the store.
@@ -209,7 +224,8 @@ impl<'a> Backup<'a> {
             points.push((archive.hash_of(*name).await.map_err(text)?.to_string(), name.is_whole));
         }
         self.counts.points = points.len() as u64;
-        points.drain(..points.iter().position(|(hash, _)| is_corrupt && *hash == repaired).unwrap_or(0));
+        let oldest = if is_corrupt { &repaired } else { &self.first_point };
+        points.drain(..points.iter().position(|(hash, _)| hash == oldest).unwrap_or(0));
         let at = points.iter().position(|(hash, _)| Some(hash) == aimed.as_ref());
         let (hash, is_whole) = &points[at.unwrap_or(self.random.below(points.len() as u64) as usize)];
         self.restore(&archive, (hash, *is_whole), &original, Restore::Earlier).await

@@ -181,7 +181,7 @@ async fn a_topic_that_opts_out_is_restored_empty_and_its_chunks_expire() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_follows_an_unsafe_recovery_and_keeps_what_it_has_lost() {
-    let mut source = Source::of_size(5, &["orders"], 3_600 * SECOND).await;
+    let mut source = Source::with(5, &["orders"], 3_600 * SECOND, &[]).await;
     let (client, topic) = (source.client.clone(), source.client.topic(&name("orders")).await.unwrap());
     let nodes: Vec<_> = topic.partitions[0].replicas.iter().map(|replica| replica.node.0 as usize - 1).collect();
     append(&client, "orders", 0..40).await;

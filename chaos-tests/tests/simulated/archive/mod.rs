@@ -85,17 +85,17 @@ async fn wait_for_condition(client: &Client, kind: &str) -> String {
 
 impl Source {
     async fn start(topics: &[&str], keep: Duration) -> Self {
-        Self::of_size(3, topics, keep).await
+        Self::with(3, topics, keep, &[]).await
     }
 
-    async fn of_size(size: u16, topics: &[&str], keep: Duration) -> Self {
+    async fn with(size: u16, topics: &[&str], keep: Duration, more: &[(&str, &str)]) -> Self {
         let archive = TempDir::new().unwrap();
         let settings = [
             ("QUORATE_ARCHIVE__URL", archive.path().to_str().unwrap()),
             ("QUORATE_ARCHIVE__CHUNK_BYTES", "16KiB"),
             ("QUORATE_RETENTION__CHECK_INTERVAL", "1s"),
         ];
-        let cluster = Cluster::start_with(NodeKind::Simulated, size, &settings).await;
+        let cluster = Cluster::start_with(NodeKind::Simulated, size, &[&settings, more].concat()).await;
         let client = cluster.client().await;
         for topic in topics {
             let config = TopicConfig { partitions: 1, replication_factor: 3, ..TopicConfig::default() };

@@ -51,7 +51,7 @@ async fn first_from(client: &Client, position: Position) -> Result<u64, String> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_do_not_notice_that_records_have_left_the_disks() {
-    let mut source = Source::of_size(4, &[], 3_600 * SECOND).await;
+    let mut source = Source::with(4, &[], 3_600 * SECOND, &[]).await;
     let client = source.tiered().await;
     let mut expected = fill(&client, 0..15).await;
     // Enough aborted transactions for a page of their index, which leaves the disks too.
@@ -136,13 +136,33 @@ async fn nothing_leaves_the_disks_before_it_was_read_back_and_damage_is_never_a_
     let oldest = source.objects("chunks").remove(0);
     let damaged = flip(&oldest);
     let error = first_from(&client, Position::First).await.unwrap_err();
-    // The SDK reports its last attempt, which its own timeout may have cut short.
-    assert!(error.contains(&format!("{damaged} is damaged")) || error.contains("did not respond within"), "{error}");
+    assert!(error.contains(&format!("{damaged} is damaged")), "{error}");
     assert_eq!(first_from(&client, Position::Offset(20)).await, Ok(20));
     assert!(wait_for_condition(&client, "archive_damaged").await.contains(&damaged));
     flip(&oldest);
     until("the repaired chunk is read", WITHIN, async || first_from(&client, Position::First).await).await;
     assert!(read(&client, TOPIC).await == expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_point_is_not_whole_if_a_trim_has_overtaken_its_upload() {
+    let source = Source::with(3, &[], 3_600 * SECOND, &[("QUORATE_ARCHIVE__BYTES_PER_SECOND", "200KiB")]).await;
+    source.point(ArchiveRequest::Now).await;
+    let client = &source.client;
+    client.archive(ArchiveRequest::Disable).await.unwrap();
+    let config = TopicConfig { partitions: 1, replication_factor: 3, segment_bytes: SEGMENT, ..TopicConfig::default() };
+    client.create_topic(&name(TOPIC), config).await.unwrap();
+    fill(client, 0..45).await;
+    client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 3_600 * SECOND }).await.unwrap();
+    let has_begun = async || source.objects("chunks").pop().ok_or(String::new());
+    until("the upload has begun", WITHIN, has_begun).await;
+    let trimmed_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    client.trim(&name(TOPIC), 0, 42).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    let before = RestoreTopicRequest { time_ms: Some(trimmed_ms), ..request(TOPIC, "before") };
+    let restored = client.restore_topic(before).await;
+    assert!(restored.is_err(), "no whole point has the records from before the trim: {restored:?}");
+    assert_eq!(source.restore_topic(TOPIC, "after", None).await.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use quorate_archive::{Archive, Owner, Position, Snapshot, Track};
 use quorate_cluster_config::{Name, PartitionId, TopicName};
 use quorate_coordinator::CoordinatorState;
 use quorate_metadata::{MetadataCommand, RestoreRow, RestoreSource};
-use quorate_node_cluster::{LeaderTicks, Member};
+use quorate_node_cluster::{LeaderTicks, Member, every};
 use quorate_protocol::coordinator_of;
 use quorate_raft::{LogRestore, ReplicaRecord};
 use quorate_record::ProducerStamp;
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{coordinators::rows::batches, locate::find_led, system_topic::MAJORITY_TIMEOUT};
 
-const INTERVAL: Duration = Duration::from_millis(250);
+const INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The number of logs that are built concurrently. Each holds one chunk in memory.
 const BUILT_AT_ONCE: usize = 4;
@@ -40,7 +40,9 @@ struct Job {
 
 /// Builds and starts the replicas that the reconciler leaves to this task.
 pub(super) async fn restore_replicas(member: Arc<Member>) {
+    let mut ticks = every(INTERVAL);
     loop {
+        ticks.tick().await;
         let (state, mut by_source) = (member.metadata.state(), BTreeMap::<_, Vec<Job>>::new());
         for (partition, record) in member.replicas.restoring() {
             match state.restore_of(record.replica, partition) {
@@ -53,12 +55,14 @@ pub(super) async fn restore_replicas(member: Arc<Member>) {
         for (source, jobs) in by_source {
             failure = restore_from(&member, source, jobs).await.err().or(failure);
         }
-        let pause = if failure.is_some() { RETRY_PAUSE } else { INTERVAL };
+        let has_failed = failure.is_some();
         member.set_notice(
             "restore_failed",
             failure.map(|why| format!("it cannot restore a replica, and keeps trying: {why}")),
         );
-        sleep(pause).await;
+        if has_failed {
+            sleep(RETRY_PAUSE).await;
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use quorate_archive::{Archive, ArchiveError, Contents, PointName, Snapshot};
 use quorate_cluster_config::{Name, NodeId};
 use quorate_metadata::{ArchiveSchedule, Catalog};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::{Member, every};
 use quorate_protocol::{ArchivePoint, ArchiveVerification, coordinator_of, encode};
 use quorate_raft::{Role, WallClock, is_due};
 use tokio::{
@@ -110,8 +110,12 @@ impl ArchiveService {
     }
 
     pub(super) async fn run_rounds(self: Arc<Self>, member: Arc<Member>) {
+        let mut ticks = every(TICK);
         loop {
-            drop(timeout(TICK, self.round_requested.notified()).await);
+            tokio::select! {
+                _ = ticks.tick() => {}
+                () = self.round_requested.notified() => {}
+            }
             if let Some(term) = member.metadata.state().archive().schedule.and_then(|_| led_term(&member)) {
                 self.lead(&member, term).await;
                 member.set_notice("archive_behind", None);
@@ -127,7 +131,8 @@ impl ArchiveService {
         {
             if is_requested || last_began.elapsed() >= schedule.interval {
                 last_began = Instant::now();
-                let result = self.round(member, term, schedule, &mut head).await;
+                let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
+                let result = self.round(member, term, (schedule, spread), &mut head).await;
                 let mut progress = self.progress.lock();
                 progress.error = result.as_ref().err().cloned();
                 if let Ok(point) = result {
@@ -164,7 +169,7 @@ impl ArchiveService {
         self: &Arc<Self>,
         member: &Arc<Member>,
         term: u64,
-        schedule: ArchiveSchedule,
+        (schedule, spread): (ArchiveSchedule, Duration),
         head: &mut Option<Head>,
     ) -> Result<ArchivePoint, String> {
         let round = {
@@ -206,7 +211,7 @@ impl ArchiveService {
         let (contents, flaw) = self
             .collect(
                 member,
-                Round { number: round, time_ms, repairs },
+                Round { number: round, time_ms, repairs, spread },
                 cut,
                 previous.map(|previous| &previous.contents),
             )

@@ -18,7 +18,7 @@ use quorate_node_cluster::Member;
 use quorate_raft::{Cut, PartitionReplica};
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::{ArchiveService, calls::Response, own_archive, text};
 use crate::{locate::find, system_topic::MAJORITY_TIMEOUT};
@@ -27,6 +27,8 @@ use crate::{locate::find, system_topic::MAJORITY_TIMEOUT};
 pub(super) const UPLOAD_TIME_MAX: Duration = Duration::from_secs(30);
 /// The number of partitions that upload concurrently. Each holds a chunk in memory twice.
 const UPLOADED_AT_ONCE: usize = 4;
+/// Uploads are not spread to a lower rate, because they would only delay the point.
+const SPREAD_BYTES_PER_SECOND_MIN: f64 = 8e6;
 /// Pieces are replaced by a chunk when they are this many or this old, so that their packs can be deleted.
 const PIECES_MAX: u32 = 8_192;
 const PIECE_AGE_MAX_MS: i64 = 86_400_000;
@@ -38,6 +40,8 @@ pub(super) struct Round {
     pub(super) time_ms: i64,
     /// The number of repairs of the archive so far.
     pub(super) repairs: u64,
+    /// The time over which the uploads may be spread.
+    pub(super) spread: Duration,
 }
 
 /// The work for one partition in a round.
@@ -51,6 +55,11 @@ pub(super) struct Job {
 }
 
 impl Job {
+    fn estimate_bytes(&self, member: &Member) -> u64 {
+        let indexes = self.track.as_ref().map_or(0, |track| track.end.index)..self.cut.end.index;
+        find(member, self.partition).map_or(0, |replica| replica.estimate_bytes(indexes))
+    }
+
     /// Returns true if the track is all that the next point needs.
     pub(super) fn is_done(&self, time_ms: i64) -> bool {
         let is_current =
@@ -78,6 +87,27 @@ pub(super) async fn change_chain(replica: &PartitionReplica, change: Change) -> 
     }
 }
 
+/// Spreads the steps of an upload evenly. A burst would take the disk and the CPUs from appends.
+struct Spread {
+    began: Instant,
+    time_max: Duration,
+    bytes_per_second: f64,
+    taken_bytes: AtomicU64,
+}
+
+impl Spread {
+    fn new(bytes: u64, time_max: Duration) -> Self {
+        let bytes_per_second = (bytes as f64 / time_max.as_secs_f64()).max(SPREAD_BYTES_PER_SECOND_MIN);
+        Self { began: Instant::now(), time_max, bytes_per_second, taken_bytes: AtomicU64::new(0) }
+    }
+
+    /// Returns the time at which the next step may begin.
+    fn take(&self, bytes: u64) -> Instant {
+        let seconds = self.taken_bytes.fetch_add(bytes, Relaxed) as f64 / self.bytes_per_second;
+        self.began + Duration::from_secs_f64(seconds).min(self.time_max)
+    }
+}
+
 /// The entries that wait for their pack.
 #[derive(Default)]
 struct Unpacked {
@@ -92,6 +122,7 @@ struct Uploader<'a> {
     member: &'a Member,
     archive: Archive,
     round: Round,
+    spread: Spread,
     jobs: Mutex<VecDeque<Job>>,
     unpacked: Mutex<Unpacked>,
     packs: AtomicU64,
@@ -107,8 +138,10 @@ impl ArchiveService {
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
         // Partitions take turns, so that a large backlog starves none.
         jobs.shuffle(&mut rand::rng());
+        let bytes = jobs.iter().map(|job| job.estimate_bytes(member)).sum();
+        let spread = Spread::new(bytes, round.spread.min(UPLOAD_TIME_MAX / 2));
         let (jobs, (unpacked, packs, tracks)) = (Mutex::new(jobs.into()), Default::default());
-        let uploader = Uploader { service: self, member, archive, round, jobs, unpacked, packs, tracks };
+        let uploader = Uploader { service: self, member, archive, round, spread, jobs, unpacked, packs, tracks };
         let until = Instant::now() + UPLOAD_TIME_MAX;
         let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
         let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
@@ -120,7 +153,14 @@ impl Uploader<'_> {
     /// Returns the first error.
     async fn work(&self, until: Instant) -> Option<String> {
         let (mut error, next) = (None, || self.jobs.lock().pop_front().filter(|_| Instant::now() < until));
-        while let Some(Job { partition, track, cut }) = next() {
+        while let Some(job) = next() {
+            let bytes = job.estimate_bytes(self.member).min(self.member.config.archive.chunk_bytes);
+            let due = self.spread.take(bytes);
+            // Each timer takes a millisecond, and there may be thousands of small steps.
+            if bytes > 0 && due > Instant::now() {
+                sleep_until(due).await;
+            }
+            let Job { partition, track, cut } = job;
             match self.step(partition, track, cut).await {
                 Ok(Some(track)) => self.jobs.lock().push_back(Job { partition, track: Some(track), cut }),
                 Ok(None) => {}
@@ -239,5 +279,23 @@ impl Uploader<'_> {
             self.tracks.lock().push((partition, track));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn starts_ms(steps: u64, step_bytes: u64, seconds: u64) -> Vec<u128> {
+        let spread = Spread::new(steps * step_bytes, Duration::from_secs(seconds));
+        // One more step than was estimated.
+        (0..steps + 2).map(|_| (spread.take(step_bytes) - spread.began).as_millis()).collect()
+    }
+
+    #[test]
+    fn steps_are_spread_unless_they_are_small_or_a_client_waits() {
+        assert_eq!(starts_ms(4, 100_000_000, 8), [0, 2_000, 4_000, 6_000, 8_000, 8_000]);
+        assert_eq!(starts_ms(2, 1_000_000, 8), [0, 125, 250, 375]);
+        assert_eq!([starts_ms(2, 100_000_000, 0), starts_ms(2, 0, 0)], [[0; 4]; 2]);
     }
 }

@@ -1,6 +1,6 @@
 //! The reads and changes with which the leader copies committed entries to the archive.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use quorate_archive::{Chain, Change, Position};
@@ -8,7 +8,7 @@ use quorate_log_engine::{Frame, FrameKind, ReadStart};
 
 use crate::{
     cold_reads::FetchError,
-    partition::{AppendError, Outcome, PartitionReplica, entries::encode},
+    partition::{AppendError, Outcome, PartitionReplica, compaction::share, entries::encode},
     replica::ProposeError,
 };
 
@@ -89,6 +89,19 @@ impl PartitionReplica {
     #[must_use]
     pub fn segment_from(&self, index: u64) -> Option<u64> {
         self.raft.store().log().segments().iter().map(|segment| segment.base_index).find(|base| *base >= index)
+    }
+
+    /// Estimates the size of the entries with these log indexes from the sizes of the segments.
+    #[must_use]
+    pub fn estimate_bytes(&self, indexes: Range<u64>) -> u64 {
+        let log = self.raft.store().log();
+        let segments = log.segments();
+        let ends = segments.iter().skip(1).map(|next| next.base_index).chain([log.next_index()]);
+        segments
+            .iter()
+            .zip(ends)
+            .map(|(segment, end)| share(&(segment.base_index..end), segment.bytes, indexes.clone()).1)
+            .sum()
     }
 
     /// Returns the encoded state before an entry, if the log has a checkpoint there.

@@ -23,6 +23,7 @@ pub use pass::{CleanerLimits, PassError, PassSummary};
 pub use plan::PassReason;
 pub(super) use read::release_surplus;
 pub use read::{CompactedRange, Fetched};
+pub(super) use sizes::share;
 pub(crate) use state::{Compaction, Position, Step};
 pub(super) use status::CleanerState;
 pub use status::CompactionStatus;

@@ -14,7 +14,7 @@ use crate::{
 pub(super) struct Sizes(pub(super) Vec<(Range<u64>, u64)>);
 
 /// The part of `bytes` that falls into `wanted`, if they are spread evenly over `offsets`.
-fn share(offsets: &Range<u64>, bytes: u64, wanted: Range<u64>) -> (Range<u64>, u64) {
+pub(in crate::partition) fn share(offsets: &Range<u64>, bytes: u64, wanted: Range<u64>) -> (Range<u64>, u64) {
     let common = offsets.start.max(wanted.start)..offsets.end.min(wanted.end);
     let count = |range: &Range<u64>| u128::from(range.end.saturating_sub(range.start));
     let bytes = (u128::from(bytes) * count(&common)).checked_div(count(offsets)).unwrap_or(0);
