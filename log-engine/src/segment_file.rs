@@ -12,7 +12,7 @@ use std::{
     },
 };
 
-use crate::{VfsFile, format::FileKind, read::RecordTimes};
+use crate::{VfsFile, format::FileKind, read::RecordTimes, write::ActiveFile};
 use parking_lot::Mutex;
 
 /// A segment file. Only the active segment is open for writing, from the roll to it until the next roll. Sealed
@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 pub(crate) struct SegmentFile {
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
-    writing: Mutex<Option<Arc<dyn VfsFile>>>,
+    writing: Mutex<Option<Arc<ActiveFile>>>,
     /// The byte position up to which the file's blocks are written, with frames or zeros.
     written_to: AtomicU64,
     /// The byte position up to which frames are written.
@@ -77,18 +77,18 @@ impl SegmentFile {
     /// The handle for writing, and for reading what was just written. `None` unless the segment is active and its file
     /// exists.
     pub(crate) fn writing(&self) -> Option<Arc<dyn VfsFile>> {
-        self.writing.lock().clone()
+        Some(self.writing.lock().clone()?)
     }
 
     /// Like [`SegmentFile::writing`], for a segment that must be active.
-    pub(crate) fn writable(&self) -> io::Result<Arc<dyn VfsFile>> {
-        self.writing().ok_or_else(|| io::Error::other("the segment is not open for writing"))
+    pub(crate) fn writable(&self) -> io::Result<Arc<ActiveFile>> {
+        self.writing.lock().clone().ok_or_else(|| io::Error::other("the segment is not open for writing"))
     }
 
     /// Called when the file exists and can be written.
     pub(crate) fn begin(&self, handle: Arc<dyn VfsFile>, written_to: u64) {
         self.written_to.store(written_to, Relaxed);
-        *self.writing.lock() = Some(handle);
+        *self.writing.lock() = Some(ActiveFile::new(handle));
     }
 
     /// Syncs the file.
@@ -99,7 +99,7 @@ impl SegmentFile {
         self.sync_through(&*self.writable()?)
     }
 
-    fn sync_through(&self, handle: &dyn VfsFile) -> io::Result<()> {
+    fn sync_through(&self, handle: &ActiveFile) -> io::Result<()> {
         let mut synced = self.synced.lock();
         match *synced {
             Synced::Sound => {}
@@ -111,7 +111,9 @@ impl SegmentFile {
         }
         // Before the sync: it may miss bytes that are written meanwhile.
         let (journaled, end) = (self.journaled.swap(false, AcqRel), self.end.load(Acquire));
-        match handle.sync_data() {
+        // Unlike a failed sync, a failed write loses nothing, and can be repeated.
+        handle.flush().inspect_err(|_| self.set_journaled())?;
+        match handle.file().sync_data() {
             Ok(()) => _ = self.synced_to.fetch_max(end, Release),
             Err(error) => {
                 *synced = if journaled { Synced::Lost } else { Synced::Failed };
@@ -124,10 +126,13 @@ impl SegmentFile {
     /// Syncs the file if the journal has bytes that the file may lack. Does nothing for a segment that is sealed,
     /// because it was synced at the roll.
     pub(crate) fn settle(&self) -> io::Result<()> {
-        let settled = !self.journaled.load(Acquire) && *self.synced.lock() != Synced::Lost;
+        // Under the lock, because a running sync has cleared the flag, and may still fail.
+        let synced = self.synced.lock();
+        let settled = *synced != Synced::Lost && !self.journaled.load(Acquire);
+        drop(synced);
         // Get the handle only once: the writer thread may seal the segment concurrently, which is not a failure.
-        let Some(handle) = self.writing().filter(|_| !settled) else { return Ok(()) };
-        self.sync_through(&*handle)?;
+        let Some(handle) = self.writing.lock().clone().filter(|_| !settled) else { return Ok(()) };
+        self.sync_through(&handle)?;
         self.evict_synced(&*handle);
         Ok(())
     }

@@ -24,10 +24,9 @@ use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 /// Known holes kept for each log. A single one already keeps a replica from leading.
 const HOLES_MAX: usize = 1_000;
 
-/// The file of the next segment, created ahead of the roll: all zeros, and on stable storage with its name.
+/// The file of a new segment: all zeros, and on stable storage with its name.
 #[derive(Debug)]
 pub(crate) struct Prepared {
-    pub(crate) number: u64,
     pub(crate) handle: Arc<dyn VfsFile>,
     pub(crate) written_to: u64,
 }
@@ -37,7 +36,8 @@ pub(crate) struct Prepared {
 pub(crate) struct Preparation {
     /// True if the log is closed. No file is created after that.
     pub(crate) closed: bool,
-    pub(crate) ready: Option<Prepared>,
+    /// Its number and its size. It is closed until the roll, so that a log needs only one file descriptor.
+    pub(crate) ready: Option<(u64, u64)>,
 }
 
 /// The shared state of one open log.
@@ -47,6 +47,8 @@ pub(crate) struct Shared {
     pub(crate) id: u64,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
+    /// The directory relative to the root of its journal, once that is known; `None` if it is elsewhere.
+    pub(crate) path_in_journal: OnceLock<Option<Box<[u8]>>>,
     segment_bytes: AtomicU64,
     pub(crate) payload_bytes_max: u64,
     pub(crate) open_segments: Arc<OpenSegments>,
@@ -89,6 +91,7 @@ impl Shared {
             id: IDS.fetch_add(1, Relaxed),
             vfs,
             directory: state.directory.clone(),
+            path_in_journal: OnceLock::new(),
             segment_bytes: AtomicU64::new(segment_bytes),
             payload_bytes_max,
             open_segments: common.open_segments,

@@ -4,6 +4,7 @@ mod old;
 mod replace;
 
 use std::{
+    collections::HashSet,
     io::{self, IoSlice},
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
@@ -28,7 +29,7 @@ use crate::{
 
 static ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 
-/// A contiguous byte range of one log, already written to the segment file.
+/// A contiguous byte range of one log, which its segment has already accepted.
 pub(crate) struct Piece<'a> {
     pub(crate) log: &'a Arc<Shared>,
     pub(crate) file: &'a Arc<SegmentFile>,
@@ -126,7 +127,7 @@ impl Journal {
 
     /// Returns true if this log's writes may use the journal.
     pub(crate) fn serves(&self, log: &Shared) -> bool {
-        Arc::ptr_eq(&self.vfs, &log.vfs) && log.directory.starts_with(&self.root)
+        self.log_path(log).is_some()
     }
 
     /// Returns true if the journal accepts no more writes because a write or sync of its own file has failed.
@@ -189,11 +190,12 @@ impl Journal {
 
     /// Returns the size of a piece within a round.
     fn size(&self, piece: &Piece<'_>) -> u64 {
-        (PIECE_HEAD_SIZE + self.log_path(piece.log).len()) as u64 + piece.bytes
+        (PIECE_HEAD_SIZE + self.log_path(piece.log).unwrap_or_default().len()) as u64 + piece.bytes
     }
 
-    fn log_path<'a>(&self, log: &'a Shared) -> &'a [u8] {
-        log.directory.strip_prefix(&self.root).unwrap_or(&log.directory).as_os_str().as_bytes()
+    fn log_path<'a>(&self, log: &'a Shared) -> Option<&'a [u8]> {
+        let relative = || log.directory.strip_prefix(&self.root).ok().filter(|_| Arc::ptr_eq(&self.vfs, &log.vfs));
+        log.path_in_journal.get_or_init(|| Some(relative()?.as_os_str().as_bytes().into())).as_deref()
     }
 
     /// The last page of the region, which is kept for an empty round. The first page of the file holds its head.
@@ -238,18 +240,14 @@ impl Journal {
     }
 
     fn write_round(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<()> {
-        let heads: Vec<Vec<u8>> = pieces.iter().map(|piece| self.piece_head(piece)).collect();
-        let mut slices = vec![IoSlice::new(&[])];
-        for (head, piece) in heads.iter().zip(pieces) {
-            slices.push(IoSlice::new(head));
-            slices.extend(piece.parts.iter().map(|part| IoSlice::new(part)));
-        }
-        let bytes: u32 = slices.iter().map(|slice| slice.len() as u32).sum();
-        let checksum = slices.iter().fold(0, |checksum, slice| crc32c::crc32c_append(checksum, slice));
+        // Copying the small parts costs less than a checksum call and a slice for each.
+        let mut body = Vec::with_capacity(pieces.iter().map(|piece| self.size(piece) as usize).sum());
+        pieces.iter().for_each(|piece| self.put_piece(piece, &mut body));
+        let (bytes, checksum) = (body.len() as u32, crc32c::crc32c(&body));
         let needed_from = self.status().needed_from();
         let round = RoundHead { salt: self.salt, number: self.next, needed_from, bytes, checksum };
         let head = round.encode();
-        slices[0] = IoSlice::new(&head);
+        let mut slices = vec![IoSlice::new(&head), IoSlice::new(&body)];
         slices.push(IoSlice::new(&ZEROS[..(round.size() - ROUND_HEAD_SIZE as u64 - u64::from(bytes)) as usize]));
         let end = self.position + round.size();
         if end > self.written_to {
@@ -274,21 +272,27 @@ impl Journal {
         Ok(())
     }
 
-    fn piece_head(&self, piece: &Piece<'_>) -> Vec<u8> {
-        let path = self.log_path(piece.log);
+    fn put_piece(&self, piece: &Piece<'_>, body: &mut Vec<u8>) {
+        let path = self.log_path(piece.log).unwrap_or_default();
         let head = PieceHead {
             segment: piece.file.number,
             position: piece.position,
             path_bytes: path.len() as u32,
             bytes: piece.bytes as u32,
         };
-        [&head.encode()[..], path].concat()
+        body.extend_from_slice(&head.encode());
+        body.extend_from_slice(path);
+        piece.parts.iter().for_each(|part| body.extend_from_slice(part));
     }
 
     /// Schedules a sync of the segments of these closed logs. Otherwise their files would stay open until the region is
     /// full.
     pub(crate) fn settle_closed(&mut self, logs: &[Arc<Shared>]) {
-        let is_closed = |touched: &mut DirtySegment| logs.iter().any(|log| Arc::ptr_eq(log, &touched.log));
+        if logs.is_empty() {
+            return;
+        }
+        let logs: HashSet<u64> = logs.iter().map(|log| log.id).collect();
+        let is_closed = |touched: &mut DirtySegment| logs.contains(&touched.log.id);
         let closed: Vec<_> = self.touched.extract_if(.., is_closed).collect();
         if !closed.is_empty() {
             self.background_sync.close(closed);

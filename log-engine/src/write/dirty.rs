@@ -21,7 +21,7 @@ use super::{
     job::{Completion, Mark, WriteJob},
 };
 use crate::{
-    LogFailure, Shortage,
+    LogFailure, Shortage, VfsFile,
     journal::{Journal, Piece},
     segment_file::SegmentFile,
     shared::Shared,
@@ -53,6 +53,8 @@ pub(super) struct Dirty {
     parts: Vec<Bytes>,
     mark: Mark,
     done: Vec<Completion>,
+    /// True if nothing waits for the last write, as for a durable mark. It is not buffered, so idle logs have complete files.
+    ends_with_mark: bool,
 }
 
 impl Dirty {
@@ -65,6 +67,7 @@ impl Dirty {
             end: write.position + size,
             parts: write.parts,
             mark: write.mark,
+            ends_with_mark: write.done.is_none(),
             done: write.done.into_iter().collect(),
         }
     }
@@ -76,14 +79,20 @@ impl Dirty {
             self.file.number == next.file.number && self.end == next.position,
             "a log's writes are adjacent between rolls"
         );
-        (self.end, self.mark) = (next.end, next.mark);
+        (self.end, self.mark, self.ends_with_mark) = (next.end, next.mark, next.ends_with_mark);
         self.parts.extend(next.parts);
         self.done.extend(next.done);
     }
 
-    /// Writes the bytes to the segment's file. `is_journaled` is true if the journal makes them durable.
+    /// Writes the bytes to the segment's file or its buffer. `is_journaled` is true if the journal makes them durable.
     fn write(&self, is_journaled: bool, counters: &Counters) -> Result<(), LogFailure> {
         guarded(&self.log, &self.file, || {
+            let file = self.file.writable()?;
+            counters.count_bytes(self.end - self.position);
+            if is_journaled && !self.ends_with_mark && file.buffer(&self.parts, self.position..self.end) {
+                self.file.wrote(self.end, self.end);
+                return Ok(());
+            }
             let mut slices: Vec<IoSlice<'_>> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
             let mut written_to = self.end;
             let is_small = self.end - self.position < SMALL_WRITE_BELOW;
@@ -94,8 +103,7 @@ impl Dirty {
                 written_to += zeros.len() as u64;
                 slices.push(IoSlice::new(zeros));
             }
-            counters.count_bytes(self.end - self.position);
-            self.file.writable()?.write_all_at(&slices, self.position)?;
+            file.write_all_at(&slices, self.position)?;
             self.file.wrote(self.end, written_to);
             Ok(())
         })
@@ -112,7 +120,7 @@ impl Dirty {
         })
     }
 
-    /// Returns true if the write should go through this journal once it is in the segment file.
+    /// Returns true if the write should go through this journal once its segment has accepted it.
     fn suits(&self, journal: &Journal) -> bool {
         (1..LARGE_WRITE_FROM).contains(&(self.end - self.position)) && journal.serves(&self.log)
     }

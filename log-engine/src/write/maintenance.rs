@@ -145,7 +145,7 @@ fn prepare(log: &Shared, number: u64) -> io::Result<()> {
     }
     drop(state);
     match roll::create(&*log.vfs, &log.directory, number, log.segment_bytes()) {
-        Ok(prepared) => preparation.ready = Some(prepared),
+        Ok(prepared) => preparation.ready = Some((number, prepared.written_to)),
         // The writer thread has created the file first.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         // A failed sync cannot be repeated: the kernel may have dropped the data.
@@ -188,6 +188,9 @@ fn trim(log: &Shared) -> io::Result<()> {
     loop {
         let Some(base) = log.lock().trim_base() else { return Ok(()) };
         if checkpoint_state(log, &base.extent).is_some() {
+            // The new start may be buffered, and `inspect` does not read the journal. A full disk must not prevent the trim.
+            let active = log.lock().active().file.clone();
+            active.writable().and_then(|file| file.flush()).ok();
             let trimmed = log.lock().take_before(base.extent.number);
             return remove(log, &trimmed);
         }

@@ -1,5 +1,6 @@
 //! The write path of open logs: the writer threads append, and the maintenance thread does all other writing.
 
+mod active_file;
 mod counters;
 mod dirty;
 mod job;
@@ -9,6 +10,7 @@ mod roll;
 mod stalled;
 mod writers;
 
+pub(crate) use active_file::ActiveFile;
 pub(crate) use counters::Counters;
 pub use counters::{SYNC_TIME_BOUNDS_US, SyncTimes, WriterStats};
 pub(crate) use dirty::zeros_to_step;

@@ -79,7 +79,7 @@ impl Roll {
             return;
         }
         let result = guarded(&log, &file, || {
-            let Some(Prepared { handle, written_to, .. }) = prepared? else { return Ok(()) };
+            let Some(Prepared { handle, written_to }) = prepared? else { return Ok(()) };
             counters.count_bytes(header.len() as u64);
             handle.write_all_at(&[IoSlice::new(&header)], 0)?;
             counters.count_sync();
@@ -104,9 +104,11 @@ impl Roll {
 
 /// The file created ahead for this segment, or a new one.
 fn take_or_create(log: &Shared, number: u64) -> io::Result<Prepared> {
-    let ready = log.prepare().ready.take_if(|ready| ready.number == number);
+    let ready = log.prepare().ready.filter(|(ready, _)| *ready == number);
     match ready {
-        Some(ready) => Ok(ready),
+        Some((_, written_to)) => {
+            Ok(Prepared { handle: log.vfs.open(&FileKind::Segment.path(&log.directory, number))?, written_to })
+        }
         None => create(&*log.vfs, &log.directory, number, 0),
     }
 }
@@ -131,7 +133,7 @@ pub(super) fn create(vfs: &dyn Vfs, directory: &Path, number: u64, limit: u64) -
         }
         return Err(error);
     }
-    Ok(Prepared { number, handle, written_to: zeros.len() as u64 })
+    Ok(Prepared { handle, written_to: zeros.len() as u64 })
 }
 
 /// Creates the first segment of a new log, on the caller's thread.

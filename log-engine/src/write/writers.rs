@@ -9,6 +9,7 @@
 //! `round_interval` apart, unless only one or two logs are writing.
 
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::{
@@ -19,7 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
 use super::{
     counters::{Counters, WriterStats},
@@ -49,6 +50,10 @@ impl Queue {
     /// Waits for jobs and takes them all, but not before `begin`. With `pause`, returns after that time even without
     /// jobs.
     fn drain(&self, pause: Option<Duration>, begin: Option<Instant>) -> Vec<Job> {
+        if let Some(early) = begin.and_then(|begin| begin.checked_duration_since(Instant::now())) {
+            // Before the wait, so that the jobs that arrive meanwhile do not wake this thread.
+            std::thread::sleep(early);
+        }
         let mut jobs = self.jobs.lock();
         while jobs.is_empty() {
             match pause {
@@ -58,10 +63,6 @@ impl Queue {
                     break;
                 }
             }
-        }
-        if let Some(early) = begin.and_then(|begin| begin.checked_duration_since(Instant::now())) {
-            // Sleep instead of waiting: further jobs must not wake this thread.
-            MutexGuard::unlocked(&mut jobs, || std::thread::sleep(early));
         }
         std::mem::take(&mut *jobs)
     }
@@ -181,7 +182,8 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
     // True if all segments were synced when the journal was closed.
     let mut settled = true;
     loop {
-        let mut dirty: Vec<Dirty> = Vec::new();
+        // The writes of this round, and their places by log.
+        let (mut dirty, mut places) = (Vec::<Option<Dirty>>::new(), BTreeMap::new());
         let (mut barriers, mut closed, mut ended) = (Vec::new(), Vec::new(), Vec::new());
         let mut stop = false;
         let begin = journal.as_ref().map(|journal| journal.next_round(began));
@@ -193,16 +195,17 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
             match job {
                 Job::Write(write) => {
                     counters.count_request();
-                    match dirty.iter_mut().find(|run| Arc::ptr_eq(&run.log, &write.log)) {
+                    let at = *places.entry(write.log.id).or_insert(dirty.len());
+                    match dirty.get_mut(at).and_then(Option::as_mut) {
                         Some(run) => run.join(write),
-                        None => dirty.push(Dirty::new(write)),
+                        None => dirty.push(Some(Dirty::new(write))),
                     }
                 }
                 Job::Roll(roll) => {
                     // Sync this round's writes of the log first, in its own file. The roll syncs those of earlier
                     // rounds if necessary.
-                    if let Some(at) = dirty.iter().position(|run| Arc::ptr_eq(&run.log, &roll.log)) {
-                        commit(vec![dirty.swap_remove(at)], None, counters);
+                    if let Some(run) = places.remove(&roll.log.id).and_then(|at| dirty[at].take()) {
+                        commit(vec![run], None, counters);
                     }
                     if let Some(journal) = journal.as_ref().filter(|_| !roll.dropped.is_empty()) {
                         journal.status().contents().note_truncation(&roll.log.directory);
@@ -218,7 +221,7 @@ fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
                 Job::Stop => stop = true,
             }
         }
-        commit(dirty, journal.as_mut(), counters);
+        commit(dirty.into_iter().flatten().collect(), journal.as_mut(), counters);
         barriers.into_iter().for_each(|done| done());
         if let Some(journal) = &mut journal {
             journal.settle_closed(&closed);

@@ -7,8 +7,6 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Member;
 
-/// The files that a replica keeps open: the active segment, and briefly the next one.
-const FILES_PER_REPLICA: u64 = 2;
 /// The files used by RocksDB, peer connections, listeners, threads, and in-flight reads and syncs.
 const OTHER_FILES: u64 = 256;
 
@@ -19,7 +17,7 @@ const FILES_MAX: u64 = 10_240;
 const FILES_MAX: u64 = u64::MAX;
 
 /// Raises the soft open file limit as far as permitted, and logs the change. Most shells and services default to 1,024
-/// for compatibility with old applications, but a node needs several files per replica.
+/// for compatibility with old applications, but a node needs a file per replica.
 pub fn raise_open_files_limit() {
     let before = getrlimit(Resource::Nofile);
     let hard = before.maximum.filter(|maximum| *maximum < FILES_MAX).unwrap_or(FILES_MAX);
@@ -39,14 +37,14 @@ fn limit() -> u64 {
 /// Returns the maximum number of replicas that this node opens. A quarter of the open file limit is reserved for
 /// everything else, so that an operator can still reach the node to fix the problem.
 pub fn replicas_max() -> usize {
-    usize::try_from(limit() / 4 * 3 / FILES_PER_REPLICA).unwrap_or(usize::MAX)
+    usize::try_from(limit() / 4 * 3).unwrap_or(usize::MAX)
 }
 
 /// Returns the maximum number of open files that a node may need.
 fn needed(config: &NodeConfig, replicas: u64) -> u64 {
     let connections = u64::from(config.limits.client_connections) + u64::from(config.limits.http_connections);
     let settings = u64::from(config.log.open_segments_max) + connections;
-    settings + OTHER_FILES + replicas * FILES_PER_REPLICA
+    settings + OTHER_FILES + replicas
 }
 
 /// Returns the warning for a node whose open file limit may be too low. `postponed` replicas could not be opened, and

@@ -95,7 +95,7 @@ pub(super) fn run(context: &Context, args: &InspectArgs) -> Result<(), Failure> 
 fn verdict(found: &Inspection, journaled: bool) -> Option<Failure> {
     let advice = match journaled {
         true => {
-            "start the node and inspect again: after a power failure, its journal contains the data missing from the \
+            "start the node and inspect again: after a crash, its journal contains the data missing from the \
              log"
         }
         false => "do not modify the files, and let the other replicas serve the partition",

@@ -60,6 +60,19 @@ fn a_segment_that_takes_no_write_is_not_made_up_for_by_the_journal() {
 }
 
 #[test]
+fn buffered_entries_that_cannot_be_written_are_kept_for_the_next_open() {
+    let mut node = Node::new(1);
+    wait(&node.append(0, "written")).unwrap();
+    node.disk.inject(Filter::on(OperationKind::Write).suffix(first_segment(0)), Fault::Broken);
+    wait(&node.append(0, "buffered")).unwrap();
+    wait(&node.append(0, &"beyond the block".repeat(300))).unwrap_err();
+    drop(node.logs.remove(0));
+    assert!(node.open(0, false).is_err(), "the file lacks an acknowledged entry");
+    node.disk.heal_all();
+    assert_eq!(node.open(0, false).unwrap().next_index(), 2);
+}
+
+#[test]
 fn what_is_written_during_a_background_sync_that_fails_is_not_acknowledged() {
     let node = Node::new(1);
     let delay = Duration::from_millis(100);
