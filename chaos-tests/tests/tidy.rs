@@ -15,12 +15,13 @@ const FILE_LINES_MAX: usize = 500;
 const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
-const MAY_USE: [(&str, &[&str]); 28] = [
+const MAY_USE: [(&str, &[&str]); 29] = [
     ("quorate-archive", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
     ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
     ("base2histogram", &[]),
+    ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-cluster-config", &[]),
     ("quorate-record", &[]),

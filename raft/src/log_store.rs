@@ -31,6 +31,7 @@ use crate::{
     memberships::Memberships,
     open::OpenedLog,
     partition::PartitionMachine,
+    runtime::modify_quietly,
     snapshots::{Snapshot, Snapshots},
     types::{Claim, Entry, LogId, StoredMembership, TypeConfig, Vote, log_id},
 };
@@ -78,7 +79,7 @@ impl Shared {
     /// Publishes how far the log is durable. It is read under the watch's lock: otherwise a sync that races with a
     /// truncation could publish the older value last.
     fn send_durable_end(&self) {
-        self.durable_end.send_modify(|end| *end = durable_end(&self.log));
+        modify_quietly(&self.durable_end, |end| *end = durable_end(&self.log));
         if let Some(partition) = &self.partition {
             partition.note_change();
         }

@@ -5,7 +5,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -40,6 +40,8 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum time that a commit notification waits to be piggybacked on further entries.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(100);
+/// The notifications of all partitions are sent at multiples of this time, so that they share wake-ups and writes.
+const COMMIT_NOTICE_STEP: Duration = Duration::from_millis(20);
 
 pub(super) type Rpc = RPCError<TypeConfig>;
 
@@ -271,7 +273,10 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     }
 
     fn keep(&mut self, request: AppendEntriesRequest<TypeConfig>) {
-        self.keep_until(CommitNotice { request, due: Instant::now() + COMMIT_NOTICE_DELAY });
+        static EPOCH: OnceLock<Instant> = OnceLock::new();
+        let (epoch, latest) = (*EPOCH.get_or_init(Instant::now), Instant::now() + COMMIT_NOTICE_DELAY);
+        let due = latest - Duration::from_nanos_u128((latest - epoch).as_nanos() % COMMIT_NOTICE_STEP.as_nanos());
+        self.keep_until(CommitNotice { request, due });
     }
 
     fn keep_until(&mut self, notice: CommitNotice) {
@@ -319,7 +324,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
         self.in_flight.push_back(InFlight { bytes, previous, last, sent: Instant::now() });
         self.bytes += bytes;
         let mut sending = self.session.requests.send(parts);
-        let mut deadline = std::pin::pin!(tokio::time::sleep(ANSWER_TIMEOUT));
+        // Lazy, because nearly all requests are accepted in the first poll.
+        let mut deadline = std::pin::pin!(async { sleep(ANSWER_TIMEOUT).await });
         loop {
             let room = self.answers.len() < self.in_flight.len();
             tokio::select! {

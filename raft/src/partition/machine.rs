@@ -17,6 +17,7 @@ use super::{
 use crate::{
     changes::{Change, Notes},
     clock::WallClock,
+    runtime::modify_quietly,
     types::{Applied, Entry},
 };
 use openraft::EntryPayload;
@@ -138,7 +139,7 @@ impl PartitionMachine {
             let mut tracker = self.tracker();
             (tracker.next_compaction(), tracker.next_transactions(), tracker.next_chain(), tracker.apply(index))
         };
-        self.committed.send_modify(|committed| {
+        modify_quietly(&self.committed, |committed| {
             committed.end_index = index + 1;
             if let Some(compaction) = compaction {
                 committed.compaction = compaction;

@@ -331,7 +331,7 @@ impl PartitionReplica {
     /// The first offset not yet committed, as this replica knows.
     #[must_use]
     pub fn high_watermark(&self) -> u64 {
-        self.machine.committed().borrow().high_watermark
+        self.machine.inspect(|committed| committed.high_watermark)
     }
 
     /// The end offset of this replica's log on stable storage: the end of the log if all of it is synced, otherwise the
@@ -346,7 +346,13 @@ impl PartitionReplica {
     /// The first retained offset, as this replica knows.
     #[must_use]
     pub fn log_start_offset(&self) -> u64 {
-        self.machine.committed().borrow().log_start_offset
+        self.machine.inspect(|committed| committed.log_start_offset)
+    }
+
+    /// Returns true if compaction or the archive has changed the partition's state. Offsets do not show their progress.
+    #[must_use]
+    pub fn has_hidden_progress(&self) -> bool {
+        self.machine.inspect(|committed| committed.compaction.is_used() || committed.chain.changed_at.end > 0)
     }
 
     /// The bytes of this replica's log on disk.

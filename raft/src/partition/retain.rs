@@ -127,7 +127,7 @@ impl PartitionReplica {
         {
             return known;
         }
-        let end_index = self.machine.committed().borrow().end_index;
+        let end_index = self.machine.inspect(|committed| committed.end_index);
         let first = segments.get(at).map_or(end_index.saturating_sub(1), |segment| segment.base_index);
         // An unreadable segment counts as one without a time: later entries are tried.
         let frames = self.frames(ReadStart::Index(first), end_index, LOOK_BYTES).await.ok()?;

@@ -89,7 +89,7 @@ impl PartitionReplica {
 
     /// The response to a retry of a committed batch of a producer.
     pub(super) fn known(&self, header: &BatchHeader) -> Option<Appended> {
-        let end_index = self.machine.committed().borrow().end_index;
+        let end_index = self.machine.inspect(|committed| committed.end_index);
         let tracker = self.machine.tracker();
         let producer = tracker.state().producer(header.producer_id)?;
         let same_epoch = producer.epoch == header.producer_epoch;

@@ -86,6 +86,15 @@ impl AsyncRuntime for Runtime {
     }
 }
 
+/// Changes the value of one of Tokio's watch channels, and skips its eight lists of waiters if it has no receiver. A later
+/// receiver must look at the value before it waits.
+pub(crate) fn modify_quietly<T>(sender: &tokio::sync::watch::Sender<T>, modify: impl FnOnce(&mut T)) {
+    sender.send_if_modified(|value| {
+        modify(value);
+        sender.receiver_count() > 0
+    });
+}
+
 /// Stores the waker of `context` in `slot`. Returns the waker that was replaced, to be dropped without any lock.
 fn register(slot: &mut Option<Waker>, context: &Context<'_>) -> Option<Waker> {
     match slot {

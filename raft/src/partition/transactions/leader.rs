@@ -159,7 +159,7 @@ impl PartitionReplica {
     /// The open transactions among the applied entries, oldest first.
     #[must_use]
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
-        self.machine.committed().borrow().transactions.open().to_vec()
+        self.machine.inspect(|committed| committed.transactions.open().to_vec())
     }
 
     /// The producers in this replica's log, by id.

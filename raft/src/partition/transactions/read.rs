@@ -56,7 +56,7 @@ impl PartitionReplica {
     /// The last stable offset: the first offset of the oldest open transaction, or else the high watermark.
     #[must_use]
     pub fn stable_end(&self) -> u64 {
-        self.machine.committed().borrow().stable_end()
+        self.machine.inspect(|committed| committed.stable_end())
     }
 
     /// As [`read_sparse`](Self::read_sparse), without markers.
