@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{
             AtomicU64,
             Ordering::{Acquire, Release},
@@ -17,7 +17,7 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
 use tokio::time::Instant;
 
-use crate::peers::{LeaderHint, NodeReport, NodeStatus, VersionedStatus};
+use crate::peers::{LeaderHint, NodeReport, NodeStatus, ReplicaStatus, VersionedStatus};
 
 /// The time without a response after which a node counts as down.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
@@ -29,11 +29,23 @@ struct LastStatus {
     at: Instant,
     version: u64,
     status: Arc<NodeStatus>,
+    /// The places of its replicas, sorted by partition. After a leader change, clients ask for all of them at once.
+    by_partition: OnceLock<Vec<(PartitionId, usize)>>,
 }
 
 impl LastStatus {
     fn is_up(&self) -> bool {
         self.at.elapsed() < DOWN_AFTER
+    }
+
+    fn replicas_of(&self, partition: PartitionId) -> impl Iterator<Item = &ReplicaStatus> {
+        let places = self.by_partition.get_or_init(|| {
+            let mut places: Vec<_> = self.status.replicas.iter().map(|replica| replica.partition).zip(0..).collect();
+            places.sort_unstable();
+            places
+        });
+        let places = &places[places.partition_point(|(of, _)| *of < partition)..];
+        places.iter().take_while(move |(of, _)| *of == partition).map(|(_, at)| &self.status.replicas[*at])
     }
 }
 
@@ -87,11 +99,11 @@ impl PeerStatusTable {
     /// Returns the newest leader of a partition, as reported by the nodes that are up.
     pub fn leader(&self, partition: PartitionId) -> LeaderHint {
         let statuses = self.read();
-        let up = || statuses.values().filter(|last| last.is_up()).map(|last| &last.status);
-        let replicas = up().flat_map(|status| status.replicas.iter().map(|replica| (status.node, replica)));
-        let hints = replicas.filter(|(_, replica)| replica.partition == partition).filter_map(|(node, replica)| {
+        let up = || statuses.values().filter(|last| last.is_up());
+        let replicas = up().flat_map(|last| last.replicas_of(partition).map(|replica| (last.status.node, replica)));
+        let hints = replicas.filter_map(|(node, replica)| {
             let node = if replica.role == ReplicaRole::Leader { Some(node) } else { replica.leader };
-            node.filter(|leader| up().any(|status| status.node == *leader)).map(|node| (replica.term, node))
+            node.filter(|leader| up().any(|last| last.status.node == *leader)).map(|node| (replica.term, node))
         });
         hints.max().map(|(epoch, node)| LeaderHint { epoch, node: Some(node) }).unwrap_or_default()
     }
@@ -127,7 +139,8 @@ impl PeerStatusTable {
         match response.status {
             Some(status) if status.node == node => {
                 let status = Arc::new(status);
-                let before = statuses.insert(node, LastStatus { at, version, status: status.clone() });
+                let before = statuses
+                    .insert(node, LastStatus { at, version, status: status.clone(), by_partition: OnceLock::new() });
                 if before.is_none_or(|before| !leaders(&before.status).eq(leaders(&status))) {
                     self.elected.fetch_add(1, Release);
                 }

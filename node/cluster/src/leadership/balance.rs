@@ -18,7 +18,7 @@ use quorate_protocol::ReplicaRole;
 use quorate_raft::PartitionReplica;
 
 use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::{Member, timer::every};
+use crate::{Member, peers::ReplicaStatus, timer::every};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,8 +27,9 @@ const STABLE_FOR: Duration = Duration::from_secs(5);
 /// The minimum time that a node leads a partition before it transfers leadership for balance. Otherwise nodes with
 /// different views could pass it back and forth indefinitely.
 const HELD_MIN: Duration = Duration::from_secs(10);
-/// The number of leadership transfers for balance per iteration.
+/// The number of leadership transfers for balance per iteration, or the share of this node's replicas if that is more.
 const TRANSFERS_AT_ONCE: usize = 2;
+const REPLICAS_PER_TRANSFER: usize = 100;
 
 /// The live nodes and the end of the applied metadata. The cluster is stable while both are unchanged.
 type Outlook = (BTreeSet<NodeId>, u64);
@@ -39,7 +40,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut preferred_before: Option<(Outlook, BTreeMap<PartitionId, NodeId>)> = None;
     let mut led_since: BTreeMap<ReplicaId, Instant> = BTreeMap::new();
     let mut resignation: Option<Resignation> = None;
-    let mut turn = 0_usize;
+    let (mut turn, mut statuses_before) = (0_usize, Arc::default());
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
@@ -49,10 +50,13 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             _ => Instant::now(),
         };
         seen = Some((outlook.clone(), since));
-        let led = member.replicas.leading();
-        let led_before = std::mem::take(&mut led_since);
-        let since_when = |replica: ReplicaId| led_before.get(&replica).copied().unwrap_or_else(Instant::now);
-        led_since.extend(led.iter().map(|replica| replica.raft().id()).map(|replica| (replica, since_when(replica))));
+        // The statuses are the same allocation while nothing changes, so an idle node visits no replica.
+        let statuses = member.replicas.statuses();
+        let led = || statuses.iter().filter(|status| status.role == ReplicaRole::Leader);
+        if !Arc::ptr_eq(&std::mem::replace(&mut statuses_before, statuses.clone()), &statuses) {
+            let since_when = |replica: ReplicaId| led_since.get(&replica).copied().unwrap_or_else(Instant::now);
+            led_since = led().map(|status| (status.replica, since_when(status.replica))).collect();
+        }
         let state = member.metadata.state();
         let Some(us) = state.node(member.identity.node) else { continue };
         let to_lead_nothing = us.drained || us.leaving.is_some();
@@ -68,19 +72,25 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             _ => prefer(&member).await,
         };
         if to_lead_nothing {
-            resignation.get_or_insert_default().advance(&member, us.drained, &led, &preferred).await;
+            resignation
+                .get_or_insert_default()
+                .advance(&member, us.drained, &member.replicas.leading(), &preferred)
+                .await;
             preferred_before = Some((outlook, preferred));
             continue;
         }
-        let settled = |replica: &Arc<PartitionReplica>| {
-            led_since.get(&replica.raft().id()).is_some_and(|since| since.elapsed() >= HELD_MIN)
+        let is_due = |status: &&ReplicaStatus| {
+            preferred.get(&status.partition) != Some(&us.id)
+                && led_since.get(&status.replica).is_some_and(|since| since.elapsed() >= HELD_MIN)
         };
-        let mut moves = better_led_elsewhere(&member, led.into_iter().filter(settled), &preferred);
+        let due = led().filter(is_due).filter_map(|status| member.replicas.running(status.replica));
+        let mut moves = better_led_elsewhere(&member, due, &preferred);
         // Rotate the starting point, so that followers that always lag do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
-        moves.truncate(TRANSFERS_AT_ONCE);
-        turn = turn.wrapping_add(TRANSFERS_AT_ONCE);
+        let count = TRANSFERS_AT_ONCE.max(member.replicas.all_running().len() / REPLICAS_PER_TRANSFER);
+        moves.truncate(count);
+        turn = turn.wrapping_add(count);
         join_all(moves.iter().map(|(replica, to)| async move {
             let moved = replica.raft().hand_over_if_it_keeps_up(*to).await;
             tracing::debug!(group = %replica.raft().group_id(), %to, moved, "leadership transfer finished");
@@ -112,8 +122,8 @@ pub(super) fn better_led_elsewhere(
     let statuses = member.peer_statuses.up();
     let ready = |node: NodeId, replica: ReplicaId| {
         let fit = statuses.iter().filter(|status| status.node == node && !status.low_on_disk);
-        fit.flat_map(|status| status.replicas.iter())
-            .any(|status| status.replica == replica && status.role == ReplicaRole::Follower && status.failure.is_none())
+        fit.filter_map(|status| status.replica(replica))
+            .any(|status| status.role == ReplicaRole::Follower && status.failure.is_none())
     };
     let better = led.filter_map(|replica| {
         let GroupId::Partition(id) = replica.raft().group_id() else { return None };

@@ -15,11 +15,12 @@ use std::{
 use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
-use quorate_raft::{Ballot, LogTail, RaftReplica, Role, Watcher};
+use quorate_raft::{Ballot, LogTail, PartitionReplica, RaftReplica, Role, Watcher};
 use tokio::time::Instant;
 
 use crate::{
     Member,
+    peers::NodeStatus,
     registry::schedule::{Due, RoundRobin},
     timer::last_tick,
 };
@@ -41,7 +42,7 @@ const TAILS_TIMEOUT: Duration = Duration::from_millis(150);
 /// The interval between two attempts of one replica; up to [`RETRY_SPREAD`] is added.
 const RETRY: Duration = Duration::from_millis(600);
 const RETRY_SPREAD: Duration = Duration::from_millis(400);
-/// The interval at which each leader sends its commit position to its followers, in case they missed it.
+/// The interval at which each leader checks whether its followers may have missed its commit position, and sends it.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
 /// The known state of the leader that one replica follows.
@@ -232,12 +233,14 @@ impl Elections {
         .await;
     }
 
-    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`].
+    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips nine in ten of those that seem unnecessary.
     async fn send_heartbeats(&mut self, member: &Member) {
         let groups = member.replicas.all_running();
-        for replica in self.heartbeats.take(groups.len(), std::time::Instant::now()).map(|at| groups[at].raft()) {
-            if replica.status().role == Role::Leader {
-                replica.heartbeat().await;
+        for replica in self.heartbeats.take(groups.len(), std::time::Instant::now()).map(|at| &groups[at]) {
+            if replica.raft().status().role == Role::Leader
+                && (rand::random_ratio(1, 10) || !followers_are_current(member, replica))
+            {
+                replica.raft().heartbeat().await;
             }
         }
     }
@@ -247,6 +250,19 @@ impl Watch {
     fn new(ballot: Ballot, now: Instant) -> Self {
         Self { ballot, since: now, doubt: None, gone: None, rank: None, next: now }
     }
+}
+
+/// Returns true if the nodes of all other replicas report the same term and offsets as this leader has.
+fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
+    let ours = (leader.term(), leader.log_start_offset(), leader.high_watermark());
+    let is_current = |(replica, node): (&ReplicaId, &NodeId)| {
+        let reported = |_, status: &NodeStatus| {
+            status.replica(*replica).map(|of| (of.term, of.log_start_offset, of.high_watermark))
+        };
+        *replica == leader.raft().id() || member.peer_statuses.with_status(*node, reported).flatten() == Some(ours)
+    };
+    let members = leader.raft().members();
+    !leader.has_hidden_progress() && members.voters.iter().chain(&members.learners).all(is_current)
 }
 
 /// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
@@ -310,10 +326,8 @@ enum Report {
 }
 
 fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
-    let report = |at: Instant, status: &crate::peers::NodeStatus| {
-        // A full check calls this for every replica, so a linear search would be quadratic.
-        let leader = status.replicas.binary_search_by_key(&ballot.candidate(), |known| known.replica);
-        let leader = leader.ok().map(|at| &status.replicas[at]);
+    let report = |at: Instant, status: &NodeStatus| {
+        let leader = status.replica(ballot.candidate());
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
             true => Report::Leads,
             false if at < since + STATUS_AFTER => Report::Nothing,

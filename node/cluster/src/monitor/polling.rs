@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use quorate_cluster_config::NodeId;
 use tokio::time::Instant;
 
@@ -57,12 +57,16 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
         join_all(others.map(|node| async move {
             let ask = async {
                 let Ok(client) = member.rpc.get(node).await else { return };
-                match client.status(within(CALL_TIMEOUT), member.peer_statuses.version(node)).await {
-                    Ok(Ok(response)) => member.peer_statuses.take(node, response),
-                    Ok(Err(_)) => {}
-                    Err(error) => return member.rpc.forget_after(&error, node).await,
-                }
-                ask_report(member, node, &client).await;
+                // Together, so that both share one write and one wake-up.
+                let status = client.status(within(CALL_TIMEOUT), member.peer_statuses.version(node));
+                let take_status = async {
+                    match status.await {
+                        Ok(Ok(response)) => member.peer_statuses.take(node, response),
+                        Ok(Err(_)) => {}
+                        Err(error) => member.rpc.forget_after(&error, node).await,
+                    }
+                };
+                join(ask_report(member, node, &client), take_status).await;
             };
             // A node that hangs must not block the polling of the others.
             drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);

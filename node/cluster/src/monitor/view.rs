@@ -4,7 +4,7 @@
 mod tests;
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
@@ -33,8 +33,8 @@ const DETAIL_BYTES_MAX: usize = 1 << 10;
 /// The known state of the replicas at one point in time.
 struct Snapshot {
     us: NodeId,
-    replicas: BTreeMap<(NodeId, quorate_cluster_config::ReplicaId), ReplicaStatus>,
-    leaders: BTreeMap<PartitionId, LeaderHint>,
+    statuses: Vec<Arc<NodeStatus>>,
+    leaders: HashMap<PartitionId, LeaderHint>,
     up: Vec<NodeId>,
     metadata_voters: Vec<NodeId>,
 }
@@ -50,9 +50,8 @@ impl Snapshot {
         let mut statuses: Vec<Arc<NodeStatus>> = member.peer_statuses.up();
         statuses.push(Arc::new(member.status()));
         let up: Vec<NodeId> = statuses.iter().map(|status| status.node).collect();
-        let mut leaders: BTreeMap<PartitionId, LeaderHint> = BTreeMap::new();
-        let mut replicas = BTreeMap::new();
-        for status in statuses {
+        let mut leaders: HashMap<PartitionId, LeaderHint> = HashMap::new();
+        for status in &statuses {
             for replica in status.replicas.iter().filter(|replica| is_wanted(replica.partition)) {
                 // Followers may report a new leader before the leader's own next status arrives.
                 let leads = (replica.role == ReplicaRole::Leader).then_some(status.node);
@@ -60,17 +59,20 @@ impl Snapshot {
                     let newest = leaders.entry(replica.partition).or_default();
                     *newest = LeaderHint { epoch: replica.term, node: Some(node) }.max(*newest);
                 }
-                replicas.insert((status.node, replica.replica), replica.clone());
             }
         }
         let metadata_voters = member.metadata.raft().members().voters.into_values().collect();
-        Self { us: member.identity.node, replicas, leaders, up, metadata_voters }
+        Self { us: member.identity.node, statuses, leaders, up, metadata_voters }
+    }
+
+    fn replica(&self, assignment: &Assignment) -> Option<&ReplicaStatus> {
+        self.statuses.iter().find(|status| status.node == assignment.node)?.replica(assignment.replica)
     }
 
     fn partition(&self, id: PartitionId, placed: &[Assignment]) -> PartitionInfo {
         let hint = self.leaders.get(&id).copied().unwrap_or_default();
         let replica = |assignment: &Assignment| {
-            let status = self.replicas.get(&(assignment.node, assignment.replica));
+            let status = self.replica(assignment);
             // Two nodes may both report that they lead: the one with the older term has not learned of the new leader
             // yet.
             let role = status.map_or(ReplicaRole::Unknown, |status| match status.role {
@@ -89,7 +91,7 @@ impl Snapshot {
         };
         let replicas: Vec<ReplicaInfo> = placed.iter().map(replica).collect();
         let of_leader = placed.iter().find(|assignment| Some(assignment.node) == hint.node);
-        let status = of_leader.and_then(|assignment| self.replicas.get(&(assignment.node, assignment.replica)));
+        let status = of_leader.and_then(|assignment| self.replica(assignment));
         let high_watermark = status.map_or(0, |status| status.high_watermark);
         PartitionInfo { index: id.index, leader: hint.node, leader_epoch: hint.epoch, high_watermark, replicas }
     }
@@ -107,7 +109,7 @@ impl Snapshot {
     /// Returns true if a replica of the partition is down, missing, failed, damaged, or behind an earlier high
     /// watermark.
     fn is_under_replicated(&self, placed: &[Assignment]) -> bool {
-        let status = |assignment: &Assignment| self.replicas.get(&(assignment.node, assignment.replica));
+        let status = |assignment: &Assignment| self.replica(assignment);
         let settled = placed.iter().filter_map(status).map(|status| status.settled_offset).max().unwrap_or(0);
         placed.iter().map(status).any(|status| match status {
             None => true,
@@ -279,9 +281,7 @@ impl Member {
         self.wait_for_metadata(min_metadata_index).await?;
         let state = self.metadata.state();
         let snapshot = Snapshot::take(self);
-        let bytes = |assignment: &Assignment| {
-            snapshot.replicas.get(&(assignment.node, assignment.replica)).map_or(0, |status| status.log_bytes)
-        };
+        let bytes = |assignment: &Assignment| snapshot.replica(assignment).map_or(0, |status| status.log_bytes);
         let info = |row: &MoveRow| {
             let topic = state.topic(row.partition.topic).filter(|topic| is_seen(&state, topic))?;
             let placed = topic.partitions.get(row.partition.index as usize)?;
@@ -334,7 +334,7 @@ impl Member {
     /// Sets the size of each partition to that of its largest replica.
     pub(crate) fn weighed(&self, mut partitions: Vec<Placed>) -> Vec<Placed> {
         let mut bytes: BTreeMap<PartitionId, u64> = BTreeMap::new();
-        for replica in Snapshot::take(self).replicas.values() {
+        for replica in Snapshot::take(self).statuses.iter().flat_map(|status| status.replicas.iter()) {
             let largest = bytes.entry(replica.partition).or_default();
             *largest = replica.log_bytes.max(*largest);
         }

@@ -132,6 +132,11 @@ const REASONS_BYTES_MAX: usize = 16 << 20;
 const REASON_BYTES_MAX: usize = 1 << 10;
 
 impl NodeStatus {
+    /// Finds one of its replicas, which are sorted by ID.
+    pub(crate) fn replica(&self, replica: ReplicaId) -> Option<&ReplicaStatus> {
+        self.replicas.binary_search_by_key(&replica, |known| known.replica).ok().map(|at| &self.replicas[at])
+    }
+
     /// Truncates the failure reasons: when a disk fails, every replica on it has a long one.
     pub(crate) fn shorten(&mut self) {
         let reasons = self.replicas.iter().filter(|replica| replica.failure.is_some()).count();

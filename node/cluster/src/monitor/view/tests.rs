@@ -66,12 +66,18 @@ fn snapshot(state: &MetadataState) -> Snapshot {
             failure: Some(why.clone()),
             in_doubt: false,
         };
-        ((placed.node, placed.replica), status)
+        (placed.node, status)
+    };
+    let mut by_node = BTreeMap::<_, Vec<_>>::new();
+    statuses.map(status).for_each(|(node, status)| by_node.entry(node).or_default().push(status));
+    let of_node = |(node, mut replicas): (NodeId, Vec<ReplicaStatus>)| {
+        replicas.sort_by_key(|status| status.replica);
+        Arc::new(NodeStatus { node, low_on_disk: false, levels: LEVELS, replicas: replicas.into() })
     };
     Snapshot {
         us: NodeId(1),
-        replicas: statuses.map(status).collect(),
-        leaders: BTreeMap::new(),
+        statuses: by_node.into_iter().map(of_node).collect(),
+        leaders: HashMap::new(),
         up: vec![NodeId(1)],
         metadata_voters: vec![NodeId(1)],
     }
