@@ -25,7 +25,7 @@ mod verifier;
 use std::{io, sync::Arc};
 
 use rustls::{
-    ConnectionCommon,
+    CipherSuite, ConnectionCommon,
     crypto::{
         CryptoProvider,
         ring::kx_group::{SECP256R1, SECP384R1, X25519},
@@ -53,7 +53,10 @@ const BINDING_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
     reason = "it has no post-quantum key exchange; the one that has takes several times longer to build"
 )]
 fn ring() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    let mut provider = rustls::crypto::ring::default_provider();
+    // The library prefers AES-256, which takes more CPU time and is no stronger than the key exchange.
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    provider
 }
 
 /// For clients, and for all that needs no exchange of keys.
