@@ -13,7 +13,7 @@ export CARGO
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
 .PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
-	packaging installed from-git bench bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine build \
+	packaging installed from-git bench bench-builds bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine build \
 	build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
@@ -42,6 +42,7 @@ help:
 	@echo "make expectations   regenerate expected test outputs and generated documents; review the diff before you commit it"
 	@echo "make build-times    measure the CPU time of a cold make demo and make test, by crate"
 	@echo "make bench   measure throughput, latency and memory of three local nodes, compared with the raw disk: see docs/benchmarks.md"
+	@echo "make bench-builds   measure CPU time, latency and scale; BASELINE=DIR compares with another build: see docs/benchmarks.md"
 	@echo "make bench-kafka    benchmark Quorate and Apache Kafka with Kafka client tools: see docs/benchmarks.md"
 	@echo "make bench-compaction   benchmark log compaction in Quorate and Apache Kafka: see docs/benchmarks.md"
 	@echo "make bench-transactions benchmark transactions in Quorate and Apache Kafka: see docs/benchmarks.md"
@@ -194,6 +195,9 @@ expectations:
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
+
+bench-builds: optimized
+	@scripts/bench-builds.py $(if $(BASELINE),"$(BASELINE)") "$(OPTIMIZED)"
 
 bench-kafka: optimized
 	@scripts/bench-kafka.py "$(OPTIMIZED)"

@@ -26,6 +26,7 @@ CLIENTS = Path(__file__).resolve().parent.parent / "node/tests/clients"
 sys.path.insert(0, str(CLIENTS))
 
 import judge  # noqa: E402
+import many_partitions  # noqa: E402
 import packages  # noqa: E402
 from apache_kafka import ApacheKafka  # noqa: E402
 from clusters import Quorate  # noqa: E402
@@ -74,6 +75,14 @@ def measure(cluster, tools, messages, flushes):
     return rates
 
 
+def many(cluster, kept):
+    """Small records over many partitions. A server in Java needs a long warm-up."""
+    if isinstance(cluster, Quorate):
+        nodes = json.loads(cluster.run("local", "status", "--dir", cluster.directory, "--output", "json"))["nodes"]
+        return many_partitions.measure(cluster.servers, [node["pid"] for node in nodes], kept, 2, 8)
+    return many_partitions.measure(cluster.servers, [broker.pid for broker in cluster.brokers], kept, 20, 8)
+
+
 def run_round(number, systems, messages, programs, kept, work, tools):
     """Each system runs alone and without data of before, one right after the other: the speed of disks changes."""
     for system in systems:
@@ -83,11 +92,12 @@ def run_round(number, systems, messages, programs, kept, work, tools):
         try:
             cluster.start()
             rates = measure(cluster, tools, messages, flushes=system == "kafka-flush")
+            small = many(cluster, kept)
         finally:
             cluster.stop()
         shutil.rmtree(directory)
-        print(f"round {number}, {SYSTEMS[system]}: {rates}", file=sys.stderr)
-        yield {"round": number, "system": system, "mb_per_s": rates}
+        print(f"round {number}, {SYSTEMS[system]}: {rates}, {small}", file=sys.stderr)
+        yield {"round": number, "system": system, "mb_per_s": rates, "many_partitions": small}
 
 
 def table(runs):
@@ -131,6 +141,11 @@ def main():
     print(f"{'TOOL':26} {'QUORATE':>12}  {'BESIDE IT':32} {'':>12} {'RATIO':>6}")
     for line in lines:
         print("{tool:26} {quorate:7.1f} MB/s  {beside:32} {beside_mb_per_s:7.1f} MB/s {ratio:6.2f}".format(**line))
+    print(f"\n{'100 PARTITIONS, 1,000 RECORDS/S':32} {'CPU US/RECORD':>14} {'P50 MS':>8} {'P99 MS':>8}")
+    for system in systems:
+        small = [run["many_partitions"] for run in results if run["system"] == system]
+        cpu, p50, p99 = (statistics.median(run[key] for run in small) for key in ("cpu_us", "p50_ms", "p99_ms"))
+        print(f"{SYSTEMS[system]:32} {cpu:14.0f} {p50:8.1f} {p99:8.1f}")
     result = Path(os.environ.get("BENCH_JSON", programs / "bench-kafka.json"))
     result.write_text(json.dumps({"ended": time.strftime("%FT%TZ", time.gmtime()), "table": lines, "runs": results}, indent=1))
     print(f"all runs: {result}", file=sys.stderr)

@@ -1,0 +1,202 @@
+#!/usr/bin/env python3
+"""Measures the CPU time, latency and throughput of builds, each alone and in turn: docs/benchmarks.md.
+
+    scripts/bench-builds.py BIN_DIR[,VARIABLE=VALUE...]...
+
+The variables are set for the nodes. The client is that of the last build, and ratios are to the first one.
+
+In the environment:
+    ROWS               some of small, kafka, latency, bulk, tls and scale [all but scale]
+    RUNS=3             rounds; a figure is the median of that many runs
+    RUN_SECONDS=5      the duration of one run
+    SCALE="1 10"       the thousands of partitions in the row `scale`; 10 needs a hard limit of 16,384 open files
+    BENCH_DIR          a directory on the disk to measure [the system's temporary directory]; some 10 GB are needed there for a while
+"""
+
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import many_partitions
+from archive_tools import Failed, free_ports, run, until
+from many_partitions import Missing, cpu_seconds
+
+RUNS, SECONDS = int(os.environ.get("RUNS", "3")), int(os.environ.get("RUN_SECONDS", "5"))
+# New partitions have some work left: elections, and leaders that move to other nodes.
+SETTLE_SECONDS = 5
+SMALL = f"bench latency --size 200 --seconds {SECONDS}"
+Figures = Iterator[tuple[str, float]]
+
+
+class Cluster:
+    """Three new nodes of one build, which stop when the stack is closed."""
+
+    def __init__(self, build: str, client: Path, stack: ExitStack, is_secure: bool = False) -> None:
+        directory, *variables = build.split(",")
+        self.programs, self.client, self.port = Path(directory).resolve(), client, free_ports()
+        self.work = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-builds-", dir=os.environ.get("BENCH_DIR")))
+        # A secure cluster saves its login among the contexts, which must not be those of the user.
+        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+        self.environment |= dict(variable.split("=", 1) for variable in variables)
+        self.environment |= {"HOME": self.work, "XDG_CONFIG_HOME": self.work, "QUORATE_NODE_BIN": str(self.programs / "quorate-node")}
+        self.servers = ",".join(f"127.0.0.1:{self.port + node}" for node in range(3))
+        self.environment |= {} if is_secure else {"QUORATE_SERVER": self.servers}
+        stack.callback(self.stop)
+        self.local(f"start --detach --base-port {self.port}" + " --secure" * is_secure)
+
+    def stop(self) -> None:
+        # A cluster that did not start has stopped its nodes.
+        with suppress(Failed):
+            self.local("stop")
+
+    def local(self, line: str) -> str:
+        return run(self.programs / "quorate", "local", *line.split(), "--dir", f"{self.work}/cluster", env=self.environment)
+
+    def call(self, line: str) -> Any:
+        return json.loads(run(self.client, *line.split(), "--output", "json", env=self.environment))
+
+    def pids(self) -> list[int]:
+        return [node["pid"] for node in json.loads(self.local("status --output json"))["nodes"]]
+
+    def create(self, topic: str, partitions: int) -> None:
+        self.call(f"topic create {topic} --partitions {partitions} --timeout 120s")
+
+    def idle_percent(self) -> float:
+        time.sleep(SETTLE_SECONDS)
+        pids = self.pids()
+        before = cpu_seconds(pids)
+        time.sleep(SECONDS)
+        return (cpu_seconds(pids) - before) / SECONDS * 100
+
+    def is_healthy(self) -> bool:
+        return subprocess.run([self.client, "cluster", "health"], env=self.environment, capture_output=True, timeout=60).returncode == 0
+
+    def leaders_on(self, *nodes: int) -> int:
+        return sum(node["leaders"] for node in self.call("node list --timeout 120s") if node["id"] in nodes)
+
+
+Start = Callable[..., Cluster]
+# Both builds get the same load: half of what the first one has reached.
+half_rates: list[int] = []
+
+
+def small(start: Start) -> Figures:
+    cluster = start()
+    cluster.create("small", 300)
+    pids = ",".join(map(str, cluster.pids()))
+    result = cluster.call(f"{SMALL} --topic small --one-at-a-time --producers 300 --node-pids {pids}")
+    yield "300 partitions, saturated: CPU time per batch, µs", result["node_cpu_us_per_message"]
+    yield "300 partitions, saturated: batches/s", result["messages_per_s"]
+    yield "one record in flight: p50, ms", cluster.call(f"{SMALL} --partitions 1 --one-at-a-time")["ack_ms"]["p50"]
+
+
+def kafka(start: Start) -> Figures:
+    cluster = start()
+    result = many_partitions.measure(cluster.servers, cluster.pids(), cluster.client.parents[1] / "kafka-clients", 1, SECONDS)
+    yield "100 partitions, 1,000 records/s: CPU time per record, µs", result["cpu_us"]
+    yield "100 partitions, 1,000 records/s: p50, ms", result["p50_ms"]
+
+
+def latency(start: Start) -> Figures:
+    cluster, p50 = start(), {}
+    cluster.create("p1000", 1000)
+    yield "1,000 idle partitions: % of a core", cluster.idle_percent()
+    cluster.create("p100", 100)
+    cluster.create("p4", 4)
+    for partitions in (4, 100, 1000):
+        p50[partitions] = cluster.call(f"{SMALL} --topic p{partitions} --rate 5000 --producers 4")["ack_ms"]["p50"]
+        yield f"{partitions:,} partitions, 5,000 records/s: p50, ms", p50[partitions]
+    yield from ((f"{partitions:,} partitions: p50 / that of 4", p50[partitions] / p50[4]) for partitions in (100, 1000))
+
+
+def bulk(start: Start) -> Figures:
+    cluster = start()
+    cluster.create("bulk", 4)
+    disk = f"bench disk --dir {cluster.work} --seconds 1"
+    before, produced, after = (cluster.call(line) for line in (disk, f"bench produce --topic bulk --seconds {SECONDS}", disk))
+    yield "produce, MB/s", produced["mb_per_s"]
+    yield "produce / the disk on rewritten blocks", 2 * produced["mb_per_s"] / (before["mb_per_s_per_file"] + after["mb_per_s_per_file"])
+    half_rates.append(int(produced["messages_per_s"] / 2))
+    half = cluster.call(f"bench latency --topic bulk --rate {half_rates[0]} --seconds {SECONDS}")
+    yield from (("half of the load: p99, ms", half["ack_ms"]["p99"]), ("the disk: p99 of a write and sync, ms", after["step_ms"]["p99"]))
+
+
+def tls(start: Start) -> Figures:
+    rates = []
+    for is_secure in (False, True):
+        cluster = start(is_secure=is_secure)
+        cluster.create("read", 4)
+        cluster.call("bench produce --topic read --messages 1000000")
+        rates.append(statistics.median(cluster.call("bench consume --topic read")["mb_per_s"] for _ in range(3)))
+        cluster.stop()
+    yield from (("consume, MB/s", rates[0]), ("consume with TLS, MB/s", rates[1]), ("consume with TLS / without", rates[1] / rates[0]))
+
+
+def scale(start: Start) -> Figures:
+    for thousands in map(int, os.environ.get("SCALE", "1 10").split()):
+        cluster = start()
+        label, began = f"{thousands},000 partitions", time.monotonic()
+        for topic in range(thousands):
+            cluster.create(f"t{topic}", 1000)
+        yield f"{label}: creation of 1,000, s", (time.monotonic() - began) / thousands
+        yield f"{label}: idle, % of a core", cluster.idle_percent()
+        resident = (Path(f"/proc/{pid}/status").read_text().split("VmRSS:")[1].split()[0] for pid in cluster.pids())
+        yield f"{label}: memory of a node, MB", max(map(int, resident)) * 1024 / 1e6
+        yield from fail_over(cluster, label)
+        cluster.stop()
+
+
+def fail_over(cluster: Cluster, label: str) -> Figures:
+    until("the leaders are balanced", lambda: 4 * cluster.leaders_on(3) >= cluster.leaders_on(1, 2, 3))
+    partitions, began = cluster.leaders_on(1, 2, 3), time.monotonic()
+    cluster.local("kill 3")
+    until("all partitions have leaders", lambda: cluster.leaders_on(1, 2) >= partitions)
+    yield f"{label}: all have leaders after a kill, s", time.monotonic() - began
+    until("the node counts as down", lambda: cluster.call("cluster status")["nodes_up"] == 2)
+    began = time.monotonic()
+    cluster.local("restart 3 --timeout 600s")
+    until("the cluster is healthy", cluster.is_healthy)
+    yield f"{label}: healthy after a restart, s", time.monotonic() - began
+
+
+ROWS = {row.__name__: row for row in (small, kafka, latency, bulk, tls, scale)}
+
+
+def main() -> None:
+    builds, rows = sys.argv[1:], os.environ.get("ROWS", " ".join(list(ROWS)[:-1])).split()
+    if not builds or not set(rows) <= set(ROWS) or not all(Path(build.split(",")[0], "quorate-node").is_file() for build in builds):
+        sys.exit(__doc__)
+    client = Path(builds[-1].split(",")[0], "quorate").resolve()
+    # A signal ends the script by an exception, so that the nodes are stopped.
+    for code in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    runs: dict[str, list[list[float]]] = {}
+
+    def measure(row: str, number: int) -> None:
+        with ExitStack() as stack:
+            for name, value in ROWS[row](lambda **options: Cluster(builds[number], client, stack, **options)):
+                print(f"{builds[number]}: {name}: {value:.2f}", file=sys.stderr)
+                runs.setdefault(name, [[] for _ in builds])[number].append(value)
+
+    try:
+        for row in [row for row in rows for _ in range(RUNS)]:
+            for number in range(len(builds)):
+                measure(row, number)
+    except (Failed, Missing, subprocess.TimeoutExpired) as failed:
+        sys.exit(f"bench-builds: {failed}")
+    for name, of_builds in runs.items():
+        first, *others = map(statistics.median, of_builds)
+        print(f"{name:58}{first:10.2f}" + "".join(f"{value:10.2f} ({value / first:.2f})" for value in others))
+
+
+if __name__ == "__main__":
+    main()
