@@ -214,8 +214,10 @@ impl<'a> Backup<'a> {
         if !is_twin {
             self.restore(&archive, (&newest, true), &original, Restore::Interrupted).await?;
         }
+        // While its twin was restored, the cluster may have written later points, and let this one expire.
+        let expected = (!is_twin).then_some(newest.as_str());
         let problems =
-            if is_corrupt { Vec::new() } else { archive.verify(Some(&newest), |_| ()).await.map_err(text)?.problems };
+            if is_corrupt { Vec::new() } else { archive.verify(expected, |_| ()).await.map_err(text)?.problems };
         if let Some(problem) = problems.first() {
             return Err(format!("the verification has failed: {problem}"));
         }
