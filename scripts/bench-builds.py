@@ -161,7 +161,7 @@ def fail_over(cluster: Cluster, label: str) -> Figures:
     cluster.local("kill 3")
     until("all partitions have leaders", lambda: cluster.leaders_on(1, 2) >= partitions)
     yield f"{label}: all have leaders after a kill, s", time.monotonic() - began
-    until("the node counts as down", lambda: cluster.call("cluster status")["nodes_up"] == 2)
+    until("the node counts as down", lambda: cluster.call("cluster info")["nodes_up"] == 2)
     began = time.monotonic()
     cluster.local("restart 3 --timeout 600s")
     until("the cluster is healthy", cluster.is_healthy)
