@@ -19,12 +19,12 @@ pub struct RaftConfig {
     /// The time between two heartbeats of a leader. Default 150 ms, bounds 10 ms to 10 s.
     #[serde(with = "duration")]
     pub heartbeat_interval: Duration,
-    /// The minimum time without a leader after which a metadata replica becomes a candidate. Default 500 ms, bounds 30
-    /// ms to 60 s.
+    /// The lower bound of the random time that a metadata replica waits, after its leader's lease has expired, before
+    /// it becomes a candidate. Default 500 ms, bounds 30 ms to 60 s.
     #[serde(with = "duration")]
     pub election_timeout_min: Duration,
-    /// The maximum time without a leader after which a metadata replica becomes a candidate. Default 750 ms, bounds 30
-    /// ms to 60 s.
+    /// The duration of a metadata leader's lease, which each heartbeat renews, and the upper bound of the random time
+    /// that a replica then waits before it becomes a candidate. Default 750 ms, bounds 30 ms to 60 s.
     #[serde(with = "duration")]
     pub election_timeout_max: Duration,
     /// The total rate at which the node sends old entries from its disk to lagging replicas, in bytes per second.
