@@ -11,7 +11,7 @@ use clap::Parser;
 use quorate_cluster_config::{LogLines, NodeId, visible};
 use quorate_node::{
     Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
-    recover_metadata, tell_service_manager,
+    recover_metadata, runtime_builder, tell_service_manager,
 };
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::Subscriber;
@@ -125,7 +125,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     raise_open_files_limit();
     tell_service_manager();
     let workers = loaded.config.worker_threads.map_or_else(workers_default, |threads| threads as usize);
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build()?;
+    let runtime = runtime_builder().worker_threads(workers).build()?;
     let seams = Seams { build: Build { commit: args::commit(), ..Build::default() }, ..Seams::default() };
     let data_dir = loaded.config.data_dir.clone();
     let ended: Result<ExitCode, Box<dyn std::error::Error>> = runtime.block_on(async {

@@ -15,7 +15,7 @@ use quorate_chaos_tests::{
 };
 use quorate_cluster_config::{LogLines, NodeConfig, Sources};
 use quorate_node::OpenArchive;
-use quorate_node::{Build, Expulsion, Node, Seams, end_process_after};
+use quorate_node::{Build, Expulsion, Node, Seams, end_process_after, runtime_builder};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
@@ -93,7 +93,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
         None => OpenArchive::default(),
     };
     let seams = Seams { vfs, build, clock, archive, journal_region_bytes: JOURNAL_REGION_BYTES, ..Seams::default() };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let runtime = runtime_builder().build()?;
     runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let node = tokio::select! {

@@ -138,8 +138,8 @@ impl Outbox {
         let mut parts = Vec::new();
         loop {
             if self.filled().await < GATHERED_MAX {
-                // Tokio polls this task again when no other task is ready, after a few dozen polls, or as soon as `put`
-                // wakes it.
+                // Tokio polls this task again when no other task is ready, after its event interval, or as soon as
+                // `put` wakes it.
                 tokio::task::yield_now().await;
             }
             let claimed = self.take(&mut parts);

@@ -37,8 +37,8 @@ impl YieldPoint {
         self.bell.task.register(context.waker());
         if !self.waits {
             self.bell.rung.store(false, SeqCst);
-            // The first poll hands the waker to tokio, which wakes it when no task is ready, or after some dozens of
-            // polls. Outside tokio, it is woken immediately.
+            // The first poll hands the waker to tokio, which wakes it when no task is ready, or after its event
+            // interval. Outside tokio, it is woken immediately.
             let waker = Waker::from(self.bell.clone());
             self.waits = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&waker)).is_pending();
         }
