@@ -84,7 +84,14 @@ const MAY_USE: [(&str, &[&str]); 29] = [
     ),
     (
         "quorate-node-cluster",
-        &["quorate-raft", "quorate-metadata", "quorate-log-engine", "quorate-protocol", "quorate-cluster-config"],
+        &[
+            "quorate-raft",
+            "quorate-metadata",
+            "quorate-log-engine",
+            "quorate-record",
+            "quorate-protocol",
+            "quorate-cluster-config",
+        ],
     ),
     ("quorate-coordinator", &["quorate-protocol", "quorate-cluster-config"]),
     ("quorate-kafka-protocol", &[]),

@@ -1,7 +1,7 @@
 //! A log entry in memory, and its bytes on disk and on the wire.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use quorate_record::UNPROTECTED_SIZE;
+use quorate_record::{UNPROTECTED_SIZE, crc32c};
 
 use crate::{
     FRAME_HEADER_SIZE, FrameError, FrameHeader, FrameKind,
@@ -56,7 +56,7 @@ impl Frame {
             kind: self.kind,
             rejected: self.kind.is_batch() && self.stamp.is_none(),
             payload_bytes: u32::try_from(self.payload.len()).unwrap_or(u32::MAX),
-            payload_checksum: if self.kind.is_batch() { 0 } else { crc32c::crc32c(&self.payload) },
+            payload_checksum: if self.kind.is_batch() { 0 } else { crc32c(&self.payload) },
             term: self.term,
             index: self.index,
             leader_time_ms: self.leader_time_ms,

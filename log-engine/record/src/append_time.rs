@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use crate::attributes::{self, LOG_APPEND_TIME};
+use crate::checksum::crc32c;
 use crate::layout::{ATTRIBUTES, CRC, LAST_OFFSET_DELTA, MAX_TIMESTAMP, PRODUCER_ID};
 
 /// Returns the timestamp of all records of a batch, if the leader has set one. Reads only the header.
@@ -37,7 +38,7 @@ pub fn without_log_append_time(batch: &Bytes) -> Bytes {
 /// Sets the attributes of a batch, and computes its CRC.
 pub(crate) fn with_attributes(mut batch: Vec<u8>, attributes: i16) -> Bytes {
     batch[ATTRIBUTES..LAST_OFFSET_DELTA].copy_from_slice(&attributes.to_be_bytes());
-    let crc = crc32c::crc32c(&batch[ATTRIBUTES..]);
+    let crc = crc32c(&batch[ATTRIBUTES..]);
     batch[CRC..ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());
     batch.into()
 }

@@ -1,5 +1,6 @@
 use bytes::{Bytes, BytesMut};
 
+use crate::checksum::crc32c;
 use crate::layout::{ATTRIBUTES, CRC, HEADER_SIZE, LENGTH_OVERHEAD};
 use crate::{
     BatchHeader, BuildError, Compression, ProducerStamp, Record, UNSTAMPED_BASE_OFFSET, UNSTAMPED_LEADER_EPOCH,
@@ -109,7 +110,7 @@ impl BatchBuilder {
             record_count,
         };
         batch[..HEADER_SIZE].copy_from_slice(&header.encode());
-        let crc = crc32c::crc32c(&batch[ATTRIBUTES..]);
+        let crc = crc32c(&batch[ATTRIBUTES..]);
         batch[CRC..ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());
         Ok(batch.freeze())
     }

@@ -1,5 +1,6 @@
 //! Validation of a batch as a whole. [`RecordsCheck`](crate::RecordsCheck) checks its records.
 
+use crate::checksum::crc32c;
 use crate::layout::{ATTRIBUTES, CRC, HEADER_SIZE};
 use crate::{BatchError, BatchHeader, attributes};
 
@@ -80,7 +81,7 @@ pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let Some(expected) = head[CRC..].first_chunk() else {
         return Err(truncated);
     };
-    let (expected, found) = (u32::from_be_bytes(*expected), crc32c::crc32c(&batch[ATTRIBUTES..]));
+    let (expected, found) = (u32::from_be_bytes(*expected), crc32c(&batch[ATTRIBUTES..]));
     if found != expected {
         return Err(BatchError::CrcMismatch { expected, found });
     }

@@ -14,6 +14,7 @@
 //! first), and the state that the caller has derived from those entries.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use quorate_record::crc32c;
 
 use super::{
     FORMAT, VALUE_MAX,
@@ -115,7 +116,7 @@ impl Checkpoint {
             bytes.put_u32_le(segment.end_checksum);
         }
         bytes.put_slice(&self.state);
-        bytes.put_u32_le(crc32c::crc32c(&bytes));
+        bytes.put_u32_le(crc32c(&bytes));
         Some(bytes)
     }
 
@@ -141,7 +142,7 @@ impl Checkpoint {
             return Err(Damaged("its size does not match its counts"));
         }
         let content = bytes.len() - 4;
-        if crc32c::crc32c(&bytes[..content]) != u32_at(bytes, content) {
+        if crc32c(&bytes[..content]) != u32_at(bytes, content) {
             return Err(Damaged("the checksum does not match"));
         }
         let (terms, rest) = bytes[HEAD_SIZE..content].split_at(terms_size);

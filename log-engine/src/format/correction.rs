@@ -46,7 +46,7 @@ mod tests {
         let mut bytes: Vec<u8> = (0..before).map(|at| at as u8 ^ 0x5a).collect();
         bytes.extend(field.to_le_bytes());
         bytes.extend((0..behind).map(|at| at as u8));
-        crc32c::crc32c_append(0x1234_5678, &bytes)
+        quorate_record::crc32c_append(0x1234_5678, &bytes)
     }
 
     #[test]

@@ -18,7 +18,7 @@
 //! both durable marks, the checksum chain and the salt are local to a replica: on the wire they are 0 (none).
 
 use bytes::{BufMut, BytesMut};
-use quorate_record::BatchHeader;
+use quorate_record::{BatchHeader, crc32c, crc32c_append};
 
 use super::{
     ALIGNMENT, FORMAT, FrameError, NONE,
@@ -41,7 +41,7 @@ const _: () = assert!(FRAME_HEADER_SIZE == CHECKSUM_AT + 4);
 const _: () = assert!((FRAME_HEADER_SIZE as u64).is_multiple_of(ALIGNMENT));
 
 fn checksum_of(salt: u32, fields: &[u8], batch_header: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c_append(salt, fields), batch_header)
+    crc32c_append(crc32c_append(salt, fields), batch_header)
 }
 
 /// The type of a frame's contents.
@@ -213,7 +213,7 @@ impl FrameHeader {
         let fields = &mut buffer[start..];
         let field = correction(checksum, |field| {
             let (before, rest) = fields.split_at(CORRECTION_AT);
-            let with_field = crc32c::crc32c_append(crc32c::crc32c_append(salt, before), &field.to_le_bytes());
+            let with_field = crc32c_append(crc32c_append(salt, before), &field.to_le_bytes());
             checksum_of(with_field, &rest[4..], batch_header)
         });
         fields[CORRECTION_AT..CORRECTION_AT + 4].copy_from_slice(&field.to_le_bytes());
@@ -298,9 +298,8 @@ impl FrameHeader {
             return None;
         }
         // For an unknown kind, the checksum may cover the header alone or the bytes after it too. Try both.
-        let alone = crc32c::crc32c_append(salt, &head[..CHECKSUM_AT]);
-        let with_more =
-            bytes.get(FRAME_HEADER_SIZE..BATCH_FRAME_SIZE_MIN).map(|more| crc32c::crc32c_append(alone, more));
+        let alone = crc32c_append(salt, &head[..CHECKSUM_AT]);
+        let with_more = bytes.get(FRAME_HEADER_SIZE..BATCH_FRAME_SIZE_MIN).map(|more| crc32c_append(alone, more));
         let found = u32_at(head, CHECKSUM_AT);
         (found == alone || Some(found) == with_more).then_some(head[2])
     }
@@ -315,7 +314,7 @@ impl FrameHeader {
                 BatchHeader::parse(payload).is_ok_and(|batch| batch.total_size() == payload.len())
                     && quorate_record::verify_crc(payload).is_ok()
             }
-            false => crc32c::crc32c(payload) == self.payload_checksum,
+            false => crc32c(payload) == self.payload_checksum,
         };
         if sound { Ok(()) } else { Err(FrameError::PayloadChecksum) }
     }

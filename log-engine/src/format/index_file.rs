@@ -11,6 +11,7 @@
 //! ```
 
 use bytes::{BufMut, BytesMut};
+use quorate_record::crc32c;
 
 use super::{
     ALIGNMENT, FORMAT, VALUE_MAX,
@@ -189,7 +190,7 @@ impl IndexFile {
         bytes.put_i64_le(base.time_ms);
         bytes.put_u64_le(base.position);
         self.index.points.iter().flatten().for_each(|value| bytes.put_u32_le(*value));
-        bytes.put_u32_le(crc32c::crc32c(&bytes));
+        bytes.put_u32_le(crc32c(&bytes));
         Some(bytes)
     }
 
@@ -211,7 +212,7 @@ impl IndexFile {
             return Err(Damaged("its size does not match its count"));
         }
         let (content, checksum) = bytes.split_at(bytes.len() - 4);
-        if crc32c::crc32c(content) != u32_at(checksum, 0) {
+        if crc32c(content) != u32_at(checksum, 0) {
             return Err(Damaged("the checksum does not match"));
         }
         let base = IndexPoint {

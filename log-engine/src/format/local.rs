@@ -7,6 +7,7 @@
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
+use quorate_record::crc32c;
 
 use super::{ALIGNMENT, FRAME_HEADER_SIZE, FrameContext, FrameError, FrameHeader, FrameKind, bytes_at::u64_at};
 
@@ -96,7 +97,7 @@ pub(crate) fn encode_local(
         kind,
         rejected: false,
         payload_bytes: PAYLOAD_SIZE as u32,
-        payload_checksum: crc32c::crc32c(&payload),
+        payload_checksum: crc32c(&payload),
         term: 0,
         index: next_index,
         leader_time_ms: 0,

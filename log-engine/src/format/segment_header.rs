@@ -21,6 +21,7 @@
 //! from the newest segment back through `previous`. Segments that are not on it were truncated.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use quorate_record::{crc32c, crc32c_append};
 
 use super::{
     ALIGNMENT, FORMAT, LogStart, NONE, VALUE_MAX, Vote,
@@ -108,7 +109,7 @@ impl SegmentHeader {
         bytes.put_u64_le(self.start.offset);
         bytes.put_u128_le(self.owner);
         bytes.put_u32_le(self.previous.map_or(0, |previous| previous.checksum));
-        let checksum = crc32c::crc32c(&bytes);
+        let checksum = crc32c(&bytes);
         bytes.put_u32_le(checksum);
         (bytes.freeze(), checksum)
     }
@@ -119,8 +120,8 @@ impl SegmentHeader {
         let (bytes, _) = Self { vote: None, ..*self }.encode();
         let mut bytes = BytesMut::from(&bytes[..]);
         let field = correction(checksum, |field| {
-            let with_field = crc32c::crc32c_append(crc32c::crc32c(&bytes[..VOTE_TERM_AT]), &field.to_le_bytes());
-            crc32c::crc32c_append(with_field, &bytes[VOTE_TERM_AT + 4..CHECKSUM_AT])
+            let with_field = crc32c_append(crc32c(&bytes[..VOTE_TERM_AT]), &field.to_le_bytes());
+            crc32c_append(with_field, &bytes[VOTE_TERM_AT + 4..CHECKSUM_AT])
         });
         bytes[VOTE_TERM_AT..VOTE_TERM_AT + 4].copy_from_slice(&field.to_le_bytes());
         bytes[CHECKSUM_AT..].copy_from_slice(&checksum.to_le_bytes());
@@ -141,7 +142,7 @@ impl SegmentHeader {
         let Some(bytes) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>() else {
             return Err(SegmentHeaderError::Damaged("truncated"));
         };
-        let checksum = crc32c::crc32c(&bytes[..CHECKSUM_AT]);
+        let checksum = crc32c(&bytes[..CHECKSUM_AT]);
         if checksum != u32_at(bytes, CHECKSUM_AT) {
             return Err(SegmentHeaderError::Damaged("the checksum does not match"));
         }

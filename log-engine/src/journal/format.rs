@@ -12,6 +12,8 @@
 //! checksum of a round's bytes covers all its pieces. The salt is a random number chosen per file. A path is that of a
 //! log's directory, relative to the parent of the journal directory.
 
+use quorate_record::crc32c;
+
 use crate::format::{u32_at, u64_at};
 
 /// The alignment of rounds. A partial page write would force the kernel to read the page first.
@@ -64,14 +66,14 @@ fn begin<const SIZE: usize>(magic: &[u8; 4]) -> [u8; SIZE] {
 }
 
 fn seal<const SIZE: usize>(mut bytes: [u8; SIZE]) -> [u8; SIZE] {
-    let checksum = crc32c::crc32c(&bytes[..SIZE - 4]);
+    let checksum = crc32c(&bytes[..SIZE - 4]);
     bytes[SIZE - 4..].copy_from_slice(&checksum.to_le_bytes());
     bytes
 }
 
 /// Checks what `begin` and `seal` have written.
 fn check(bytes: &[u8], size: usize, magic: &[u8; 4]) -> Result<(), String> {
-    if bytes.len() < size || bytes[..4] != *magic || crc32c::crc32c(&bytes[..size - 4]) != u32_at(bytes, size - 4) {
+    if bytes.len() < size || bytes[..4] != *magic || crc32c(&bytes[..size - 4]) != u32_at(bytes, size - 4) {
         return Err("it is damaged".to_owned());
     }
     match bytes[4] {

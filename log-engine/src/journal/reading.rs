@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, thread, time::Duration};
 
+use quorate_record::crc32c;
+
 use super::{
     at, damaged,
     format::{HEAD_SIZE, PAGE, ROUND_HEAD_SIZE, RoundHead, decode_file_head},
@@ -110,6 +112,6 @@ impl JournalFile {
         let head = RoundHead::decode(&self.read(position, ROUND_HEAD_SIZE)?, salt);
         let Some(head) = head.filter(|head| body + u64::from(head.bytes) <= size) else { return Ok(None) };
         let bytes = self.read(body, head.bytes as usize)?;
-        Ok((crc32c::crc32c(&bytes) == head.checksum).then_some(head))
+        Ok((crc32c(&bytes) == head.checksum).then_some(head))
     }
 }

@@ -13,6 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use quorate_record::crc32c;
 
 use super::{
     JournalOptions, at,
@@ -243,7 +244,7 @@ impl Journal {
         // Copying the small parts costs less than a checksum call and a slice for each.
         let mut body = Vec::with_capacity(pieces.iter().map(|piece| self.size(piece) as usize).sum());
         pieces.iter().for_each(|piece| self.put_piece(piece, &mut body));
-        let (bytes, checksum) = (body.len() as u32, crc32c::crc32c(&body));
+        let (bytes, checksum) = (body.len() as u32, crc32c(&body));
         let needed_from = self.status().needed_from();
         let round = RoundHead { salt: self.salt, number: self.next, needed_from, bytes, checksum };
         let head = round.encode();

@@ -12,6 +12,8 @@ use std::{
     path::Path,
 };
 
+use quorate_record::crc32c;
+
 use super::{
     JournalOptions, Logs, at,
     format::{PAGE, PieceHead, RoundHead, encode_file_head},
@@ -116,7 +118,7 @@ impl Rounds<'_> {
     }
 
     fn write(&mut self) -> io::Result<()> {
-        let (bytes, checksum) = (self.pieces.len() as u32, crc32c::crc32c(&self.pieces));
+        let (bytes, checksum) = (self.pieces.len() as u32, crc32c(&self.pieces));
         let round = RoundHead { salt: self.salt, number: self.number, needed_from: 1, bytes, checksum };
         let mut whole = [&round.encode()[..], &self.pieces[..]].concat();
         whole.resize(round.size() as usize, 0);

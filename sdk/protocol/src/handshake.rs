@@ -12,7 +12,7 @@
 
 use std::{io, time::Duration};
 
-use crc32c::crc32c;
+use quorate_record::crc32c;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::scram::ScramError;

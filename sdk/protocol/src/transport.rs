@@ -35,9 +35,9 @@ use std::{
 };
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use crc32c::{crc32c, crc32c_append};
 use futures::{Sink, Stream};
 use quorate_cluster_config::limits::CLIENT_STALLED_MAX;
+use quorate_record::{crc32c, crc32c_append};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 

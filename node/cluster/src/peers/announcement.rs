@@ -8,8 +8,8 @@
 
 use std::io;
 
-use crc32c::crc32c;
 use quorate_cluster_config::Address;
+use quorate_record::crc32c;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

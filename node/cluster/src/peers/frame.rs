@@ -10,8 +10,8 @@
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use crc32c::{crc32c, crc32c_append};
 use quorate_cluster_config::{GroupKind, ReplicaId, limits};
+use quorate_record::{crc32c, crc32c_append};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The size of the prefix, in bytes.

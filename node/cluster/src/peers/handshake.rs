@@ -10,8 +10,8 @@
 
 use std::{fmt, io, time::Duration};
 
-use crc32c::crc32c;
 use quorate_cluster_config::{Address, ClusterId, NodeId, NodeKey};
+use quorate_record::crc32c;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::trust::PeerAccess;

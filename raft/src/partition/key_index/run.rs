@@ -17,9 +17,9 @@ use std::{
 };
 
 use bytes::{Buf, BufMut};
-use crc32c::{crc32c, crc32c_append};
 use quorate_cluster_config::ReplicaId;
 use quorate_log_engine::VfsFile;
+use quorate_record::{crc32c, crc32c_append};
 use siphasher::sip128::SipHasher13;
 
 use super::KeyIndexes;
