@@ -91,6 +91,7 @@ async fn a_leader_whose_transfer_fails_steps_down_even_if_the_request_was_cancel
     let mut cluster = start().await;
     let [a, b, c] = cluster.all()[..] else { unreachable!("three nodes") };
     stand(&cluster, a).await;
+    assert_eq!(cluster.leader(PARTITION, &cluster.all()).await, a);
     append(&cluster, a, 0).await.unwrap();
     cluster.settle().await;
     cluster.crash(b);
