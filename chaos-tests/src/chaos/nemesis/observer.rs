@@ -17,6 +17,7 @@ use crate::{
         report::Led,
         workload::relaxed,
     },
+    harness::eventually,
     history::{PartitionKey, Recorder},
 };
 
@@ -50,7 +51,6 @@ impl Observer {
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
-        let client = connect(servers, TIMEOUT).await?;
         let empty = Seen {
             leaders: BTreeMap::new(),
             metadata_leader: None,
@@ -60,7 +60,12 @@ impl Observer {
         };
         let (recorder, defects) = (Arc::clone(recorder), Arc::clone(defects));
         let seen = Arc::new(Mutex::new(empty));
-        look(&client, &topics, &seen, &recorder, &defects).await?;
+        // Like any later observation, the first can exceed the short timeout while the workload saturates the nodes.
+        let (client, _) = eventually("the leaders are known", defects.heal_timeout(), async || {
+            let client = connect(servers, TIMEOUT).await?;
+            look(&client, &topics, &seen, &recorder, &defects).await.map(|()| client)
+        })
+        .await?;
         let looking = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             loop {
