@@ -18,8 +18,7 @@ use quorate_cluster_config::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    replica::RaftReplica,
-    status::Role,
+    replica::{RaftReplica, Role},
     types::{LogId, Members, Vote},
 };
 

@@ -26,9 +26,8 @@ use crate::{
     environment::Environment,
     log_store::{LogStore, OUTDATED_READS_MAX},
     open::{ReplicaOpenError, open_log},
-    replica::{ProposalResult, ProposeError, RaftReplica},
+    replica::{ProposalResult, ProposeError, RaftReplica, Role},
     state_machine::{Machine, StateMachine},
-    status::Role,
     store::ReplicaRecord,
     types::{Applied, Claim, Proposal, Queue},
 };

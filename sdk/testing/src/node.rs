@@ -8,12 +8,10 @@ use std::{
 
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::{Disk, PowerCut};
-use quorate_node::{
-    Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams, runtime_builder,
-};
+use quorate_node::{Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams};
 use quorate_scheduler::Process;
 use tokio::{
-    runtime::Runtime,
+    runtime::{Builder, Runtime},
     sync::{Notify, watch},
 };
 
@@ -107,8 +105,8 @@ impl TestNode {
     /// # Errors
     /// If its threads cannot be created.
     pub fn start(&mut self, config: NodeConfig, process: Process) -> io::Result<()> {
-        let mut builder = runtime_builder();
-        builder.worker_threads(config.worker_threads.unwrap_or(THREADS) as usize);
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(config.worker_threads.unwrap_or(THREADS) as usize).enable_all();
         let runtime = process.enter(|| builder.thread_name(format!("quorate-node-{}", self.number)).build())?;
         let (interface, store) = (Interface::new(self.number, Arc::clone(&self.links)), self.store.mount());
         let seams = Seams {

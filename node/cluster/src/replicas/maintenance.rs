@@ -7,13 +7,14 @@ use std::{
 
 use quorate_cluster_config::GroupId;
 use quorate_metadata::MetadataState;
-use quorate_raft::{PartitionReplica, Retention, every};
+use quorate_raft::{PartitionReplica, Retention};
 use tokio::runtime::Handle;
 
 use crate::{
     Member,
     peers::Expulsion,
     registry::{AnyReplica, Slot},
+    timer::every,
 };
 
 /// The interval between checks of the free disk space. Batches written in between are accounted for.
