@@ -18,7 +18,8 @@ use quorate_cluster_config::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    replica::{RaftReplica, Role},
+    replica::RaftReplica,
+    status::Role,
     types::{LogId, Members, Vote},
 };
 

@@ -100,12 +100,19 @@ impl Environment {
         log_directory(&self.directory, log)
     }
 
+    /// Returns true if the replicas of this group start their own elections.
+    pub(crate) fn has_timers(&self, group: GroupId) -> bool {
+        group.kind() == GroupKind::Metadata || self.elections == Elections::Timers
+    }
+
     pub(crate) fn raft_config(&self, group: GroupId, may_stand: bool) -> Result<Arc<Config>, String> {
-        let timers = group.kind() == GroupKind::Metadata || self.elections == Elections::Timers;
+        let timers = self.has_timers(group);
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: group.to_string(),
             enable_tick: timers,
+            // `Ticks` sends them.
+            enable_heartbeat: false,
             heartbeat_interval: ms(self.raft.heartbeat_interval),
             election_timeout_min: ms(self.raft.election_timeout_min),
             election_timeout_max: if timers { ms(self.raft.election_timeout_max) } else { ENDLESS_LEASE_MS },

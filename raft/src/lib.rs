@@ -33,7 +33,10 @@ mod retention;
 mod runtime;
 mod snapshots;
 mod state_machine;
+mod status;
 mod store;
+mod ticks;
+mod timer;
 mod transport;
 mod types;
 mod unsafe_recovery;
@@ -59,12 +62,14 @@ pub use repair::RepairOutcome;
 pub use replacement::{
     GroupMembers, GroupProgress, MemberProgress, Replacement, ReplacementStep, StepError, StepProgress,
 };
-pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica, RaftStatus, Role};
+pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica};
 pub use retention::{Retention, is_due};
 pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};
+pub use status::{RaftStatus, Role};
 pub use store::{
     FAMILY_NODE, KvBatch, KvError, KvStore, MemoryStore, ReplicaPhase, ReplicaRecord, ReplicaRecords, RocksStore,
 };
+pub use timer::{every, last_tick};
 pub use transport::{BoxFuture, Lane, PeerTransport, PeerUnreachable, Route, Session, SessionSender};
 pub use types::{Applied, Claim, Members, Proposal, Queue, Queued};
 pub use unsafe_recovery::{MetadataRemains, go_on_alone, metadata_go_on_alone, metadata_remains};

@@ -7,10 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use quorate_cluster_config::ReplicaId;
 
-use crate::{
-    leadership::successor,
-    replica::{RaftReplica, Role},
-};
+use crate::{leadership::successor, replica::RaftReplica, status::Role};
 
 impl RaftReplica {
     /// Prevents a replica with a damaged log from starting elections, and transfers leadership if it leads. It becomes

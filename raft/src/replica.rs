@@ -31,7 +31,9 @@ use crate::{
     network::NetworkFactory,
     open::ReplicaOpenError,
     state_machine::StateMachine,
+    status::{RaftStatus, Role},
     store::{CommittedMarks, KvError, ReplicaRecord},
+    ticks::Ticks,
     transport::PeerTransport,
     types::{Applied, FnResponder, LogId, Members, Proposal, TypeConfig},
 };
@@ -70,53 +72,6 @@ pub struct Proposed {
 /// The result of a proposal, once it is known.
 pub type ProposalResult = oneshot::Receiver<Result<Proposed, ProposeError>>;
 
-/// The role of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// It leads.
-    Leader,
-    /// It follows and votes.
-    Follower,
-    /// It receives the log but has no vote, or has not heard of any membership.
-    Learner,
-    /// It is a candidate in an election.
-    Candidate,
-    /// It has stopped; see [`RaftStatus::failure`].
-    Stopped,
-}
-
-impl Role {
-    pub(crate) fn of(state: ServerState) -> Self {
-        match state {
-            ServerState::Leader => Self::Leader,
-            ServerState::Follower => Self::Follower,
-            ServerState::Candidate => Self::Candidate,
-            ServerState::Learner => Self::Learner,
-            ServerState::Shutdown => Self::Stopped,
-        }
-    }
-}
-
-/// A replica's view of its Raft group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RaftStatus {
-    /// Its role.
-    pub role: Role,
-    /// The term.
-    pub term: u64,
-    /// The leader, if known.
-    pub leader: Option<ReplicaId>,
-    /// The leader's node, if known.
-    pub leader_node: Option<NodeId>,
-    /// The reason why it has stopped.
-    pub failure: Option<String>,
-    /// True if it stopped for lack of disk space or open files. If so, it can be started again once there are some.
-    pub storage_full: bool,
-    /// The damaged part of its log. The replica still votes and appends, but it starts an election only if it is the
-    /// only voter, and it serves no read across the damage.
-    pub damage: Option<String>,
-}
-
 /// A running replica.
 pub struct RaftReplica {
     id: GroupId,
@@ -137,6 +92,8 @@ pub struct RaftReplica {
     /// Timeout for a read to reach a majority.
     read_timeout: Duration,
     notes: Notes,
+    /// `None` if the node starts the elections.
+    ticks: Option<Ticks>,
 }
 
 impl std::fmt::Debug for RaftReplica {
@@ -194,6 +151,8 @@ impl RaftReplica {
         let muted = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
         tokio::spawn(note_changes(raft.server_metrics(), notes.clone()));
+        let start_ticks = || Ticks::start(raft.clone(), environment.raft.heartbeat_interval);
+        let ticks = environment.has_timers(record.group).then(start_ticks);
         let group = Self {
             id: record.group,
             replica,
@@ -208,6 +167,7 @@ impl RaftReplica {
             abdicated: Arc::default(),
             read_timeout,
             notes,
+            ticks,
         };
         group.heed_damage();
         Ok(group)
@@ -241,6 +201,10 @@ impl RaftReplica {
 
     pub(crate) fn notes(&self) -> &Notes {
         &self.notes
+    }
+
+    pub(crate) fn ticks(&self) -> Option<&Ticks> {
+        self.ticks.as_ref()
     }
 
     pub(crate) fn abdicated(&self) -> &Arc<AtomicU64> {

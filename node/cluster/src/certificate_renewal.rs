@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_metadata::{MetadataCommand, MetadataReply};
 use quorate_protocol::Condition;
-use quorate_raft::WallClock;
+use quorate_raft::{WallClock, every};
 use tokio::time::Instant;
 
 use crate::{
@@ -18,7 +18,6 @@ use crate::{
         names::names,
     },
     metadata::leader_ticks::LeaderTicks,
-    timer::every,
 };
 
 /// The interval at which files and certificates are checked.

@@ -12,7 +12,7 @@
 //! * `secrets/`: the secrets for entering a cluster that requires authentication.
 //! * `bootstrap/`: forms or joins a cluster, before the node serves clients.
 //! * `registration.rs`: registers the node's addresses and key in the metadata, and tracks those of the other nodes.
-//! * `tasks.rs` and `timer.rs`: the list of background tasks, and their timers.
+//! * `tasks.rs`: the list of background tasks.
 //!
 //! Communication:
 //!
@@ -69,7 +69,6 @@ mod registry;
 pub(crate) mod replicas;
 mod secrets;
 mod tasks;
-mod timer;
 
 pub use bootstrap::{
     forming::{FormError, check_seeds, form, read_secrets},
@@ -83,8 +82,8 @@ pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
 pub use peer_server::{ClientServices, PeerServer};
 pub use planner::system_topics::{replication_factor, set_leaving};
+pub use quorate_raft::every;
 pub use registry::{AnyReplica, Cleaner, CleanerTotals, Slot};
 pub use replicas::open_transactions::HeldPartition;
 pub use secrets::secret_file::SecretFileError;
 pub use tasks::start_all;
-pub use timer::every;

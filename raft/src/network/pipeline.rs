@@ -5,7 +5,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -23,6 +23,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::IsOld;
 use crate::{
     codec,
+    timer::tick_before,
     transport::{Lane, PeerTransport, Route, Session},
     types::{LogId, TypeConfig},
 };
@@ -273,9 +274,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     }
 
     fn keep(&mut self, request: AppendEntriesRequest<TypeConfig>) {
-        static EPOCH: OnceLock<Instant> = OnceLock::new();
-        let (epoch, latest) = (*EPOCH.get_or_init(Instant::now), Instant::now() + COMMIT_NOTICE_DELAY);
-        let due = latest - Duration::from_nanos_u128((latest - epoch).as_nanos() % COMMIT_NOTICE_STEP.as_nanos());
+        let due = tick_before(Instant::now() + COMMIT_NOTICE_DELAY, COMMIT_NOTICE_STEP);
         self.keep_until(CommitNotice { request, due });
     }
 

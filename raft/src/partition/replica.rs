@@ -26,8 +26,9 @@ use crate::{
     environment::Environment,
     log_store::{LogStore, OUTDATED_READS_MAX},
     open::{ReplicaOpenError, open_log},
-    replica::{ProposalResult, ProposeError, RaftReplica, Role},
+    replica::{ProposalResult, ProposeError, RaftReplica},
     state_machine::{Machine, StateMachine},
+    status::Role,
     store::ReplicaRecord,
     types::{Applied, Claim, Proposal, Queue},
 };

@@ -100,6 +100,22 @@ async fn metadata_is_equal_everywhere_and_survives_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_metadata_group_keeps_its_leader_until_that_leader_dies() {
+    let mut cluster = TestCluster::start().await;
+    let leader = cluster.leader(GroupId::Metadata, &cluster.all()).await;
+    let term = cluster.metadata(leader).raft().status().term;
+    let has_voted = || cluster.all().iter().any(|id| cluster.metadata(*id).raft().status().term > term);
+    // More than twice the lease and the longest election timeout together.
+    let idle = std::time::Duration::from_secs(3);
+    let election = tokio::time::timeout(idle, eventually("an election", async || has_voted().then_some(()))).await;
+    assert!(election.is_err(), "{}", cluster.describe());
+
+    cluster.crash(leader);
+    let successor = cluster.leader(GroupId::Metadata, &cluster.running()).await;
+    assert!(cluster.metadata(successor).raft().status().term > term);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_metadata_store_is_never_ahead_of_the_log() {
     let mut cluster = TestCluster::start().await;
     let leader = cluster.leader(GroupId::Metadata, &cluster.all()).await;

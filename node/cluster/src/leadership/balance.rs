@@ -15,10 +15,10 @@ use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_metadata::prefer_leaders;
 use quorate_protocol::ReplicaRole;
-use quorate_raft::PartitionReplica;
+use quorate_raft::{PartitionReplica, every};
 
 use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::{Member, peers::ReplicaStatus, timer::every};
+use crate::{Member, peers::ReplicaStatus};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -15,14 +15,13 @@ use std::{
 use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
-use quorate_raft::{Ballot, LogTail, PartitionReplica, RaftReplica, Role, Watcher};
+use quorate_raft::{Ballot, LogTail, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
 use tokio::time::Instant;
 
 use crate::{
     Member,
     peers::NodeStatus,
     registry::schedule::{Due, RoundRobin},
-    timer::last_tick,
 };
 
 /// The interval of the loop while all partitions have leaders. When the suspects change, it runs immediately.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_raft::Role;
+use quorate_raft::{Role, every};
 use tokio::time::Interval;
 
-use crate::{Member, timer::every};
+use crate::Member;
 
 /// A timer that ticks only while this node leads the metadata group.
 #[derive(Debug)]

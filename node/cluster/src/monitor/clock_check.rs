@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_raft::every;
 use tokio::time::Instant;
 
 use crate::{
@@ -10,7 +11,6 @@ use crate::{
         clocks::{KEY, TRUSTED_KEY, save},
         peer_status::Reported,
     },
-    timer::every,
 };
 
 /// The interval at which a single-node cluster saves its trusted time.

@@ -3,9 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_cluster_config::NodeId;
+use quorate_raft::every;
 use tokio::time::Instant;
 
-use crate::{Member, health::failure_detector::PingOutcome, timer::every};
+use crate::{Member, health::failure_detector::PingOutcome};
 
 /// The interval between pings to a node.
 const PING_INTERVAL: Duration = Duration::from_millis(150);

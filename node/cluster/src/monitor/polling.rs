@@ -4,13 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::{join, join_all};
 use quorate_cluster_config::NodeId;
+use quorate_raft::every;
 use tokio::time::Instant;
 
 use crate::{
     Member,
     health::peer_status::Reported,
     peers::{Listeners, PeerCalls, within},
-    timer::every,
 };
 
 /// The first peer protocol versions with reports, with listeners, and with machine details.

@@ -8,14 +8,13 @@ use futures::future::{join, join_all};
 use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
 use quorate_metadata::{MetadataState, TopicRow};
 use quorate_protocol::Condition;
-use quorate_raft::{CatchUp, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary};
+use quorate_raft::{CatchUp, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary, every};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     Member,
     log_limit::Kind,
     registry::{Cleaner, PassEnd},
-    timer::every,
 };
 
 /// The number of replicas that are checked concurrently. A check may read from the disk.

@@ -7,14 +7,13 @@ use std::{
 
 use quorate_cluster_config::GroupId;
 use quorate_metadata::MetadataState;
-use quorate_raft::{PartitionReplica, Retention};
+use quorate_raft::{PartitionReplica, Retention, every};
 use tokio::runtime::Handle;
 
 use crate::{
     Member,
     peers::Expulsion,
     registry::{AnyReplica, Slot},
-    timer::every,
 };
 
 /// The interval between checks of the free disk space. Batches written in between are accounted for.

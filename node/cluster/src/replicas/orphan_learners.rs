@@ -5,9 +5,9 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::GroupId;
 use quorate_metadata::MetadataState;
-use quorate_raft::{PartitionReplica, Replacement, ReplacementStep};
+use quorate_raft::{PartitionReplica, Replacement, ReplacementStep, every};
 
-use crate::{Member, timer::every};
+use crate::Member;
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(10);

@@ -7,9 +7,9 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::{GroupId, ReplicaId};
 use quorate_log_engine::Shortage;
-use quorate_raft::{PartitionReplica, ReplicaRecord};
+use quorate_raft::{PartitionReplica, ReplicaRecord, every};
 
-use crate::{Member, open_files, registry::Slot, timer::every};
+use crate::{Member, open_files, registry::Slot};
 
 /// The interval between attempts.
 const INTERVAL: Duration = Duration::from_secs(3);

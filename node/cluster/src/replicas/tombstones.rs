@@ -9,10 +9,10 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::{ReplicaId, limits::TOMBSTONES_PER_COMMAND_MAX};
 use quorate_metadata::MetadataCommand;
-use quorate_raft::KvError;
+use quorate_raft::{KvError, every};
 use tokio::time::Instant;
 
-use crate::{Member, timer::every};
+use crate::Member;
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(5);
