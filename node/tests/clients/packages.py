@@ -11,8 +11,8 @@ from pathlib import Path
 import processes
 
 IN_CI = os.environ.get("CI") == "true"
-# In CI, a registry that hangs must not hold up the other tests.
-FETCH_SECONDS = 40 if IN_CI else 900
+# In CI, a registry that hangs must not hold up the other tests. An installation beside a build can take minutes.
+FETCH_SECONDS = 300 if IN_CI else 900
 
 
 class Missing(Exception):
