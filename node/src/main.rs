@@ -10,8 +10,8 @@ use std::{io, process::ExitCode, time::Duration};
 use clap::Parser;
 use quorate_cluster_config::{LogLines, NodeId, visible};
 use quorate_node::{
-    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
-    recover_metadata, runtime_builder, tell_service_manager,
+    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, build_runtime, end_process_after,
+    raise_open_files_limit, recover_metadata, tell_service_manager,
 };
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::Subscriber;
@@ -58,11 +58,6 @@ fn main() -> ExitCode {
 /// Creates the log subscriber. It escapes text from other nodes and clients, so that they cannot forge log lines.
 fn log<W: io::Write + 'static>(filter: EnvFilter, to: fn() -> W) -> impl Subscriber + Send + Sync {
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || LogLines(to())).with_ansi(false).finish()
-}
-
-/// Returns one thread per core, but at least two, so that one CPU-bound task does not block all others.
-fn workers_default() -> usize {
-    std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2))
 }
 
 /// Describes the metadata on a stopped node, and whether it was recovered.
@@ -124,8 +119,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     }
     raise_open_files_limit();
     tell_service_manager();
-    let workers = loaded.config.worker_threads.map_or_else(workers_default, |threads| threads as usize);
-    let runtime = runtime_builder().worker_threads(workers).build()?;
+    let runtime = build_runtime(loaded.config.worker_threads)?;
     let seams = Seams { build: Build { commit: args::commit(), ..Build::default() }, ..Seams::default() };
     let data_dir = loaded.config.data_dir.clone();
     let ended: Result<ExitCode, Box<dyn std::error::Error>> = runtime.block_on(async {
