@@ -112,7 +112,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 is_old: self.is_old.clone(),
                 acknowledged: self.acknowledged.clone(),
             };
-            let pipeline = Pipeline::open(way, lane, input).await?;
+            // Boxed, because it is moved twice for each response.
+            let pipeline = Box::new(Pipeline::open(way, lane, input).await?);
             let replies = stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
                 let reply = pipeline.next().await?;
