@@ -84,6 +84,21 @@ async fn placement(client: &mut Client) -> Vec<(i32, Vec<i32>)> {
     topic.partitions.into_iter().map(|partition| (partition.leader_id, partition.replica_nodes)).collect()
 }
 
+/// Returns the leader of the first partition once all nodes name the same one. A node that has stalled may still name
+/// a leader that the others have replaced.
+async fn agreed_leader(clients: &mut [Client]) -> i32 {
+    let mut leaders = Vec::new();
+    let all_agree = async || {
+        leaders.clear();
+        for client in clients.iter_mut() {
+            leaders.push(placement(client).await[0].0);
+        }
+        leaders.iter().all(|leader| *leader > 0 && *leader == leaders[0])
+    };
+    until("all nodes name the same leader", all_agree).await;
+    leaders[0]
+}
+
 async fn reassign(client: &mut Client, targets: &[&[i32]]) {
     assert_eq!(codes(client, &reassignment(targets)).await, vec![ErrorCode::NONE; targets.len()]);
     let list = ListPartitionReassignmentsRequest::default();
@@ -127,7 +142,7 @@ async fn replicas_move_to_named_nodes_with_their_records_and_change_the_replicat
 async fn any_node_elects_the_preferred_leader() {
     let (nodes, mut clients) = cluster(1, 3).await;
     for asked in [0, 1] {
-        let from = placement(&mut clients[0]).await[0].0;
+        let from = agreed_leader(&mut clients).await;
         let order = [from % 3 + 1, (from + 1) % 3 + 1, from];
         // First the leader is asked, then a node that has to forward the request.
         let client = &mut clients[[from, order[1]][asked] as usize - 1];
@@ -194,7 +209,7 @@ async fn a_reassignment_to_a_stopped_node_is_listed_survives_a_restart_and_is_ca
 #[tokio::test(flavor = "multi_thread")]
 async fn the_verification_tool_reads_every_replica() {
     let (nodes, mut clients) = cluster(1, 3).await;
-    let leader = placement(&mut clients[0]).await[0].0;
+    let leader = agreed_leader(&mut clients).await;
     let appended = clients[leader as usize - 1].produce(TOPIC, 0, batch(["copied"], ProducerStamp::NONE)).await;
     assert_eq!(appended.error_code, ErrorCode::NONE);
     let request = FetchRequest { replica_id: -2, ..fetch(TOPIC, [(0, 0)], Duration::ZERO) };

@@ -53,10 +53,16 @@ async fn leader_and_follower() -> (Nodes, Broker, Broker) {
         let index = rack.parse().unwrap();
         Broker { client: Client::connect(&nodes.config(index).listen).await, index, id, rack }
     };
-    let (mut leader, mut follower) = (connect(replicas[0]).await, connect(replicas[1]).await);
+    let mut leader = connect(replicas[0]).await;
     leader.client.wait_for_level("orders").await;
-    let produced = leader.client.produce("orders", 0, batch(["one"], ProducerStamp::NONE)).await;
+    // If its node has stalled meanwhile, the first replica leads again only after balancing.
+    let produced = eventually(async || {
+        let produced = leader.client.produce("orders", 0, batch(["one"], ProducerStamp::NONE)).await;
+        (produced.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER).then_some(produced)
+    })
+    .await;
     assert_eq!(produced.error_code, ErrorCode::NONE);
+    let mut follower = connect(replicas[1]).await;
     let rack = follower.rack.clone();
     eventually(async || {
         let is_preferred = leader.fetch(&rack, 0).await.preferred_read_replica == follower.id;
