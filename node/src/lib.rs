@@ -37,7 +37,7 @@ pub use quorate_node_cluster::{
 };
 pub use quorate_raft::{BoxFuture, MemoryStore, SystemClock, WallClock};
 pub use recover_metadata::{MetadataRescue, RescueError, recover_metadata};
-pub use runtime::build_runtime;
+pub use runtime::runtime_builder;
 pub use seams::{OpenArchive, OpenStore, Seams};
 pub use service_manager::tell_service_manager;
 pub use shutdown_deadline::end_process_after;

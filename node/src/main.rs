@@ -10,8 +10,8 @@ use std::{io, process::ExitCode, time::Duration};
 use clap::Parser;
 use quorate_cluster_config::{LogLines, NodeId, visible};
 use quorate_node::{
-    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, build_runtime, end_process_after,
-    raise_open_files_limit, recover_metadata, tell_service_manager,
+    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
+    recover_metadata, runtime_builder, tell_service_manager,
 };
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::Subscriber;
@@ -119,7 +119,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     }
     raise_open_files_limit();
     tell_service_manager();
-    let runtime = build_runtime(loaded.config.worker_threads)?;
+    let runtime = runtime_builder(loaded.config.worker_threads).build()?;
     let seams = Seams { build: Build { commit: args::commit(), ..Build::default() }, ..Seams::default() };
     let data_dir = loaded.config.data_dir.clone();
     let ended: Result<ExitCode, Box<dyn std::error::Error>> = runtime.block_on(async {

@@ -1,8 +1,8 @@
 //! The Tokio runtime of a node.
 
-use std::{io, thread::available_parallelism};
+use std::thread::available_parallelism;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 
 /// A saturated worker thread polls its sockets and timers, and resumes the tasks that have yielded, after this many
 /// tasks. More than Tokio's default of 61 saves CPU time, but new requests and pings wait longer.
@@ -13,26 +13,23 @@ const TASKS_BETWEEN_POLLS_SINGLE: u32 = 1023;
 /// default, each completed write would wait for 30 other tasks.
 const REMOTE_TASK_INTERVAL: u32 = 2;
 
-/// Builds the runtime on which [`Node::start`](crate::Node::start) should be called. By default it has one thread per
-/// core, but at least two, so that one CPU-bound task does not block all others.
+/// Returns a builder for the runtime on which [`Node::start`](crate::Node::start) should be called. By default it has
+/// one thread per core, but at least two, so that one CPU-bound task does not block all others.
 ///
-/// A single worker thread is the caller's own, and needs no work stealing. The node then runs only during
-/// [`Runtime::block_on`].
-///
-/// # Errors
-/// If the operating system cannot provide the runtime's file descriptors.
-pub fn build_runtime(worker_threads: Option<u32>) -> io::Result<Runtime> {
+/// A single worker needs no work stealing, and is the thread that calls [`block_on`](tokio::runtime::Runtime::block_on).
+/// The node then runs only during that call.
+#[must_use]
+pub fn runtime_builder(worker_threads: Option<u32>) -> Builder {
     let per_core = || available_parallelism().map_or(2, |cores| cores.get().max(2));
-    match worker_threads.map_or_else(per_core, |threads| threads as usize) {
-        ..=1 => Builder::new_current_thread()
-            .event_interval(TASKS_BETWEEN_POLLS_SINGLE)
-            .global_queue_interval(REMOTE_TASK_INTERVAL)
-            .enable_all()
-            .build(),
-        threads => {
-            Builder::new_multi_thread().worker_threads(threads).event_interval(TASKS_BETWEEN_POLLS).enable_all().build()
-        }
+    let threads = worker_threads.map_or_else(per_core, |threads| threads as usize);
+    if threads > 1 {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(threads).event_interval(TASKS_BETWEEN_POLLS).enable_all();
+        return builder;
     }
+    let mut builder = Builder::new_current_thread();
+    builder.event_interval(TASKS_BETWEEN_POLLS_SINGLE).global_queue_interval(REMOTE_TASK_INTERVAL).enable_all();
+    builder
 }
 
 #[cfg(test)]
@@ -44,14 +41,14 @@ mod tests {
 
     #[test]
     fn the_setting_is_the_number_of_workers() {
-        let workers = |setting| build_runtime(setting).unwrap().metrics().num_workers();
+        let workers = |setting| runtime_builder(setting).build().unwrap().metrics().num_workers();
         assert_eq!([Some(1), Some(3)].map(workers), [1, 3]);
         assert!(workers(None) >= 2);
     }
 
     #[test]
     fn a_single_thread_alternates_between_its_own_tasks_and_those_of_other_threads() {
-        let (runtime, (ran, order)) = (build_runtime(Some(1)).unwrap(), channel());
+        let (runtime, (ran, order)) = (runtime_builder(Some(1)).build().unwrap(), channel());
         let spawn = |is_remote: bool| {
             let run = |ran: std::sync::mpsc::Sender<bool>| runtime.spawn(async move { ran.send(is_remote).unwrap() });
             vec![ran.clone(); 50].into_iter().map(run).collect::<Vec<_>>()

@@ -25,7 +25,7 @@ pub(crate) struct Ticks {
 }
 
 impl Ticks {
-    /// A follower's timer runs again at most two intervals after the last request. Election timeouts are at least three,
+    /// A follower's timer is enabled at most two intervals after the last request. Election timeouts are at least three,
     /// so only a sole remaining voter, which needs no timeout, is delayed.
     pub(crate) fn start(raft: Raft<TypeConfig, StateMachine>, heartbeat_interval: Duration) -> Self {
         let (has_leader, mut task) = (Arc::<AtomicBool>::default(), JoinSet::new());

@@ -15,7 +15,7 @@ use quorate_chaos_tests::{
 };
 use quorate_cluster_config::{LogLines, NodeConfig, Sources};
 use quorate_node::OpenArchive;
-use quorate_node::{Build, Expulsion, Node, Seams, build_runtime, end_process_after};
+use quorate_node::{Build, Expulsion, Node, Seams, end_process_after, runtime_builder};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
@@ -93,7 +93,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
         None => OpenArchive::default(),
     };
     let seams = Seams { vfs, build, clock, archive, journal_region_bytes: JOURNAL_REGION_BYTES, ..Seams::default() };
-    let runtime = build_runtime(config.worker_threads)?;
+    let runtime = runtime_builder(config.worker_threads).build()?;
     runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let node = tokio::select! {

@@ -8,11 +8,13 @@ use std::{
 
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::{Disk, PowerCut};
-use quorate_node::{Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams};
+use quorate_node::{
+    Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams, runtime_builder,
+};
 use quorate_scheduler::Process;
 use tokio::{
-    runtime::{Builder, Runtime},
-    sync::{Notify, watch},
+    runtime::{Runtime, RuntimeFlavor},
+    sync::{Notify, oneshot, watch},
 };
 
 use crate::{
@@ -63,7 +65,7 @@ pub enum Phase {
 
 #[derive(Debug)]
 struct Running {
-    runtime: Option<Runtime>,
+    threads: Option<Threads>,
     process: Process,
     interface: Interface,
     stop: Arc<Notify>,
@@ -75,9 +77,34 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.interface.shut_down();
         self.process.resume();
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+        match self.threads.take() {
+            Some(Threads::Many(runtime)) => runtime.shutdown_background(),
+            Some(Threads::One(alive)) => drop(alive),
+            None => {}
         }
+    }
+}
+
+/// The worker threads of a node.
+#[derive(Debug)]
+enum Threads {
+    Many(Runtime),
+    /// It owns the runtime, and shuts it down when this is dropped.
+    One(oneshot::Sender<()>),
+}
+
+impl Threads {
+    /// Gives a runtime a thread, unless it has its own.
+    fn start(runtime: Runtime, name: String) -> io::Result<Self> {
+        if runtime.handle().runtime_flavor() != RuntimeFlavor::CurrentThread {
+            return Ok(Self::Many(runtime));
+        }
+        let (alive, dropped) = oneshot::channel();
+        std::thread::Builder::new().name(name).spawn(move || {
+            drop(runtime.block_on(dropped));
+            runtime.shutdown_background();
+        })?;
+        Ok(Self::One(alive))
     }
 }
 
@@ -105,9 +132,9 @@ impl TestNode {
     /// # Errors
     /// If its threads cannot be created.
     pub fn start(&mut self, config: NodeConfig, process: Process) -> io::Result<()> {
-        let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(config.worker_threads.unwrap_or(THREADS) as usize).enable_all();
-        let runtime = process.enter(|| builder.thread_name(format!("quorate-node-{}", self.number)).build())?;
+        let mut builder = runtime_builder(config.worker_threads.or(Some(THREADS)));
+        let name = format!("quorate-node-{}", self.number);
+        let runtime = process.enter(|| builder.thread_name(&name).build())?;
         let (interface, store) = (Interface::new(self.number, Arc::clone(&self.links)), self.store.mount());
         let seams = Seams {
             vfs: self.disk.vfs(),
@@ -125,7 +152,8 @@ impl TestNode {
             own_interface.shut_down();
             report.send_replace(Phase::Exited(ended.inspect_err(|why| tracing::error!("{why}"))));
         });
-        self.running = Some(Running { runtime: Some(runtime), process, interface, stop, phase });
+        let threads = process.enter(|| Threads::start(runtime, name))?;
+        self.running = Some(Running { threads: Some(threads), process, interface, stop, phase });
         Ok(())
     }
 
