@@ -15,7 +15,7 @@ const FILE_LINES_MAX: usize = 500;
 const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
-const MAY_USE: [(&str, &[&str]); 29] = [
+const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-archive", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
     ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
@@ -143,7 +143,7 @@ const CONFINED: [(&str, &[&str]); 8] = [
 ];
 
 /// Packages that must not use async code.
-const SYNCHRONOUS: [&str; 6] = [
+const SYNCHRONOUS: &[&str] = &[
     "quorate-log-engine",
     "quorate-faulty-vfs",
     "quorate-record",
@@ -154,6 +154,7 @@ const SYNCHRONOUS: [&str; 6] = [
 
 struct Package {
     name: String,
+    manifest: PathBuf,
     /// The name of each dependency, and whether only tests, the build or builds with planted bugs need it.
     dependencies: Vec<(String, bool)>,
 }
@@ -176,6 +177,7 @@ fn packages() -> Vec<Package> {
         |dependency: &Value| dependency["name"] == "quorate-planted-bugs" && dependency["optional"] == true;
     let packages = metadata["packages"].as_array().unwrap().iter().map(|package| Package {
         name: text(&package["name"]),
+        manifest: text(&package["manifest_path"]).into(),
         dependencies: (package["dependencies"].as_array().unwrap().iter())
             .map(|dependency| (text(&dependency["name"]), !dependency["kind"].is_null() || is_planted(dependency)))
             .collect(),
@@ -185,11 +187,11 @@ fn packages() -> Vec<Package> {
 
 #[test]
 fn dependencies_point_down() {
-    let may_use: BTreeMap<_, _> = MAY_USE.into();
+    let may_use: BTreeMap<_, _> = MAY_USE.iter().copied().collect();
     let packages = packages();
     assert!(packages.len() >= 9, "the workspace was not found");
     let mut wrong = Vec::new();
-    for Package { name, dependencies } in &packages {
+    for Package { name, dependencies, .. } in &packages {
         let Some(allowed) = may_use.get(name.as_str()) else {
             wrong.push(format!("{name} is not in the table of this test"));
             continue;
@@ -213,6 +215,17 @@ fn dependencies_point_down() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn no_product_crate_depends_on_the_chaos_tests() {
+    let (inside, outside): (Vec<_>, Vec<_>) =
+        packages().into_iter().partition(|package| package.manifest.starts_with(root().join("chaos-tests")));
+    assert!(!inside.is_empty(), "the chaos tests were not found");
+    for Package { name, dependencies, .. } in outside {
+        let used = dependencies.iter().find(|(dependency, _)| inside.iter().any(|inner| inner.name == *dependency));
+        assert_eq!(used, None, "{name} depends on a crate in chaos-tests/");
+    }
 }
 
 /// An additional feature on a crate would make cargo compile that crate again, and all that depend on it.
