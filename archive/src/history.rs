@@ -1,10 +1,8 @@
 //! The list of points, and the choice of one for a restore.
 
-use crate::{
-    Archive, ArchiveError, PointName,
-    format::{name_of, numbers_of},
-    point::POINTS,
-};
+use quorate_archive_format::{name_of, numbers_of};
+
+use crate::{Archive, ArchiveError, PointName, point::POINTS};
 
 /// The directory of an empty object that names the oldest round from which a restore is possible.
 pub(crate) const HORIZONS: &str = "horizons";

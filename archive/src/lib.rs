@@ -6,10 +6,8 @@
 //! `node/broker/src/archive/`.
 
 mod cache;
-mod chain;
 mod chunk;
 mod directory;
-mod format;
 mod history;
 mod listing;
 mod locations;
@@ -20,15 +18,14 @@ mod store;
 mod sweep;
 mod verify;
 
-pub use chain::{Chain, Change, Owner, Position};
-pub use chunk::{Chunk, ChunkName, ChunkRef, StoredChunk, Times};
+pub use chunk::{Chunk, StoredChunk};
 pub use directory::Directory;
-pub use format::Hash;
 pub use history::{History, Target};
 pub use listing::Chunks;
 pub use locations::Archives;
 pub use pack::{Piece, Tail, Track};
 pub use point::{Contents, PointName, Snapshot};
+pub use quorate_archive_format::{Chain, Change, ChunkName, ChunkRef, Hash, OBJECT_BYTES_MAX, Owner, Position, Times};
 pub use reader::{Reader, Seek, StoredBlock};
-pub use store::{Archive, ArchiveError, MARKER, OBJECT_BYTES_MAX, Operation, Store, Traffic};
+pub use store::{Archive, ArchiveError, MARKER, Operation, Store, Traffic};
 pub use verify::Report;

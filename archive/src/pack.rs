@@ -1,13 +1,11 @@
 //! Packs: the entries that are in no chunk yet, in objects that a node's partitions share. Only restores read them.
 
+use quorate_archive_format::{Part, entries, name_of, put_entries};
 use quorate_cluster_config::NodeId;
 use quorate_log_engine::Frame;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Archive, ArchiveError, Chain, ChunkName, Position,
-    format::{Part, entries, name_of, put_entries},
-};
+use crate::{Archive, ArchiveError, Chain, ChunkName, Position};
 
 pub(crate) const PACKS: &str = "packs";
 

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_archive_format::{name_of, numbers_of, seal, unseal};
 use quorate_cluster_config::PartitionId;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Archive, ArchiveError, Hash, History, Piece, Track,
-    format::{name_of, numbers_of, seal, unseal},
-};
+use crate::{Archive, ArchiveError, Hash, History, Piece, Track};
 
 pub(crate) const POINTS: &str = "points";
 

@@ -12,8 +12,6 @@ use tokio::sync::Semaphore;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of concurrent requests to one store.
 const REQUESTS_MAX: usize = 48;
-/// The size limit of an object that is read.
-pub const OBJECT_BYTES_MAX: u64 = 1 << 30;
 /// The first object of a cluster. It shows that its location is the right one, and is mounted.
 pub const MARKER: &str = "marker";
 

@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use quorate_archive_format::{name_of, numbers_of};
 use quorate_cluster_config::{PartitionId, TopicId};
 
 use crate::{
     Archive, ArchiveError, ChunkName, PointName, Snapshot, Track,
     chunk::{CHUNKS, Place, directory_of},
     directory::UNFINISHED,
-    format::{name_of, numbers_of},
     history::HORIZONS,
     listing::follow,
     pack::PACKS,

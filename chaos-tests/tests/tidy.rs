@@ -16,7 +16,8 @@ const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
 const MAY_USE: &[(&str, &[&str])] = &[
-    ("quorate-archive", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
+    ("quorate-archive-format", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
+    ("quorate-archive", &["quorate-archive-format", "quorate-log-engine", "quorate-cluster-config"]),
     ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
@@ -144,6 +145,7 @@ const CONFINED: [(&str, &[&str]); 8] = [
 
 /// Packages that must not use async code.
 const SYNCHRONOUS: &[&str] = &[
+    "quorate-archive-format",
     "quorate-log-engine",
     "quorate-faulty-vfs",
     "quorate-record",

@@ -15,10 +15,11 @@ use quorate_record::BatchHeader;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::OBJECT_BYTES_MAX;
+/// The size limit of an object that is read.
+pub const OBJECT_BYTES_MAX: u64 = 1 << 30;
 
 const MAGIC: &[u8] = b"QRTARCH\x01";
-pub(crate) const MISMATCH: &str = "its checksum does not match";
+const MISMATCH: &str = "its checksum does not match";
 const UNSUPPORTED: &str = "this build does not support its format";
 
 /// A SHA-256 hash.
@@ -26,12 +27,13 @@ const UNSUPPORTED: &str = "this build does not support its format";
 pub struct Hash([u8; 32]);
 
 impl Hash {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
+    /// Hashes bytes.
+    pub fn of(bytes: &[u8]) -> Self {
         Self(digest(&SHA256, bytes).as_ref().try_into().unwrap_or_default())
     }
 
     /// Its first digits, for a name. Never 0.
-    pub(crate) fn id(self) -> u64 {
+    pub fn id(self) -> u64 {
         self.0.first_chunk().copied().map_or(0, u64::from_be_bytes).max(1)
     }
 }
@@ -44,15 +46,17 @@ impl fmt::Display for Hash {
 
 /// Consecutive bytes of an object, with their hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Part {
-    pub(crate) position: u64,
-    pub(crate) length: u64,
+pub struct Part {
+    /// The position of the first byte.
+    pub position: u64,
+    /// The number of bytes.
+    pub length: u64,
     hash: Hash,
 }
 
 impl Part {
     /// The bytes of `object` from `position` to its end.
-    pub(crate) fn of(object: &[u8], position: usize) -> Self {
+    pub fn of(object: &[u8], position: usize) -> Self {
         Self {
             position: position as u64,
             length: (object.len() - position) as u64,
@@ -61,31 +65,36 @@ impl Part {
     }
 
     /// Its range in an object in which the positions count from `base`.
-    pub(crate) fn range(self, base: u64) -> std::ops::Range<u64> {
+    pub fn range(self, base: u64) -> std::ops::Range<u64> {
         let start = base.saturating_add(self.position);
         start..start.saturating_add(self.length)
     }
 
-    pub(crate) fn check(self, bytes: Bytes) -> Result<Bytes, &'static str> {
+    /// Returns `bytes` if they have the hash of this part.
+    pub fn check(self, bytes: Bytes) -> Result<Bytes, &'static str> {
         if Hash::of(&bytes) == self.hash { Ok(bytes) } else { Err(MISMATCH) }
     }
 
-    pub(crate) fn cut(self, object: &Bytes) -> Result<Bytes, &'static str> {
+    /// Returns this part of a whole object, verified.
+    pub fn cut(self, object: &Bytes) -> Result<Bytes, &'static str> {
         let range = Some(self.range(0)).filter(|range| range.end <= object.len() as u64).ok_or("it is truncated")?;
         self.check(object.slice(range.start as usize..range.end as usize))
     }
 }
 
-pub(crate) fn name_of(numbers: &[u64]) -> String {
+/// Formats numbers as a name that sorts like them.
+pub fn name_of(numbers: &[u64]) -> String {
     numbers.iter().map(|number| format!("{number:016x}")).collect::<Vec<_>>().join("-")
 }
 
-pub(crate) fn numbers_of<const N: usize>(name: &str) -> Option<[u64; N]> {
+/// Parses a name of exactly `N` numbers.
+pub fn numbers_of<const N: usize>(name: &str) -> Option<[u64; N]> {
     let numbers = name.split('-').map(|digits| u64::from_str_radix(digits, 16).ok());
     numbers.collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-pub(crate) fn seal(contents: &impl Serialize) -> Result<(Vec<u8>, Hash), &'static str> {
+/// Encodes contents with the format version, and appends their hash.
+pub fn seal(contents: &impl Serialize) -> Result<(Vec<u8>, Hash), &'static str> {
     let mut bytes = MAGIC.to_vec();
     bincode::options().serialize_into(&mut bytes, contents).map_err(|_| "it cannot be encoded")?;
     let hash = Hash::of(&bytes);
@@ -94,7 +103,7 @@ pub(crate) fn seal(contents: &impl Serialize) -> Result<(Vec<u8>, Hash), &'stati
 }
 
 /// Decodes sealed contents, which must have the `expected` hash if one is given.
-pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) -> Result<(T, Hash), &'static str> {
+pub fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) -> Result<(T, Hash), &'static str> {
     let (body, hash) = bytes.split_last_chunk().map(|(body, hash)| (body, Hash(*hash))).ok_or("it is truncated")?;
     if Hash::of(body) != hash {
         return Err(MISMATCH);
@@ -106,7 +115,8 @@ pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) 
     Ok((contents.ok_or(UNSUPPORTED)?, hash))
 }
 
-pub(crate) fn put_entries(entries: &[Frame], object: &mut Vec<u8>) {
+/// Appends entries to an object.
+pub fn put_entries(entries: &[Frame], object: &mut Vec<u8>) {
     let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
     object.reserve(entries.iter().map(|entry| 1 + entry.wire_size()).sum());
     for entry in entries {
@@ -117,7 +127,7 @@ pub(crate) fn put_entries(entries: &[Frame], object: &mut Vec<u8>) {
 }
 
 /// Decodes entries that begin at `offset`.
-pub(crate) fn entries(mut bytes: Bytes, mut offset: u64) -> Result<Vec<Frame>, &'static str> {
+pub fn entries(mut bytes: Bytes, mut offset: u64) -> Result<Vec<Frame>, &'static str> {
     let mut entries = Vec::new();
     while let Ok(takes_offsets) = bytes.try_get_u8() {
         let mut entry = Frame::decode_from_wire(&mut bytes, OBJECT_BYTES_MAX).map_err(|_| UNSUPPORTED)?;
