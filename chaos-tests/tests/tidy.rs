@@ -30,8 +30,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-faulty-vfs", &["quorate-log-engine"]),
     ("quorate-metadata", &["quorate-cluster-config"]),
     (
+        "quorate-partition-state",
+        &["quorate-archive-format", "quorate-log-engine", "quorate-record", "quorate-cluster-config"],
+    ),
+    (
         "quorate-raft",
-        &["quorate-archive", "quorate-metadata", "quorate-log-engine", "quorate-record", "quorate-cluster-config"],
+        &[
+            "quorate-partition-state",
+            "quorate-archive",
+            "quorate-metadata",
+            "quorate-log-engine",
+            "quorate-record",
+            "quorate-cluster-config",
+        ],
     ),
     ("quorate-protocol", &["quorate-record", "quorate-cluster-config"]),
     ("quorate", &["quorate-protocol", "quorate-record", "quorate-cluster-config"]),
@@ -145,6 +156,7 @@ const CONFINED: [(&str, &[&str]); 8] = [
 
 /// Packages that must not use async code.
 const SYNCHRONOUS: &[&str] = &[
+    "quorate-partition-state",
     "quorate-archive-format",
     "quorate-log-engine",
     "quorate-faulty-vfs",

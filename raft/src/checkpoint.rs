@@ -13,8 +13,8 @@
 //!     base offset u64, log index u64
 //!  …  with idempotency keys, their count u32, and each, oldest first: key hash i64, record hash i16 and i32, base
 //!     offset u64
-//!  …  if compacted, the keys even if there are none, then bytes u32, and bincode of `partition::Compaction`
-//!  …  with transactions, the same (0 bytes if not compacted), then bytes u32, and bincode of `partition::Transactions`
+//!  …  if compacted, the keys even if there are none, then bytes u32, and bincode of `Compaction`
+//!  …  with transactions, the same (0 bytes if not compacted), then bytes u32, and bincode of `Transactions`
 //!  …  with archived chunks, the same, then bytes u32, and bincode of `quorate_archive::Chain`
 //!  …  or the metadata: bincode of its rows
 //! ```
@@ -25,10 +25,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_metadata::MetadataState;
+use quorate_partition_state::PartitionState;
 
 use crate::{
     codec::{self, DecodeError},
-    partition::PartitionState,
     types::StoredMembership,
 };
 
@@ -59,12 +59,7 @@ impl GroupState {
     fn code(&self) -> u8 {
         match self {
             Self::Elsewhere => 0,
-            Self::Partition(state) if state.has_chain() => 6,
-            Self::Partition(state) if state.has_transactions() => 5,
-            Self::Partition(state) if state.compaction().is_used() => 4,
-            // Builds before idempotency keys read this one.
-            Self::Partition(state) if state.keys().is_empty() => 1,
-            Self::Partition(_) => 3,
+            Self::Partition(state) => state.kind(),
             Self::Metadata(_) => 2,
         }
     }
@@ -127,13 +122,11 @@ mod tests {
         limits::{KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX},
     };
     use quorate_log_engine::FrameKind;
+    use quorate_partition_state::Append;
     use quorate_record::{BatchBuilder, BatchHeader, Compression, ProducerStamp, Record};
 
     use super::*;
-    use crate::{
-        partition::Append,
-        types::{Membership, log_id},
-    };
+    use crate::types::{Membership, log_id};
 
     fn membership() -> StoredMembership {
         let nodes = BTreeMap::from([4, 5, 9].map(|id| (ReplicaId(id), NodeId(id * 10))));

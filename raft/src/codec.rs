@@ -14,6 +14,11 @@ use openraft::{
 };
 use quorate_cluster_config::{NodeId, ReplicaId};
 use quorate_log_engine::{Frame, FrameKind};
+use quorate_partition_state::{
+    compaction::Step,
+    entries::{decode_change, decode_expiry, decode_trim},
+    transactions::decode_aborts,
+};
 
 pub(crate) use bytes::{DecodeError, end, need};
 pub(crate) use calls::{
@@ -21,10 +26,7 @@ pub(crate) use calls::{
     encode_call, encode_entries, encode_snapshot_response, encode_transfer_response, encode_vote_response,
 };
 
-use crate::{
-    partition::entries::{decode_expiry, decode_trim},
-    types::{Entry, LogId, Membership, Proposal, TypeConfig, Vote, log_id},
-};
+use crate::types::{Entry, LogId, Membership, Proposal, TypeConfig, Vote, log_id};
 
 /// Maximum configurations of a joint membership, and maximum members of a configuration.
 const CONFIGS_MAX: usize = 2;
@@ -137,9 +139,9 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
             match frame.kind {
                 FrameKind::Trim => drop(decode_trim(frame.payload.clone())?),
                 FrameKind::ProducerExpiry => drop(decode_expiry(frame.payload.clone())?),
-                FrameKind::Compaction => drop(crate::partition::Step::decode(&frame.payload)?),
-                FrameKind::Aborts => drop(crate::partition::decode_aborts(&frame.payload)?),
-                FrameKind::Archived => _ = crate::partition::entries::decode_change(&frame.payload)?,
+                FrameKind::Compaction => drop(Step::decode(&frame.payload)?),
+                FrameKind::Aborts => drop(decode_aborts(&frame.payload)?),
+                FrameKind::Archived => _ = decode_change(&frame.payload)?,
                 _ => {}
             }
             EntryPayload::Normal(Proposal {

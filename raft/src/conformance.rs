@@ -189,7 +189,7 @@ impl RaftStateMachine<TypeConfig> for AnyMachine {
                 let mut tracker = self.bent.partition.tracker();
                 if tracker.next_unapplied() != Some(index) {
                     // No log has this entry, or the machine has not applied the entries before it.
-                    *tracker = crate::partition::Tracker::new(tracker.state().clone());
+                    *tracker = quorate_partition_state::Tracker::new(tracker.state().clone());
                     tracker.append(&mut codec::frame_of(&entry)).unwrap();
                 }
             }

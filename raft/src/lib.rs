@@ -52,11 +52,13 @@ pub use environment::{Elections, Environment, is_log_directory, log_directory};
 pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
 pub use open::ReplicaOpenError;
 pub use partition::{
-    Append, AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange,
-    CompactionStatus, Cut, Enlisted, EpochEnd, Fetched, IdleProducer, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery,
-    KeyRecords, KeyTable, KeyedBatch, LogRestore, LookupError, Marker, OpenTransaction, Outcome, PartitionReplica,
-    PartitionState, PassError, PassReason, PassSummary, ProducerEntry, ProducerStatus, ProducerTable, Turn, Undo,
-    Written,
+    AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,
+    Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery, KeyRecords, LogRestore, LookupError,
+    Marker, PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Turn,
+};
+pub use quorate_partition_state::{
+    Append, IdleProducer, KeyTable, KeyedBatch, Outcome, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
+    transactions::OpenTransaction,
 };
 pub use repair::RepairOutcome;
 pub use replacement::{

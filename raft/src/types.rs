@@ -18,8 +18,9 @@ use openraft::{
 use parking_lot::{Mutex, MutexGuard};
 use quorate_cluster_config::{NodeId, ReplicaId};
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::Outcome;
 
-use crate::{partition::Outcome, runtime::Runtime};
+use crate::runtime::Runtime;
 
 /// A claim on a budget, given back when the last clone is dropped.
 #[derive(Clone)]

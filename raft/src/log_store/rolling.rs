@@ -9,9 +9,10 @@
 use std::time::Duration;
 
 use quorate_log_engine::{Completion, Frame, FrameKind};
+use quorate_partition_state::compaction::Step;
 
 use super::LogStore;
-use crate::{clock::CLOCKS_APART_MAX_MS, partition::Step};
+use crate::clock::CLOCKS_APART_MAX_MS;
 
 /// The time windows of one log.
 #[derive(Debug)]

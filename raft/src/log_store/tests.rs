@@ -8,12 +8,13 @@ use std::{
 use quorate_cluster_config::NodeId;
 use quorate_faulty_vfs::Disk;
 use quorate_log_engine::{EngineOptions, FrameKind, LogEngine, LogOptions, RecoveredEntry, Recovery};
+use quorate_partition_state::{PartitionState, Tracker};
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 
 use super::*;
 use crate::{
     clock::SystemClock,
-    partition::{PartitionRecovery, PartitionState, Tracker},
+    partition::PartitionRecovery,
     types::{Membership, Proposal},
 };
 

@@ -9,9 +9,10 @@ use std::{io, pin::pin, sync::Arc};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use openraft::{EntryPayload, RaftLogReader, async_runtime::watch::WatchReceiver, storage::RaftLogStorage};
+use quorate_partition_state::{PartitionState, Tracker};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
-use super::{PartitionReplica, PartitionState, Tracker};
+use super::PartitionReplica;
 use crate::{
     checkpoint::{Checkpoint, GroupState},
     codec,

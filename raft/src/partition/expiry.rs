@@ -12,19 +12,17 @@
 //! after it has been idle for as long as a producer may retry, as measured by [`Ages`](super::ages::Ages).
 //!
 //! If the table is still full, a new producer evicts the longest idle Kafka producer: see
-//! [`PartitionState::advance`](super::PartitionState::advance).
+//! [`PartitionState::advance`](quorate_partition_state::PartitionState::advance).
 
 use std::{collections::HashMap, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_cluster_config::limits::{DELIVERY_TIMEOUT_MAX, PRODUCERS_PER_PARTITION_MAX};
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{IdleProducer, Outcome, ProducerEntry, ProducerTable, entries::encode_expiry};
 use quorate_record::BatchHeader;
 
-use super::{
-    AppendError, IdleProducer, Outcome, PartitionReplica, ProducerEntry, ProducerTable, ages::AGE_MAX,
-    entries::encode_expiry,
-};
+use super::{AppendError, PartitionReplica, ages::AGE_MAX};
 
 /// Producers are expired when fewer slots than this are free, because this many new producers may be in flight at the
 /// same time.
@@ -165,7 +163,7 @@ fn leaving(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::partition::Written;
+    use quorate_partition_state::Written;
 
     /// A table of so many producers: each one's id is the log index of its only batch.
     fn table(count: usize) -> ProducerTable {

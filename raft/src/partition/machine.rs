@@ -8,12 +8,12 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
+use quorate_partition_state::{
+    Outcome, PartitionState, Tracker, compaction::Compaction, entries::decode_expiry, transactions::Transactions,
+};
 use tokio::sync::watch;
 
-use super::{
-    Compaction, Outcome, PartitionState, Tracker, Transactions, ages::Ages, entries::decode_expiry,
-    forgotten::Forgotten,
-};
+use super::{ages::Ages, forgotten::Forgotten};
 use crate::{
     changes::{Change, Notes},
     clock::WallClock,

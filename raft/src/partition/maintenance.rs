@@ -1,8 +1,9 @@
 //! Partition maintenance: trimming, and purging entries that were trimmed or compacted.
 
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{Outcome, entries::encode_trim};
 
-use super::{AppendError, Outcome, PartitionReplica, entries::encode_trim};
+use super::{AppendError, PartitionReplica};
 use crate::{
     replica::ProposeError,
     snapshots,

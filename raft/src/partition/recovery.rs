@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use quorate_log_engine::RecoveredEntry;
+use quorate_partition_state::{PartitionState, Tracker};
 
-use super::{PartitionMachine, PartitionState, Tracker, machine::Committed};
+use super::{PartitionMachine, machine::Committed};
 use crate::{clock::WallClock, types::LogId};
 
 /// The state of a partition after the entries read so far.
@@ -63,11 +64,9 @@ impl PartitionRecovery {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        clock::SystemClock,
-        partition::{KeyTable, ProducerTable},
-        types::log_id,
-    };
+    use quorate_partition_state::{KeyTable, ProducerTable};
+
+    use crate::{clock::SystemClock, types::log_id};
 
     #[test]
     fn a_checkpoint_right_behind_the_commit_says_how_far_readers_may_read() {

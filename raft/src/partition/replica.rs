@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use quorate_cluster_config::GroupId;
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
 use quorate_metadata::{KafkaBatches, KeyedBatches};
+use quorate_partition_state::{Append, Outcome, ProducerEntry};
 use quorate_record::BatchHeader;
 
 use super::{
-    Append, Outcome, PartitionMachine, PartitionRecovery, ProducerEntry,
+    PartitionMachine, PartitionRecovery,
     archived::Archived,
     compaction::CleanerState,
     erasure::RebuiltCheckpoint,

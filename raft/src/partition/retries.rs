@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{Append, Outcome, ProducerEntry};
 use quorate_record::BatchHeader;
 
-use super::{Append, AppendKind, Appended, Outcome, PartitionReplica, ProducerEntry};
+use super::{AppendKind, Appended, PartitionReplica};
 use crate::replica::ProposeError;
 
 /// The interval between checks whether a producer's proposed batches have reached the log.

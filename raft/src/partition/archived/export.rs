@@ -5,10 +5,11 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use quorate_archive::{Chain, Change, Position};
 use quorate_log_engine::{Frame, FrameKind, ReadStart};
+use quorate_partition_state::{Outcome, entries::encode};
 
 use crate::{
     cold_reads::FetchError,
-    partition::{AppendError, Outcome, PartitionReplica, compaction::share, entries::encode},
+    partition::{AppendError, PartitionReplica, compaction::share},
     replica::ProposeError,
 };
 

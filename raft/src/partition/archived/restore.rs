@@ -10,15 +10,14 @@ use bytes::Bytes;
 use quorate_archive::{Chain, Position};
 use quorate_cluster_config::limits::RECOVERY_TERMS_SKIPPED;
 use quorate_log_engine::{Completion, Frame, FrameKind, Log, LogStart, Vote};
+use quorate_partition_state::{IdleProducer, PartitionState, ProducerEntry, Tracker, entries::encode_expiry};
 
 use crate::{
     checkpoint::{Checkpoint, GroupState},
     codec,
     environment::Environment,
     open::open_log,
-    partition::{
-        IdleProducer, Marker, PartitionRecovery, PartitionState, ProducerEntry, Tracker, entries::encode_expiry,
-    },
+    partition::{Marker, PartitionRecovery},
     store::{CommittedMarks, ReplicaRecord},
     types::{Members, Membership, StoredMembership, log_id},
 };

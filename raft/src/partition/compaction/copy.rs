@@ -5,13 +5,13 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 use bytes::BytesMut;
 use quorate_cluster_config::limits::BATCH_BYTES_MAX;
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::compaction::{Contents, Replace, Row, Run, Step};
 use quorate_record::retain_records;
 
 use super::{
     mark::Dead,
     pass::{Pass, PassError, off_thread},
     scan::Scan,
-    state::{Contents, Replace, Row, Run, Step},
     survivors::StoredBatch,
 };
 use crate::replica::ProposalResult;

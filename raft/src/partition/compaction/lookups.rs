@@ -3,12 +3,9 @@
 use std::cmp::Reverse;
 
 use quorate_log_engine::{RecordTime, TimedRecord, record_timestamps};
+use quorate_partition_state::compaction::{Contents, Row, Run};
 
-use super::{
-    copy::ENTRY_BYTES_MAX,
-    state::{Contents, Row, Run},
-    survivors::StoredBatch,
-};
+use super::{copy::ENTRY_BYTES_MAX, survivors::StoredBatch};
 use crate::{
     cold_reads::FetchError,
     partition::{PartitionReplica, machine::Committed},

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
+use quorate_partition_state::compaction::Run;
 use quorate_record::for_each_key;
 
 use super::{
     key_map::KeyMap,
     pass::{Pass, PassError, off_thread},
     scan::Scan,
-    state::Run,
     survivors::StoredBatch,
 };
 

@@ -14,7 +14,6 @@ mod retain;
 mod scan;
 mod seal;
 mod sizes;
-mod state;
 mod status;
 mod survivors;
 
@@ -24,6 +23,5 @@ pub use plan::PassReason;
 pub(super) use read::release_surplus;
 pub use read::{CompactedRange, Fetched};
 pub(super) use sizes::share;
-pub(crate) use state::{Compaction, Position, Step};
 pub(super) use status::CleanerState;
 pub use status::CompactionStatus;

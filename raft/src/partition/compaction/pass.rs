@@ -8,18 +8,21 @@ use std::{ops::Range, sync::Arc, time::Duration};
 use bytes::Bytes;
 use quorate_cluster_config::CompactionPolicy;
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{
+    Outcome,
+    compaction::{Complete, Run, Served, Step},
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     mark::{Findings, Rules},
     plan::{Facts, PassReason, Plan},
     sizes::Sizes,
-    state::{Complete, Run, Served, Step},
 };
 use crate::{
     catch_up::CatchUp,
     cold_reads::FetchError,
-    partition::{Outcome, PartitionReplica, machine::Committed},
+    partition::{PartitionReplica, machine::Committed},
     replica::{ProposalResult, ProposeError},
     retention::ms,
     types::{Applied, Proposal},

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use quorate_cluster_config::CompactionPolicy;
+use quorate_partition_state::compaction::Compaction;
 
-use super::{sizes::Sizes, state::Compaction};
+use super::sizes::Sizes;
 use crate::retention::ms;
 
 /// The reason for a pass, the most urgent first.

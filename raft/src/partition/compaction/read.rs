@@ -9,11 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
+use quorate_partition_state::compaction::{Row, Run, Step};
 
-use super::{
-    state::{Row, Run, Step},
-    survivors::{StoredBatch, batches_of},
-};
+use super::survivors::{StoredBatch, batches_of};
 use crate::{
     cold_reads::FetchError,
     log_store::OUTDATED_READS_MAX,

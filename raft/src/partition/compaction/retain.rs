@@ -1,8 +1,8 @@
 //! Retention in the runs, which hold the oldest offsets of a partition wherever they are in its log.
 
 use quorate_log_engine::{FrameKind, LogStart, SegmentInfo};
+use quorate_partition_state::compaction::{Replace, Step};
 
-use super::state::{Replace, Step};
 use crate::{
     clock::AgreedTime,
     cold_reads::FetchError,

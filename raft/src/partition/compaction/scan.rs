@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use super::{pass::Pass, state::Run, survivors::StoredBatch};
+use quorate_partition_state::compaction::Run;
+
+use super::{pass::Pass, survivors::StoredBatch};
 use crate::cold_reads::FetchError;
 
 /// The bytes per read.

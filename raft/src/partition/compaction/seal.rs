@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_partition_state::compaction::Step;
 use tokio::time::timeout;
 
 use super::{
     copy::ENTRY_BYTES_MAX,
     pass::{Pass, PassError},
     plan::PassReason,
-    state::Step,
 };
 use crate::partition::PartitionReplica;
 

@@ -8,14 +8,15 @@ use std::{
 };
 
 use quorate_log_engine::FrameKind;
-
-use super::{
-    sizes::Sizes,
-    state::{Row, Step},
+use quorate_partition_state::{
+    Outcome,
+    compaction::{Row, Step},
 };
+
+use super::sizes::Sizes;
 use crate::{
     cold_reads::FetchError,
-    partition::{AppendError, Outcome, PartitionReplica},
+    partition::{AppendError, PartitionReplica},
 };
 
 /// The number of offsets whose leader times are cached: those that planning and retention ask for.

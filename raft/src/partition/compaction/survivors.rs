@@ -6,9 +6,9 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_log_engine::{Frame, FrameKind, Stamp, record_timestamps};
+use quorate_partition_state::compaction::Contents;
 use quorate_record::BatchHeader;
 
-use super::state::Contents;
 use crate::cold_reads::FetchError;
 
 const TIME_SIZE: usize = size_of::<i64>();

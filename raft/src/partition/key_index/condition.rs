@@ -7,6 +7,7 @@ use std::{ops::Range, sync::atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{Append, Outcome};
 use quorate_record::{BatchHeader, hash_of_key};
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::{
     cold_reads::FetchError,
-    partition::{Append, Appended, LookupError, Outcome, PartitionReplica, machine::Committed},
+    partition::{Appended, LookupError, PartitionReplica, machine::Committed},
 };
 
 #[cfg(feature = "planted-bugs")]

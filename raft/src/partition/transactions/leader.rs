@@ -5,12 +5,16 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::Mutex;
 use quorate_cluster_config::{TransactionalId, limits::OPEN_TRANSACTIONS_MAX};
 use quorate_log_engine::FrameKind;
+use quorate_partition_state::{
+    Outcome, ProducerEntry,
+    entries::encode,
+    transactions::{ABORT, COMMIT, OpenTransaction},
+};
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 use serde::{Deserialize, Serialize};
 
-use super::state::{ABORT, COMMIT, OpenTransaction};
 use crate::{
-    partition::{AppendError, Outcome, PartitionReplica, ProducerEntry, entries::encode},
+    partition::{AppendError, PartitionReplica},
     replica::ProposeError,
 };
 

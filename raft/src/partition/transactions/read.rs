@@ -4,8 +4,8 @@ use std::{collections::HashMap, ops::Range};
 
 use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind};
+use quorate_partition_state::transactions::{Aborted, decode_aborts};
 
-use super::state::{Aborted, decode_aborts};
 use crate::{
     cold_reads::FetchError,
     partition::{CompactedRange, Fetched, PartitionReplica, compaction::release_surplus, machine::Committed},

@@ -1,5 +1,5 @@
 use super::*;
-use crate::partition::compaction::state::{Complete, Mark, Request};
+use quorate_partition_state::compaction::{Complete, Mark, Request};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const NOW: i64 = 100 * 3_600_000;

@@ -3,19 +3,21 @@
 //! The types here are stored in entries and checkpoints as bincode with fixed-width integers. Changing a field changes
 //! the disk format.
 
-use std::{ops::Range, sync::Arc};
+use alloc::{sync::Arc, vec::Vec};
+use core::ops::Range;
 
 use quorate_record::BatchHeader;
 use serde::{Deserialize, Serialize};
 
-use crate::{codec::bytes::DecodeError, partition::entries::decode};
+use crate::{decode::DecodeError, entries::decode};
 
-/// The first sequence of a marker that commits, and of one that aborts. A recovery reads only the header of a batch.
-pub(super) const COMMIT: i32 = 1;
-pub(super) const ABORT: i32 = 0;
+/// The first sequence of a marker that commits. A recovery reads only the header of a batch.
+pub const COMMIT: i32 = 1;
+/// The first sequence of a marker that aborts.
+pub const ABORT: i32 = 0;
 
 /// Returns true if the marker with this header commits its transaction.
-pub(in crate::partition) fn is_commit(marker: &BatchHeader) -> bool {
+pub(crate) fn is_commit(marker: &BatchHeader) -> bool {
     marker.base_sequence == COMMIT
 }
 
@@ -36,47 +38,51 @@ pub struct OpenTransaction {
 
 /// An aborted transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Aborted {
-    pub(super) number: u64,
+pub struct Aborted {
+    /// The number that its coordinator has given it.
+    pub number: u64,
     /// From its first record to its marker.
-    pub(super) offsets: Range<u64>,
+    pub offsets: Range<u64>,
 }
 
 /// A reference to an `Aborts` entry. It follows the records that it describes, so it is not purged before them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Page {
-    pub(super) index: u64,
+pub struct Page {
+    /// The log index of the entry.
+    pub index: u64,
     /// The offsets that its transactions span.
-    pub(super) offsets: Range<u64>,
+    pub offsets: Range<u64>,
 }
 
 /// The transactions of a partition after some prefix of the log. Cloning does not copy the aborted ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Transactions {
+pub struct Transactions {
     /// Ascending by first offset; at most one per producer.
     open: Vec<OpenTransaction>,
     /// The aborted transactions that are in no page yet, ascending by the offset of the marker.
-    pub(super) aborted: Arc<Vec<Aborted>>,
+    pub aborted: Arc<Vec<Aborted>>,
     /// The earlier ones, in the same order.
-    pub(super) pages: Arc<Vec<Page>>,
+    pub pages: Arc<Vec<Page>>,
 }
 
 /// Decodes the payload of an `Aborts` entry.
-pub(crate) fn decode_aborts(payload: &[u8]) -> Result<Vec<Aborted>, DecodeError> {
+pub fn decode_aborts(payload: &[u8]) -> Result<Vec<Aborted>, DecodeError> {
     decode(payload, "index of aborted transactions")
 }
 
 impl Transactions {
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Returns true if no transaction is open or aborted.
+    pub fn is_empty(&self) -> bool {
         self.open.is_empty() && self.aborted.is_empty() && self.pages.is_empty()
     }
 
     /// The open transactions, oldest first.
-    pub(crate) fn open(&self) -> &[OpenTransaction] {
+    pub fn open(&self) -> &[OpenTransaction] {
         &self.open
     }
 
-    pub(crate) fn open_of(&self, producer_id: i64) -> Option<&OpenTransaction> {
+    /// The open transaction of a producer.
+    pub fn open_of(&self, producer_id: i64) -> Option<&OpenTransaction> {
         self.open.iter().find(|open| open.producer_id == producer_id)
     }
 

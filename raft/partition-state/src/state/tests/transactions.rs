@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::*;
-use crate::partition::IdleProducer;
+use crate::IdleProducer;
 use Outcome::*;
 
 /// A state that checks, for each entry, that it can be undone and survives a checkpoint.

@@ -1,10 +1,16 @@
-//! The binary encoding of a partition's state. The `checkpoint` module documents the layout.
+//! The binary encoding of a partition's state. `raft/src/checkpoint.rs` documents the layout.
+
+use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX};
 
-use super::{Compaction, KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written, entries};
-use crate::codec::bytes::{DecodeError, need};
+use crate::{
+    KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written,
+    compaction::Compaction,
+    decode::{DecodeError, need},
+    entries,
+};
 
 /// Bytes of a producer without its batches, and of each of these.
 const PRODUCER_SIZE: usize = 19;
@@ -18,13 +24,24 @@ const OF_KAFKA: u8 = 0x80;
 const HAS_CLOSED: u8 = 0x40;
 
 impl PartitionState {
+    /// Returns the state kind of its checkpoint: the oldest one that can hold this state, so that older builds read it.
+    pub fn kind(&self) -> u8 {
+        match self {
+            _ if self.has_chain() => 6,
+            _ if self.has_transactions() => 5,
+            _ if self.compaction().is_used() => 4,
+            _ if self.keys().is_empty() => 1,
+            _ => 3,
+        }
+    }
+
     /// Returns true if only builds with transactions can read this state.
     pub(crate) fn has_transactions(&self) -> bool {
         !self.transactions().is_empty() || self.producers().iter().any(|(_, producer)| producer.closed > 0)
     }
 
     /// The same bytes on every replica that has the same state.
-    pub(crate) fn encode(&self, buffer: &mut BytesMut) {
+    pub fn encode(&self, buffer: &mut BytesMut) {
         let mut producers: Vec<_> = self.producers().iter().collect();
         producers.sort_unstable_by_key(|(id, _)| *id);
         #[cfg(feature = "planted-bugs")]
@@ -70,7 +87,7 @@ impl PartitionState {
     }
 
     /// Decodes a state from the front of `bytes`, given the state kind of its checkpoint.
-    pub(crate) fn decode(bytes: &mut Bytes, kind: u8) -> Result<Self, DecodeError> {
+    pub fn decode(bytes: &mut Bytes, kind: u8) -> Result<Self, DecodeError> {
         let (has_keys, is_compacted, has_transactions) = (kind == 3, kind == 4, kind >= 5);
         need(bytes, 20)?;
         let (end_offset, log_start_offset) = (bytes.get_u64_le(), bytes.get_u64_le());

@@ -3,7 +3,7 @@
 //! The table stores a hash of each key and a hash of its records. A batch carries the first in its producer id field,
 //! and the second in its epoch and sequence fields. Keys are independent of the producer table.
 
-use std::collections::VecDeque;
+use alloc::collections::VecDeque;
 
 use hashbrown::HashTable;
 use quorate_cluster_config::limits::KEYS_PER_PARTITION_MAX;
@@ -21,13 +21,13 @@ pub struct KeyedBatch {
 }
 
 impl KeyedBatch {
-    pub(super) fn new(batch: &BatchHeader, base_offset: u64) -> Self {
+    pub(crate) fn new(batch: &BatchHeader, base_offset: u64) -> Self {
         let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *batch;
         Self { key: producer_id, records: (producer_epoch, base_sequence), base_offset }
     }
 
     /// Returns true if a batch with the same key has the same records, too.
-    pub(super) fn is_same(&self, batch: &BatchHeader) -> bool {
+    pub fn is_same(&self, batch: &BatchHeader) -> bool {
         self.records == (batch.producer_epoch, batch.base_sequence)
     }
 }
@@ -74,7 +74,7 @@ impl KeyTable {
     }
 
     /// Remembers a batch, whose key must be new. Returns the oldest one if it was evicted.
-    pub(super) fn remember(&mut self, batch: KeyedBatch) -> Option<KeyedBatch> {
+    pub(crate) fn remember(&mut self, batch: KeyedBatch) -> Option<KeyedBatch> {
         let forgotten = (self.batches.len() == KEYS_PER_PARTITION_MAX).then(|| self.forget_oldest()).flatten();
         let count = self.batches.len();
         if count == self.batches.capacity() {
@@ -87,7 +87,7 @@ impl KeyTable {
     }
 
     /// Undoes the last [`remember`](Self::remember), which returned `forgotten`.
-    pub(super) fn undo(&mut self, forgotten: Option<KeyedBatch>) {
+    pub(crate) fn undo(&mut self, forgotten: Option<KeyedBatch>) {
         if let Some(last) = self.batches.back().copied() {
             self.leave(last.key);
             self.batches.pop_back();

@@ -2,17 +2,17 @@
 //!
 //! It depends on no clock, configuration or randomness, so replicas with the same entries have the same state.
 
-use std::sync::Arc;
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
-use quorate_archive::Chain;
+use quorate_archive_format::Chain;
 use quorate_cluster_config::limits::OPEN_TRANSACTIONS_MAX;
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
 
-use super::{
+use crate::{
     compaction::{Compaction, Position, Step},
     entries::IdleProducer,
-    keys::{KeyTable, KeyedBatch},
+    idempotency::{KeyTable, KeyedBatch},
     producers::{ProducerEntry, ProducerTable, Written},
     transactions::{Aborted, OpenTransaction, Transactions, is_commit},
 };
@@ -38,12 +38,12 @@ pub struct Append<'a> {
 
 impl Append<'_> {
     /// Returns true if a Kafka client wrote this batch.
-    pub(super) fn is_of_kafka(&self) -> bool {
+    pub(crate) fn is_of_kafka(&self) -> bool {
         matches!(self.kind, FrameKind::KafkaBatch | FrameKind::KafkaTransactionalBatch)
     }
 
     /// Returns true if it has an idempotency key in place of a producer.
-    pub(super) fn has_key(&self) -> bool {
+    pub(crate) fn has_key(&self) -> bool {
         self.kind == FrameKind::KeyedBatch
     }
 }
@@ -122,7 +122,7 @@ pub struct Undo {
     log_start_offset: u64,
     tables: UndoTables,
     /// The transactions before the entry, if it has changed them.
-    pub(super) transactions: Option<Arc<Transactions>>,
+    pub(crate) transactions: Option<Arc<Transactions>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,23 +152,26 @@ pub struct PartitionState {
 }
 
 impl PartitionState {
-    pub(super) fn new(end_offset: u64, log_start_offset: u64, producers: ProducerTable, keys: KeyTable) -> Self {
+    /// Creates a state without compaction, transactions or archived chunks.
+    pub fn new(end_offset: u64, log_start_offset: u64, producers: ProducerTable, keys: KeyTable) -> Self {
         Self { end_offset, log_start_offset, producers, keys, ..Self::default() }
     }
 
-    pub(super) fn with_compaction(self, compaction: Compaction) -> Self {
+    pub(crate) fn with_compaction(self, compaction: Compaction) -> Self {
         Self { compaction: Arc::new(compaction), ..self }
     }
 
-    pub(super) fn with_transactions(self, transactions: Transactions) -> Self {
+    pub(crate) fn with_transactions(self, transactions: Transactions) -> Self {
         Self { transactions: Arc::new(transactions), ..self }
     }
 
-    pub(crate) fn transactions(&self) -> &Arc<Transactions> {
+    /// The open and the aborted transactions.
+    pub fn transactions(&self) -> &Arc<Transactions> {
         &self.transactions
     }
 
-    pub(crate) fn compaction(&self) -> &Arc<Compaction> {
+    /// The state of compaction.
+    pub fn compaction(&self) -> &Arc<Compaction> {
         &self.compaction
     }
 
@@ -184,7 +187,8 @@ impl PartitionState {
         self.end_offset
     }
 
-    pub(super) fn producers(&self) -> &ProducerTable {
+    /// The known producers.
+    pub fn producers(&self) -> &ProducerTable {
         &self.producers
     }
 
@@ -201,7 +205,7 @@ impl PartitionState {
     }
 
     #[cfg(feature = "planted-bugs")]
-    pub(super) fn forget_producers(&mut self) {
+    pub(crate) fn forget_producers(&mut self) {
         self.producers = ProducerTable::default();
     }
 
@@ -287,14 +291,14 @@ impl PartitionState {
     }
 
     /// Decides an `Aborts` entry.
-    pub(super) fn add_page(&mut self, index: u64, listed: &[Aborted]) -> (Outcome, Undo) {
+    pub(crate) fn add_page(&mut self, index: u64, listed: &[Aborted]) -> (Outcome, Undo) {
         let mut undo = self.undo_nothing();
         self.set_transactions(self.transactions.with_page(index, listed), &mut undo);
         (Outcome::Noted, undo)
     }
 
     fn set_transactions(&mut self, next: Option<Transactions>, undo: &mut Undo) {
-        undo.transactions = next.map(|next| std::mem::replace(&mut self.transactions, Arc::new(next)));
+        undo.transactions = next.map(|next| core::mem::replace(&mut self.transactions, Arc::new(next)));
     }
 
     /// Forgets the aborted transactions whose batches are trimmed, or were left out by compaction.
@@ -339,12 +343,12 @@ impl PartitionState {
     }
 
     /// Counts the bytes of a `Survivors` entry. Its records are not visible before a step refers to them.
-    pub(super) fn add_survivors(&mut self, index: u64, bytes: u64) -> (Outcome, Undo) {
+    pub(crate) fn add_survivors(&mut self, index: u64, bytes: u64) -> (Outcome, Undo) {
         self.set_compaction(index, self.compaction.with_survivors(bytes))
     }
 
     /// Decides a step of compaction.
-    pub(super) fn compact(&mut self, index: u64, step: &Step) -> (Outcome, Undo) {
+    pub(crate) fn compact(&mut self, index: u64, step: &Step) -> (Outcome, Undo) {
         let at = Position { index, log_start_offset: self.log_start_offset, end_offset: self.end_offset };
         // A pass may have begun before its topic became tiered.
         match self.compaction.after(step, at).filter(|_| self.chain.released.is_none()) {
@@ -354,7 +358,7 @@ impl PartitionState {
     }
 
     fn set_compaction(&mut self, index: u64, next: Compaction) -> (Outcome, Undo) {
-        let tables = UndoTables::Compacted(std::mem::replace(&mut self.compaction, Arc::new(next)));
+        let tables = UndoTables::Compacted(core::mem::replace(&mut self.compaction, Arc::new(next)));
         let mut undo = Undo { tables, ..self.undo_nothing() };
         self.forget_aborted(&mut undo);
         (Outcome::Compacted { index, end_offset: self.end_offset }, undo)

@@ -6,10 +6,7 @@ use quorate_log_engine::FrameHeader;
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 
 use super::*;
-use crate::{
-    checkpoint::{Checkpoint, GroupState},
-    partition::Outcome,
-};
+use crate::Outcome;
 
 fn frame(index: u64, producer_id: i64, base_sequence: i32, records: i32, expected_end_offset: Option<u64>) -> Frame {
     let mut builder = BatchBuilder::new(Compression::None);
@@ -175,9 +172,9 @@ proptest! {
         let begin = begin.min(committed);
         let mut prefix = Tracker::default();
         append(&mut prefix, 0, &[kept.clone(), after.clone()].concat()[..begin]);
-        let state = GroupState::Partition(prefix.state().clone());
-        let checkpoint = Checkpoint { state, ..Checkpoint::default() }.encode();
-        let GroupState::Partition(begun) = Checkpoint::decode(checkpoint).unwrap().state else { unreachable!() };
+        let mut checkpoint = BytesMut::new();
+        prefix.state().encode(&mut checkpoint);
+        let begun = PartitionState::decode(&mut checkpoint.freeze(), prefix.state().kind()).unwrap();
         let mut resumed = Tracker::new(begun);
         for frame in &log[begin..] {
             recover(&mut resumed, frame, committed.checked_sub(1).map(|last| last as u64)).unwrap();

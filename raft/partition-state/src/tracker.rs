@@ -1,13 +1,18 @@
 //! The partition's state at the end of the log, and the outcomes of entries that are not applied yet.
 
-use std::{collections::VecDeque, sync::Arc};
+use alloc::{
+    collections::VecDeque,
+    format,
+    string::{String, ToString},
+    sync::Arc,
+};
 
 use bytes::Bytes;
-use quorate_archive::Chain;
+use quorate_archive_format::Chain;
 use quorate_log_engine::{Frame, FrameKind, RecoveredEntry, Stamp};
 use quorate_record::BatchHeader;
 
-use super::{
+use crate::{
     compaction::{Compaction, Step},
     entries::{decode_change, decode_expiry, decode_trim},
     state::{Append, Outcome, PartitionState, Undo},
@@ -34,23 +39,24 @@ struct Unapplied {
 ///
 /// Invariant: `unapplied` is dense in log index and ends with the log.
 #[derive(Debug, Default)]
-pub(crate) struct Tracker {
+pub struct Tracker {
     state: PartitionState,
     unapplied: VecDeque<Unapplied>,
 }
 
 impl Tracker {
     /// Begins with the state before the next entry. All earlier entries are applied.
-    pub(crate) fn new(state: PartitionState) -> Self {
+    pub fn new(state: PartitionState) -> Self {
         Self { state, unapplied: VecDeque::new() }
     }
 
-    pub(crate) fn state(&self) -> &PartitionState {
+    /// The state at the end of the log.
+    pub fn state(&self) -> &PartitionState {
         &self.state
     }
 
     /// Decides a new entry and stamps its frame.
-    pub(crate) fn append(&mut self, frame: &mut Frame) -> Result<(), String> {
+    pub fn append(&mut self, frame: &mut Frame) -> Result<(), String> {
         let batch = match frame.kind.is_batch() {
             true => Some(BatchHeader::parse(&frame.payload).map_err(|error| error.to_string())?),
             false => None,
@@ -112,7 +118,7 @@ impl Tracker {
     }
 
     /// Decides an entry of an existing log again, and checks that the log stores the same outcome.
-    pub(crate) fn recover(&mut self, entry: &RecoveredEntry<'_>, applied_through: Option<u64>) -> Result<(), String> {
+    pub fn recover(&mut self, entry: &RecoveredEntry<'_>, applied_through: Option<u64>) -> Result<(), String> {
         let index = entry.header.index;
         let append = entry.batch.map(|batch| Append {
             index,
@@ -146,12 +152,12 @@ impl Tracker {
     }
 
     /// Counts all entries up to this log index as applied: their effects came with a snapshot that ends there.
-    pub(crate) fn skip_through(&mut self, index: u64) {
+    pub fn skip_through(&mut self, index: u64) {
         while self.unapplied.pop_front_if(|first| first.index <= index).is_some() {}
     }
 
     /// The state before the entry at this log index. That entry must not be applied yet; it may be the next one to come.
-    pub(crate) fn state_before(&self, index: u64) -> PartitionState {
+    pub fn state_before(&self, index: u64) -> PartitionState {
         let applied = self.unapplied.front().is_some_and(|first| first.index > index);
         assert!(!applied, "an applied entry cannot be undone");
         let mut state = self.state.clone();
@@ -161,7 +167,7 @@ impl Tracker {
     }
 
     /// Undoes all entries from this log index on.
-    pub(crate) fn truncate_from(&mut self, index: u64) {
+    pub fn truncate_from(&mut self, index: u64) {
         while let Some(last) = self.unapplied.pop_back_if(|last| last.index >= index) {
             if let Some((_, undo)) = last.decided {
                 self.state.undo(undo);
@@ -170,30 +176,29 @@ impl Tracker {
     }
 
     /// The state of compaction after the next entry to be applied, if that entry changes it.
-    pub(crate) fn next_compaction(&self) -> Option<Arc<Compaction>> {
+    pub fn next_compaction(&self) -> Option<Arc<Compaction>> {
         self.unapplied.front()?.compaction.clone()
     }
 
     /// The transactions after the next entry to be applied, if that entry changes them.
-    pub(crate) fn next_transactions(&self) -> Option<Arc<Transactions>> {
+    pub fn next_transactions(&self) -> Option<Arc<Transactions>> {
         self.unapplied.front()?.transactions.clone()
     }
 
     /// The archived chunks after the next entry to be applied, if that entry changes them.
-    pub(crate) fn next_chain(&self) -> Option<Arc<Chain>> {
+    pub fn next_chain(&self) -> Option<Arc<Chain>> {
         self.unapplied.front()?.chain.clone()
     }
 
     /// The outcome of the next entry to be applied; `None` if that is one of Raft's own.
-    pub(crate) fn apply(&mut self, index: u64) -> Option<Outcome> {
+    pub fn apply(&mut self, index: u64) -> Option<Outcome> {
         let next = self.unapplied.pop_front();
         assert_eq!(next.as_ref().map(|next| next.index), Some(index), "entries are applied in order, once");
         next.and_then(|next| next.decided).map(|(outcome, _)| outcome)
     }
 
     /// The log index of the next entry to be applied, if the log has it.
-    #[cfg(test)]
-    pub(crate) fn next_unapplied(&self) -> Option<u64> {
+    pub fn next_unapplied(&self) -> Option<u64> {
         self.unapplied.front().map(|next| next.index)
     }
 

@@ -2,11 +2,12 @@
 //!
 //! The rules are those of Kafka's idempotent producer (KIP-98), except that only log entries change the table.
 
-use std::collections::{HashMap, HashSet};
-
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, PRODUCERS_PER_PARTITION_MAX};
 
-use super::OpenTransaction;
+use crate::{
+    hash_tables::{HashMap, HashSet},
+    transactions::OpenTransaction,
+};
 
 /// A batch that a producer wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub struct ProducerEntry {
     /// The leader's clock at its last batch, milliseconds since 1970.
     pub last_time_ms: i64,
     /// The greatest transaction number of its markers; 0 if it has none.
-    pub(super) closed: u64,
+    pub closed: u64,
     /// Its last batches in that epoch, oldest first: as many as it may have in flight. A marker replaces them with one
     /// that has no first sequence.
     written: [Option<Written>; BATCHES_IN_FLIGHT_MAX],
@@ -45,7 +46,7 @@ impl ProducerEntry {
     }
 
     /// Keeps the closed transaction number of the producer's earlier epoch.
-    pub(super) fn after(self, earlier: &Self) -> Self {
+    pub(crate) fn after(self, earlier: &Self) -> Self {
         Self { closed: earlier.closed, ..self }
     }
 
@@ -76,7 +77,7 @@ impl ProducerEntry {
 
     /// Returns the state of a producer after a marker of this epoch. It keeps the sequence and forgets the batches, so
     /// that no later batch is acknowledged as the duplicate of an aborted one.
-    pub(super) fn marked(known: Option<&Self>, epoch: i16, number: u64, (index, leader_time_ms): (u64, i64)) -> Self {
+    pub(crate) fn marked(known: Option<&Self>, epoch: i16, number: u64, (index, leader_time_ms): (u64, i64)) -> Self {
         let (epoch, last_sequence) = match known {
             None => (epoch, -2),
             Some(known) if epoch > known.epoch => (epoch, -1),
@@ -128,14 +129,14 @@ impl ProducerTable {
     }
 
     /// Returns true if a Kafka producer has no open transaction.
-    pub(super) fn can_evict(&self, open: &[OpenTransaction]) -> bool {
+    pub(crate) fn can_evict(&self, open: &[OpenTransaction]) -> bool {
         // Each producer with an open transaction counts as one of Kafka.
         self.0.values().filter(|producer| producer.is_of_kafka).nth(open.len()).is_some()
     }
 
     /// The Kafka producer that has been idle longest, by the log index of its last batch or marker. Producers with an
     /// open transaction do not count.
-    pub(super) fn longest_idle_of_kafka(&self, open: &[OpenTransaction]) -> Option<i64> {
+    pub(crate) fn longest_idle_of_kafka(&self, open: &[OpenTransaction]) -> Option<i64> {
         let open: HashSet<i64> = open.iter().map(|open| open.producer_id).collect();
         let of_kafka = self.0.iter().filter(|(id, producer)| producer.is_of_kafka && !open.contains(id));
         of_kafka.min_by_key(|(id, producer)| (producer.last().map(|last| last.index), **id)).map(|(id, _)| *id)

@@ -1,5 +1,5 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
-mod keys;
+mod idempotency;
 mod transactions;
 
 use super::*;

@@ -6,12 +6,14 @@
 //! expiry:  0  producers u32   4  each: producer id i64, log index of its last batch u64
 //! ```
 
+use alloc::vec::Vec;
+
 use bincode::Options;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::PRODUCERS_PER_PARTITION_MAX;
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::codec::bytes::{DecodeError, end, need};
+use crate::decode::{DecodeError, end, need};
 
 /// A producer that the leader found idle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,31 +28,36 @@ fn format() -> impl Options {
     bincode::DefaultOptions::new().with_fixint_encoding()
 }
 
-pub(super) fn encode(value: &impl Serialize) -> Bytes {
+/// Encodes the payload of a `Compaction`, `Aborts` or `Archived` entry.
+pub fn encode(value: &impl Serialize) -> Bytes {
     #[expect(clippy::expect_used, reason = "these types have no unsized sequence and no fallible field")]
     format().serialize(value).expect("bincode can encode integers and vectors").into()
 }
 
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, DecodeError> {
     format().deserialize(bytes).map_err(|_| DecodeError::Malformed(what))
 }
 
-pub(crate) fn decode_change(payload: &[u8]) -> Result<quorate_archive::Change, DecodeError> {
+/// Decodes the payload of an `Archived` entry.
+pub fn decode_change(payload: &[u8]) -> Result<quorate_archive_format::Change, DecodeError> {
     decode(payload, "change of the archived chunks")
 }
 
-pub(crate) fn encode_trim(before: u64) -> Bytes {
+/// Encodes a trim of the records before an offset.
+pub fn encode_trim(before: u64) -> Bytes {
     Bytes::copy_from_slice(&before.to_le_bytes())
 }
 
-pub(crate) fn decode_trim(mut payload: Bytes) -> Result<u64, DecodeError> {
+/// Decodes the offset of a trim.
+pub fn decode_trim(mut payload: Bytes) -> Result<u64, DecodeError> {
     need(&payload, 8)?;
     let before = payload.get_u64_le();
     end(&payload, "trim")?;
     Ok(before)
 }
 
-pub(crate) fn encode_expiry(idle: &[IdleProducer]) -> Bytes {
+/// Encodes the expiry of producers.
+pub fn encode_expiry(idle: &[IdleProducer]) -> Bytes {
     let mut buffer = BytesMut::with_capacity(4 + idle.len() * 16);
     buffer.put_u32_le(idle.len() as u32);
     for IdleProducer { producer_id, last_index } in idle {
@@ -60,7 +67,8 @@ pub(crate) fn encode_expiry(idle: &[IdleProducer]) -> Bytes {
     buffer.freeze()
 }
 
-pub(crate) fn decode_expiry(mut payload: Bytes) -> Result<Vec<IdleProducer>, DecodeError> {
+/// Decodes the producers of an expiry.
+pub fn decode_expiry(mut payload: Bytes) -> Result<Vec<IdleProducer>, DecodeError> {
     need(&payload, 4)?;
     let count = payload.get_u32_le() as usize;
     if count > PRODUCERS_PER_PARTITION_MAX {

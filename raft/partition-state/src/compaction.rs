@@ -3,15 +3,16 @@
 //! The types here are stored in entries and checkpoints as bincode with fixed-width integers. Changing a field changes
 //! the disk format.
 
-use std::{ops::Range, sync::Arc};
+use alloc::{sync::Arc, vec::Vec};
+use core::ops::Range;
 
 use bytes::Bytes;
 use quorate_log_engine::LogStart;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    codec::bytes::DecodeError,
-    partition::entries::{decode, encode},
+    decode::DecodeError,
+    entries::{decode, encode},
 };
 
 /// The maximum number of runs. The cleaner chooses their size so that a partition has a few thousand at most.
@@ -21,18 +22,18 @@ const MARKS_MAX: usize = 64;
 
 /// A summary of the records in a run or in one of its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Contents {
+pub struct Contents {
     /// The offset after the last record; 0 if there is none.
-    pub(super) end: u64,
+    pub end: u64,
     /// The greatest leader time, milliseconds since 1970.
-    pub(super) leader_time_ms: i64,
+    pub leader_time_ms: i64,
     /// The greatest record timestamp.
-    pub(super) timestamp_ms: i64,
+    pub timestamp_ms: i64,
 }
 
 impl Contents {
     /// Adds later records.
-    pub(super) fn extend(&mut self, later: Self) {
+    pub fn extend(&mut self, later: Self) {
         let earlier = if self.end == 0 { later } else { *self };
         *self = Self {
             end: later.end,
@@ -44,28 +45,33 @@ impl Contents {
 
 /// A row in the table of a run: one `Survivors` entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Row {
+pub struct Row {
     /// Its log index.
-    pub(super) index: u64,
-    pub(super) contents: Contents,
+    pub index: u64,
+    /// The summary of its records.
+    pub contents: Contents,
 }
 
 /// The copy of the live records in a range of offsets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Run {
-    pub(super) offsets: Range<u64>,
+pub struct Run {
+    /// The offsets that it covers, including removed ones.
+    pub offsets: Range<u64>,
     /// The log index of its first `Survivors` entry.
-    pub(super) first_index: u64,
+    pub first_index: u64,
     /// The log index of its [`Replace`], which has its table.
-    pub(super) table_index: u64,
-    pub(super) bytes: u64,
-    pub(super) record_count: u64,
-    pub(super) contents: Contents,
+    pub table_index: u64,
+    /// The size of its entries.
+    pub bytes: u64,
+    /// The number of its records.
+    pub record_count: u64,
+    /// The summary of its records.
+    pub contents: Contents,
 }
 
 /// The payload of a `Compaction` entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Step {
+pub enum Step {
     /// Every replica begins a new segment with this entry, so that all earlier entries can be purged.
     Seal,
     /// Asks this and any later leader for a pass over all earlier records.
@@ -78,61 +84,70 @@ pub(crate) enum Step {
 
 /// Replaces whole runs, or the first original batches, with a new run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Replace {
+pub struct Replace {
     /// The generation of the state from which the copy was made.
-    pub(super) generation: u64,
-    pub(super) offsets: Range<u64>,
-    pub(super) table: Vec<Row>,
-    pub(super) bytes: u64,
-    pub(super) record_count: u64,
+    pub generation: u64,
+    /// The offsets that the new run covers.
+    pub offsets: Range<u64>,
+    /// Its `Survivors` entries, in order.
+    pub table: Vec<Row>,
+    /// Their size.
+    pub bytes: u64,
+    /// The number of their records.
+    pub record_count: u64,
     /// One past the last expired tombstone that was left out; 0 if none was.
-    pub(super) dropped_to: u64,
+    pub dropped_to: u64,
 }
 
 /// The result of a pass that has copied every run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Complete {
+pub struct Complete {
     /// The generation after the last `Replace` of the pass.
-    pub(super) generation: u64,
+    pub generation: u64,
     /// The offset below which each key now occurs at most once.
-    pub(super) clean_to: u64,
+    pub clean_to: u64,
     /// The leader's clock, milliseconds since 1970.
-    pub(super) time_ms: i64,
+    pub time_ms: i64,
     /// True if that is the cluster time. No tombstone expires by the time of a single clock.
-    pub(super) is_time_agreed: bool,
+    pub is_time_agreed: bool,
     /// The offset below which tombstones had expired. Earlier marks are not needed any more.
-    pub(super) expired_to: u64,
+    pub expired_to: u64,
     /// The end offset when the pass began: its copies are behind the batches before this offset in the log.
-    pub(super) began_at: u64,
+    pub began_at: u64,
     /// True if tombstones remain below `clean_to` that have not expired yet.
-    pub(super) has_tombstones: bool,
+    pub has_tombstones: bool,
     /// The last offset of the first batch that cannot be decoded. It may hold any key, so all later tombstones stay.
-    pub(super) undecodable_at: Option<u64>,
-    pub(super) served: Option<Served>,
+    pub undecodable_at: Option<u64>,
+    /// The request that the pass has served.
+    pub served: Option<Served>,
 }
 
 /// A request for which a pass is complete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Served {
+pub struct Served {
     /// The log index of the request.
-    pub(super) index: u64,
+    pub index: u64,
     /// The log index of the `Seal` of the pass. No later entry has a record that the pass has removed. Entries after
     /// the request may have one: an earlier pass may still have been copying.
-    pub(super) purge_index: u64,
+    pub purge_index: u64,
 }
 
 /// The time at which `clean_to` reached an offset. The tombstones below it expire from then on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Mark {
-    pub(super) offset: u64,
-    pub(super) time_ms: i64,
+pub struct Mark {
+    /// The offset.
+    pub offset: u64,
+    /// The cluster time, milliseconds since 1970.
+    pub time_ms: i64,
 }
 
 /// A committed [`Step::Request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Request {
-    pub(super) index: u64,
-    pub(super) end_offset: u64,
+pub struct Request {
+    /// Its log index.
+    pub index: u64,
+    /// The end offset at that entry.
+    pub end_offset: u64,
 }
 
 /// The position of a partition before an entry.
@@ -148,35 +163,38 @@ pub(crate) struct Position {
 /// Invariants: the runs tile the offsets from the log start to [`copied_to`](Self::copied_to), and
 /// `dropped_to <= clean_to`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Compaction {
+pub struct Compaction {
     /// The number of accepted `Replace` and `Complete` entries.
-    pub(super) generation: u64,
+    pub generation: u64,
     /// Ascending. The first ones may have been trimmed.
     runs: Arc<Vec<Run>>,
     /// The total size of all `Survivors` entries ever appended.
-    pub(super) survivor_bytes: u64,
+    pub survivor_bytes: u64,
     /// One past the last expired tombstone that was removed.
-    pub(in crate::partition) dropped_to: u64,
+    pub dropped_to: u64,
     /// Ascending.
-    pub(super) marks: Vec<Mark>,
-    pub(super) last_pass: Option<Complete>,
+    pub marks: Vec<Mark>,
+    /// The result of the last complete pass.
+    pub last_pass: Option<Complete>,
     /// The last request, unless it has been served.
-    pub(super) pending: Option<Request>,
+    pub pending: Option<Request>,
     /// The last request that has been served; zeros if none has.
-    pub(super) served: Served,
+    pub served: Served,
 }
 
 impl Step {
-    pub(super) fn encode(&self) -> Bytes {
+    /// Returns the payload of its entry.
+    pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    pub(crate) fn decode(payload: &[u8]) -> Result<Self, DecodeError> {
+    /// Decodes the payload of an entry.
+    pub fn decode(payload: &[u8]) -> Result<Self, DecodeError> {
         decode(payload, "compaction entry")
     }
 
     /// Returns true if the entry with this payload begins a segment.
-    pub(crate) fn seals(payload: &[u8]) -> bool {
+    pub fn seals(payload: &[u8]) -> bool {
         matches!(Self::decode(payload), Ok(Self::Seal))
     }
 }
@@ -194,44 +212,44 @@ impl Compaction {
     }
 
     /// Returns true if an entry has changed this state. Builds without compaction can read all other partitions.
-    pub(crate) fn is_used(&self) -> bool {
+    pub fn is_used(&self) -> bool {
         self.generation > 0 || self.survivor_bytes > 0 || self.pending.is_some()
     }
 
     /// The offset below which each key occurs at most once.
-    pub(in crate::partition) fn clean_to(&self) -> u64 {
+    pub fn clean_to(&self) -> u64 {
         self.last_pass.map_or(0, |pass| pass.clean_to)
     }
 
     /// The offset below which records are read from runs, and from which on they are read from their original batches.
-    pub(crate) fn copied_to(&self) -> u64 {
+    pub fn copied_to(&self) -> u64 {
         self.runs.last().map_or(0, |run| run.offsets.end)
     }
 
     /// The runs from the one that covers `offset` on.
-    pub(super) fn runs_from(&self, offset: u64) -> &[Run] {
+    pub fn runs_from(&self, offset: u64) -> &[Run] {
         &self.runs[self.runs.partition_point(|run| run.offsets.end <= offset)..]
     }
 
     /// The runs that have records at or after `offset`.
-    pub(super) fn runs_with_records(&self, offset: u64) -> impl Iterator<Item = &Run> {
+    pub fn runs_with_records(&self, offset: u64) -> impl Iterator<Item = &Run> {
         self.runs_from(offset).iter().filter(move |run| run.contents.end > offset)
     }
 
     /// Returns true if a run has a record at or after `offset`.
-    pub(crate) fn has_records_from(&self, offset: u64) -> bool {
+    pub fn has_records_from(&self, offset: u64) -> bool {
         self.runs_with_records(offset).next().is_some()
     }
 
     /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from an
     /// entry before it.
-    pub(crate) fn may_start_at(&self, log_start_offset: u64) -> impl Fn(u64, u64) -> bool + use<> {
+    pub fn may_start_at(&self, log_start_offset: u64) -> impl Fn(u64, u64) -> bool + use<> {
         let (index_max, offset_max) = self.start_max(log_start_offset);
         move |index, offset| offset <= offset_max && index <= index_max
     }
 
     /// The greatest log index and offset that [`may_start_at`](Self::may_start_at) accepts.
-    pub(crate) fn start_max(&self, log_start_offset: u64) -> (u64, u64) {
+    pub fn start_max(&self, log_start_offset: u64) -> (u64, u64) {
         let first_index = self.runs_with_records(log_start_offset).map(|run| run.first_index).min();
         #[cfg(feature = "planted-bugs")]
         let first_index = first_index.filter(|_| !quorate_planted_bugs::PlantedBug::PurgePassesRun.is_planted());
@@ -240,19 +258,19 @@ impl Compaction {
 
     /// The offsets whose records would be read from entries before `start`. A replica lacks them from the installation
     /// of a snapshot until it has the entries that replace them.
-    pub(super) fn missing(&self, log_start_offset: u64, start: LogStart) -> Vec<Range<u64>> {
+    pub fn missing(&self, log_start_offset: u64, start: LogStart) -> Vec<Range<u64>> {
         let runs = self.runs_with_records(log_start_offset).filter(|run| run.first_index < start.index);
         let originals = log_start_offset.max(self.copied_to())..start.offset;
         runs.map(|run| run.offsets.clone()).chain((!originals.is_empty()).then_some(originals)).collect()
     }
 
     /// The offset below which tombstones have begun to age.
-    pub(super) fn marked_to(&self) -> u64 {
+    pub fn marked_to(&self) -> u64 {
         self.marks.last().map_or(0, |mark| mark.offset)
     }
 
     /// The offset below which tombstones have expired, if they do so `retention_ms` after their mark.
-    pub(super) fn expired_to(&self, retention_ms: i64, now_ms: i64) -> u64 {
+    pub fn expired_to(&self, retention_ms: i64, now_ms: i64) -> u64 {
         let expired = self.marks.iter().take_while(|mark| mark.time_ms.saturating_add(retention_ms) <= now_ms);
         expired.last().map_or(0, |mark| mark.offset)
     }
